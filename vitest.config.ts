@@ -1,7 +1,7 @@
 /**
- * One vitest project for each folder of test/tiers.mjs. Files that start no processes share a
- * worker, because loading the product costs more than most of their tests. Files that do start
- * processes get a worker each, so that nothing one of them leaves behind reaches another.
+ * Defines one vitest project for each directory in test/tiers.mjs. Test files that start no
+ * processes share a worker, because loading the product costs more than most of their tests. Files
+ * that do start processes get their own worker, so that leftovers from one cannot affect another.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,8 +11,9 @@ import { WAIT_TIMEOUT_MS } from './test/support/patience.js';
 import { FIXED_SEED, FOLDERS, FRESH_SEEDS, freshSeed, TIMED_OUT } from './test/tiers.mjs';
 
 /**
- * scripts/test.mjs has just built the sources, so its tests import dist/, which saves a tenth of
- * the time. Plain `npx vitest` compiles src/ on import, so that a change can be tried at once.
+ * True when scripts/test.mjs has just built the sources. Its tests then import dist/, which saves
+ * about 10% of the run time. Plain `npx vitest` compiles src/ on import, so that a change can be
+ * tested without a build.
  */
 const isBuilt = process.env.ROLLCALL_TEST_BUILT !== undefined;
 const SOURCES = isBuilt && {
@@ -30,9 +31,10 @@ function project(folder: keyof typeof FOLDERS, seed: number) {
     setupFiles: rules.processes ? [] : ['test/support/tier-setup.ts'],
     provide: { folder, seed },
     isolate: rules.processes,
-    // Only under scripts/test.mjs, whose report checks and prints every retry.
+    // Retry only under scripts/test.mjs, whose report checks and prints every retry.
     retry: isBuilt && rules.realTime ? { count: 1, condition: TIMED_OUT } : 0,
-    // In-process tests often wait for a disk or a timer; members of slow tests need the cores.
+    // In-process tests often wait for a disk or a timer, so they can use more workers. Slow tests
+    // need the CPU cores for their member processes.
     maxWorkers: isSlow ? 2 : 3,
     sequence: { groupOrder: isSlow ? 1 : 0 },
   };

@@ -1,12 +1,12 @@
 /**
- * Test tiers. The top-level folder of a test file decides its tier and the rules that it must
- * follow; there is no list of slow tests. CONTRIBUTING.md explains where a new test belongs.
+ * Test tiers. A test file's top-level directory determines its tier and the rules that it must
+ * follow, so there is no list of slow tests. CONTRIBUTING.md explains where a new test belongs.
  */
 import { execFileSync } from 'node:child_process';
 
 /**
- * The folders below test/ that may hold test files, and what their tests may use. Tests without
- * `realTime` wait only for events, have fixed seeds, and are never retried or skipped.
+ * The directories under test/ that may contain test files, and what their tests may use. Tests
+ * without `realTime` wait only for events, use fixed seeds, and are never retried or skipped.
  */
 export const FOLDERS = {
   unit: { sockets: false, processes: false, realTime: false },
@@ -21,7 +21,10 @@ export const FOLDERS = {
 /** The vitest project that runs the property tests of test/unit again with a fresh seed. */
 export const FRESH_SEEDS = 'fresh-seeds';
 
-/** What each npm script runs. `projects` are vitest projects: the folders, and FRESH_SEEDS. */
+/**
+ * The tests that each npm script runs. `projects` lists vitest projects: the test directories and
+ * `FRESH_SEEDS`.
+ */
 export const TIERS = {
   default: {
     title: 'lint, types, and the unit, protocol and smoke tests',
@@ -45,8 +48,9 @@ export const TIERS = {
 export const FIXED_SEED = 20_260_101;
 
 /**
- * Matches the errors of a test that ran out of time: vitest's limits, the SDK's deadline and
- * gRPC's. Only these are retried. A failed `expect.poll` is not, since it may be a lost write.
+ * Matches the errors of a test that timed out: vitest's timeouts, the SDK's deadline and gRPC's
+ * deadline. Only these failures are retried. A failed `expect.poll` is not retried, because it may
+ * indicate a lost write.
  */
 export const TIMED_OUT = /^((Test|Hook) timed out in |TIMEOUT: |4 DEADLINE_EXCEEDED: )/;
 
@@ -61,7 +65,10 @@ export function commitSeed() {
   }
 }
 
-/** The seed of tests that explore new inputs: that of `--seed`, or else that of the commit. */
+/**
+ * Returns the seed for tests that explore new inputs: the value of `--seed`, or else the seed
+ * derived from the commit.
+ */
 export function freshSeed() {
   return Number(process.env.ROLLCALL_TEST_SEED ?? commitSeed());
 }

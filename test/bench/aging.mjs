@@ -1,18 +1,21 @@
 /**
- * What an hour without changes does to a member's compiled code, in a second: the engine throws away what has not run while
- * it has looked through the whole heap several times, so the heap is looked through that often, over the debugger's port.
+ * Simulates in one second what an idle hour does to a member's compiled code. V8 discards code that
+ * has not run during several full garbage collections, so this forces that many collections through
+ * the inspector port.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from './processes.mjs';
 
-/** The engine's own limit is six. */
+/** Number of forced full collections. V8's own threshold for discarding code is six. */
 const COLLECTIONS = 12;
 const LISTENING = /ws:\/\/\S+/;
 
-/** Node.js has the client for it from version 22 on. */
+/** True if Node.js has a built-in WebSocket client (version 22 and later), which `age` needs. */
 export const canAge = typeof WebSocket === 'function';
 
-/** Members must have been started with `--inspect-port=0`. */
+/**
+ * Forces the garbage collections in a member, which must have been started with `--inspect-port=0`.
+ */
 export async function age({ pid, child }) {
   process.kill(pid, 'SIGUSR1');
   const url = await until(() => LISTENING.exec(child.errorText)?.[0], 'the debugger of a member');

@@ -1,6 +1,7 @@
 /**
- * Runs nghttp2's h2load with one prepared gRPC frame. It is written in C and takes less of the machine
- * than any generator of our own would; what it cannot see is gRPC's status, so callers check effects.
+ * Runs nghttp2's h2load with one prepared gRPC frame. It is written in C and uses less CPU than a
+ * Node.js generator would. It cannot see the gRPC status, so callers must verify the effects of the
+ * requests.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +10,7 @@ import { endedChildrenCpuSeconds } from './usage.mjs';
 
 const UNIT_MS = { us: 0.001, ms: 1, s: 1000 };
 
-/** As gRPC frames a message: not compressed, four bytes of length. */
+/** Wraps a message in a gRPC frame: an uncompressed flag and a four-byte length. */
 function frameOf(message) {
   const frame = Buffer.alloc(5 + message.length);
   frame.writeUInt32BE(message.length, 1);
@@ -17,7 +18,10 @@ function frameOf(message) {
   return frame;
 }
 
-/** `{ perSecond, meanMs, worstMs, replyBytes, generatorCpu }`; throws when any request failed. */
+/**
+ * Runs h2load and returns `{ perSecond, meanMs, worstMs, replyBytes, generatorCpu }`. Throws if any
+ * request failed.
+ */
 export async function h2load({ folder, address, call, connections, depth, count }) {
   const file = join(folder, 'frame.bin');
   writeFileSync(file, frameOf(call.message));

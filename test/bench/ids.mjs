@@ -1,6 +1,8 @@
 /**
- * How many ids one process makes in a second, beside the libraries of npm for snowflake ids: medians of rounds, each library in a process of its
- * own, in turn. Also how many of 200 000 came twice, made as fast as possible. Downloads the libraries into a temporary folder.
+ * Benchmarks how many IDs one process generates per second, compared with npm's snowflake ID
+ * libraries. Reports medians of several rounds, running each library in turn in its own process.
+ * Also counts the duplicates among 200,000 IDs generated as fast as possible. Downloads the
+ * libraries into a temporary directory.
  * Usage: node test/bench/ids.mjs
  */
 import { execFileSync } from 'node:child_process';
@@ -13,11 +15,11 @@ import { startCluster } from '../../docs/examples/rolling-restart/children.mjs';
 
 const ROUNDS = 5;
 const ROUND_MS = 300;
-/** Between two looks at the clock. */
+/** Number of IDs generated between two clock reads. */
 const BATCH = 1_000;
 const COUNTED = 200_000;
 
-/** By package, its version and what makes an id. */
+/** The libraries to compare: for each package, its version and a factory for its ID function. */
 const OTHERS = {
   '@sapphire/snowflake': ['3.5.5', ({ Snowflake }) => methodOf(new Snowflake(0), 'generate')],
   '@akashrajpurohit/snowflake-id': ['2.0.0', ({ SnowflakeId }) => SnowflakeId().generate],
@@ -27,7 +29,10 @@ const OTHERS = {
 
 const methodOf = (maker, name) => () => maker[name]();
 
-/** It throws when a millisecond has no more ids; others wait by themselves. */
+/**
+ * Retries an ID function that throws when the current millisecond has no IDs left. The other
+ * libraries wait on their own.
+ */
 function untilMade(make) {
   return () => {
     for (;;) {
@@ -45,7 +50,7 @@ async function makerOf(name, place) {
   return methodOf(maker, 'next');
 }
 
-/** In the process of one library. */
+/** Measures one library. Runs in that library's child process. */
 function measure(make) {
   const startMs = performance.now();
   let made = 0;

@@ -1,6 +1,7 @@
 /**
- * `npm run bench`: measures this build on this machine, beside a peer if asked. Progress goes to stderr,
- * figures to stdout. Whatever happens, nothing that it started is left running.
+ * Entry point of `npm run bench`: benchmarks this build on this machine, optionally alongside
+ * another system. Progress goes to stderr and results to stdout. All child processes are stopped on
+ * any exit.
  */
 import { mkdirSync } from 'node:fs';
 import { cpus, loadavg } from 'node:os';
@@ -10,7 +11,7 @@ import { extractNodeOption, runOnNode } from '../../scripts/node.mjs';
 import { buildIsCurrent } from '../../scripts/staleness.mjs';
 import { endEverything, endOnSignals } from './processes.mjs';
 
-/** Loaded once the build is there: the workloads use it. */
+/** Builds the project if needed, then imports the benchmark modules, which depend on the build. */
 async function prepare(args) {
   if (!args.includes('--no-build') && !buildIsCurrent()) await build();
   const [{ parseOptions, commandOf, USAGE }, { runRounds }, { versionOf }] = await Promise.all([

@@ -1,6 +1,8 @@
 /**
- * How many keys move when an instance leaves or joins, beside the least that could: its own share. Mean and most over
- * every instance that could be the one. `others`: keys that moved between two that stayed. Usage: node test/bench/moves.mjs
+ * Measures how many keys the consistent-hash policies remap when an instance leaves or joins,
+ * compared with the optimum of 1/n. Reports the mean and maximum over all instances. `others`
+ * counts keys that moved between two remaining instances.
+ * Usage: node test/bench/moves.mjs
  */
 import { LoadTracker } from '../../dist/client/balancers/loads.js';
 import { createPolicy } from '../../dist/client/balancers/policies.js';
@@ -10,7 +12,7 @@ const SIZES = [3, 5, 10, 50];
 const KEYS = Array.from({ length: 20_000 }, (_, i) => `customer/${i}/orders`);
 const terms = { random: systemRandom, nowMs: () => 0, boundedLoad: Number.POSITIVE_INFINITY };
 
-/** By key, the place of its instance. */
+/** Returns the ID of the instance that each key maps to. */
 function ownersOf(name, ids) {
   const loads = new LoadTracker();
   const picks = ids.map((id) => ({ instance: { id }, load: loads.getOrCreate(id), weight: 100 }));
@@ -41,5 +43,6 @@ function compare(name, size) {
   };
 }
 
-// Who joins takes what it would leave behind: the two are one figure.
+// A joining instance takes exactly the keys it would give up on leaving, so one measurement covers
+// both.
 console.table(['ring-hash', 'rendezvous'].flatMap((name) => SIZES.map((n) => compare(name, n))));

@@ -1,6 +1,6 @@
 /**
- * Generators in C: compiled when first used, into a folder that goes with the run. Each says in a line of JSON that it
- * is connected, works, and says in another what it found.
+ * Runs load generators written in C, compiled on first use into a temporary directory. Each prints
+ * one JSON line when it is connected, runs its load, and prints a second line with its results.
  */
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -14,7 +14,10 @@ const FLAGS = ['-std=gnu11', '-O2', '-Wall', '-Wextra', '-Werror'];
 const compiled = new Map();
 let folder;
 
-/** What it found, over what it said at first; `metered` costs only what lies between. */
+/**
+ * Runs a native generator and returns its two JSON lines merged. `metered` wraps only the time
+ * between them.
+ */
 export async function runNative(name, args, metered = (work) => work()) {
   const native = await startNative(name, args);
   try {
@@ -27,8 +30,8 @@ export async function runNative(name, args, metered = (work) => work()) {
 }
 
 /**
- * Resolves when it is connected. Some work until they are asked what they found, others until they are done; whoever
- * started one ends it.
+ * Starts a native generator, and resolves when it is connected. Some generators run until their
+ * results are requested, others until they finish. The caller must end it.
  */
 export async function startNative(name, args, { namespaces } = {}) {
   if (!compiled.has(name)) compiled.set(name, compile(name));

@@ -1,4 +1,7 @@
-/** The command line of the benchmark: what to run, how much of it, and where the figures go. */
+/**
+ * Command-line options of the benchmark: which workloads to run, their sizes, and where to write
+ * the results.
+ */
 import { parseArgs } from 'node:util';
 import { settingsFor } from './settings.mjs';
 import { PEERS } from './systems/index.mjs';
@@ -54,7 +57,7 @@ const OPTIONS = {
 const PAGE = 'docs/reference/performance.md';
 const COMPARABLE = WORKLOADS.filter(({ systems }) => systems.some((name) => PEERS.includes(name)));
 
-/** Throws with what is wrong. */
+/** Parses the arguments. Throws an error that describes any invalid option. */
 export function parseOptions(args) {
   const { values: given, positionals } = parseArgs({
     args,
@@ -83,13 +86,16 @@ export function parseOptions(args) {
   };
 }
 
-/** What `--compare` stands for, where nothing else is said. A part of it must not take the place of the whole. */
+/**
+ * Returns the defaults that `--compare` implies. Only a full comparison writes the performance
+ * document, so that a partial run cannot overwrite it.
+ */
 function comparisonOf({ case: text, quick, apart }, names) {
   const isWhole = names.length === 0 && text === undefined && apart === undefined && !quick;
   return { beside: PEERS, section: 'comparison', ...(isWhole ? { markdown: PAGE } : {}) };
 }
 
-/** The command without names of files, which are this machine's business. */
+/** Returns the command line that reproduces the run, without machine-specific file names. */
 export function commandOf({ workloads, rounds, beside, ...values }) {
   const names = workloads.length < WORKLOADS.length ? workloads.map(({ name }) => name) : [];
   const kept = ['case', 'seconds', 'watchers', 'nodes', 'sessions', 'kills', 'changes', 'apart'];

@@ -1,10 +1,14 @@
 /**
- * Puts a generator into a network namespace of its own, as if it ran on another machine: it has its own address and ports, and its
- * packets pass a virtual cable. There 127.0.0.1 leads over that cable to this machine, so that no system has to listen elsewhere.
- * The namespace and the cable end with the generator. It needs Linux, root, and the packages iproute2 and util-linux.
+ * Runs a load generator in its own network namespace, as if on another machine: it has its own
+ * address and ports, and its packets cross a veth pair. Inside, 127.0.0.1 is routed to the host, so
+ * that the systems under test need not listen on another address. The namespace and the veth pair
+ * go away when the generator exits. Needs Linux, root, iproute2 and util-linux.
  */
 
-/** Addresses are from the range for benchmarks (RFC 2544), four for each process. */
+/**
+ * Sets up the namespace. Each process gets a /30 from the address range reserved for benchmarks
+ * (RFC 2544).
+ */
 const SCRIPT = `
 set -e
 place=$(( $$ % 16384 * 4 ))
@@ -22,7 +26,10 @@ ip route add 127.0.0.0/8 via $outer src $inner
 exec "$@"
 `;
 
-/** The command and its arguments, to be started as they are. The process keeps its id. */
+/**
+ * Wraps a command to run in a new network namespace, and returns the command and arguments to
+ * spawn. The PID stays the same.
+ */
 export function inOwnNetwork(command, args) {
   return ['unshare', ['--net', 'sh', '-c', SCRIPT, 'sh', command, ...args]];
 }

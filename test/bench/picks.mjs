@@ -1,6 +1,8 @@
 /**
- * What a pick costs, per policy and size of the list, and what one change of the list costs before the next pick, for
- * the policy alone and for a whole view with health and layers: medians of rounds, in one process, on built code.
+ * Microbenchmark of the load balancers, by policy and list size: the cost of one pick, and the cost
+ * of one list change plus the next pick. The latter is measured for the policy alone and for a full
+ * view with health checks and candidate selection. Reports medians of several rounds, in one
+ * process, on built code.
  * Usage: node test/bench/picks.mjs [-- <policy>…]
  */
 
@@ -14,15 +16,15 @@ import { POLICY_NAMES } from '../../dist/model/settings.js';
 
 const SIZES = [10, 1_000, 20_000];
 const ROUNDS = 9;
-/** Of one round; long against the clock's resolution. */
+/** Duration of one round, which is long compared with the clock's resolution. */
 const ROUND_MS = 20;
-/** Requests under way per instance, so that nobody is picked for being idle. */
+/** Requests in flight per instance, so that no instance is picked just for being idle. */
 const ACTIVE = 2;
 const KEYS = Array.from({ length: 4096 }, (_, i) => ({ key: `customer/${i}/orders` }));
 
 const nowMs = () => performance.now();
 const terms = { random: systemRandom, nowMs, boundedLoad: 125 };
-/** Nothing is due within a round. */
+/** Clock whose timers never fire, since none would be due within a round. */
 const time = { nowMs, wallMs: nowMs, after: () => () => {} };
 
 function instanceOf(i) {
@@ -68,7 +70,10 @@ function pickCost(name, size) {
   return measure((call) => picker.pick(isKeyed ? KEYS[call & 4095] : undefined));
 }
 
-/** One instance leaves, and comes back with the next change. */
+/**
+ * Returns the cost of a list change in microseconds, alternately removing and re-adding one
+ * instance.
+ */
 function changeCost(name, size) {
   const policy = createPolicy(name, terms);
   const full = listOf(size, new LoadTracker());

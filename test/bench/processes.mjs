@@ -1,6 +1,6 @@
 /**
- * Every process and folder that a benchmark makes, so that nothing is left behind: not after an error,
- * not after Ctrl-C. Processes are ended by their ids; nothing is ever looked up by name.
+ * Tracks every process and directory that a benchmark creates, so that all are cleaned up after an
+ * error or Ctrl-C. Processes are killed by PID, never by name.
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, statfsSync } from 'node:fs';
@@ -15,7 +15,10 @@ const ERROR_BYTES_MAX = 4096;
 const running = new Set();
 const folders = new Set();
 
-/** A process that ends when this one does: its standard input is a pipe that breaks with us. */
+/**
+ * Spawns a tracked child process. Its stdin is a pipe that closes when this process exits, which
+ * lets the child exit too.
+ */
 export function start(command, args, options = {}) {
   const child = spawn(command, args, { stdio: ['pipe', 'ignore', 'pipe'], ...options });
   running.add(child);
@@ -34,7 +37,7 @@ export function start(command, args, options = {}) {
   return child;
 }
 
-/** Resolves when it is gone. */
+/** Signals a child and resolves when it has exited. Escalates to SIGKILL after `STOP_MS_MAX`. */
 export async function end(child, signal = 'SIGKILL') {
   child.kill(signal);
   const hard = setTimeout(() => child.kill('SIGKILL'), STOP_MS_MAX);
@@ -42,7 +45,10 @@ export async function end(child, signal = 'SIGKILL') {
   clearTimeout(hard);
 }
 
-/** On a real disk: a file system in memory would make every fsync free. */
+/**
+ * Creates a temporary directory on a real disk, because an in-memory file system would make every
+ * fsync free.
+ */
 export function makeFolder(base = diskFolder()) {
   const folder = mkdtempSync(join(base, 'rollcall-bench-'));
   folders.add(folder);
@@ -68,7 +74,7 @@ function isInMemory(folder) {
   }
 }
 
-/** Held open together, so that all differ. */
+/** Returns `count` free ports. All are bound at the same time, so that they are distinct. */
 export async function freePorts(count) {
   const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
   const listening = (server) => new Promise((resolve) => server.once('listening', resolve));
@@ -78,7 +84,9 @@ export async function freePorts(count) {
   return ports;
 }
 
-/** Polls until the answer is neither undefined nor false. */
+/**
+ * Polls until the result is neither undefined nor false, and returns it. Throws after `timeoutMs`.
+ */
 export async function until(look, what, timeoutMs = 30_000) {
   const deadline = performance.now() + timeoutMs;
   for (;;) {

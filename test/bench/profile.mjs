@@ -1,7 +1,7 @@
 /**
- * Where the time of a process went, from the profile that `node --cpu-prof` writes: self time by function
- * and by file, within a span if one is given. Waiting is left out of the shares. Runs by itself too:
- * `node test/bench/profile.mjs FILE…`.
+ * Summarizes a CPU profile written by `node --cpu-prof`: self time by function and by file,
+ * optionally within a time span. Idle time is excluded from the percentages. It also runs
+ * standalone: `node test/bench/profile.mjs FILE…`.
  */
 import { readFileSync } from 'node:fs';
 import { relative } from 'node:path';
@@ -17,7 +17,10 @@ export function readProfile(file) {
   return JSON.parse(readFileSync(file, 'utf8'));
 }
 
-/** `span`: by the monotonic clock; by default all of it, with start and end. */
+/**
+ * Formats a profile summary. `span` is in monotonic-clock milliseconds, and defaults to the whole
+ * profile including startup and shutdown.
+ */
 export function describeProfile(profile, span = { fromMs: 0, toMs: Number.POSITIVE_INFINITY }) {
   const { usById, totalUs } = timesWithin(profile, span);
   const times = selfTimes(profile, usById);
@@ -36,13 +39,13 @@ export function describeProfile(profile, span = { fromMs: 0, toMs: Number.POSITI
   ].join('\n');
 }
 
-/** Microseconds on top in each file, or native function, within the span. */
+/** Returns the self time in microseconds of each file or native function within the span. */
 export function timesByFile(profile, span) {
   const { usById } = timesWithin(profile, span);
   return grouped(selfTimes(profile, usById), ({ name, file }) => (file === NATIVE ? name : file));
 }
 
-/** Microseconds on top, for each node of the call tree. */
+/** Returns the self time in microseconds of each call tree node within the span. */
 function timesWithin({ startTime, samples, timeDeltas }, { fromMs, toMs }) {
   const usById = new Map();
   let atUs = startTime;
@@ -56,7 +59,7 @@ function timesWithin({ startTime, samples, timeDeltas }, { fromMs, toMs }) {
   return { usById, totalUs };
 }
 
-/** Functions in native code have no file of their own. */
+/** Returns the self time of each function, excluding idle time. Native functions have no file. */
 function selfTimes({ nodes }, usById) {
   return nodes
     .filter(({ id, callFrame }) => usById.has(id) && !WAITING.has(callFrame.functionName))
@@ -68,7 +71,7 @@ function selfTimes({ nodes }, usById) {
     }));
 }
 
-/** Relative to the repository; packages by their own path. */
+/** Returns a script's path relative to the repository, or relative to node_modules for packages. */
 function fileOf(url) {
   if (url === '') return NATIVE;
   if (!url.startsWith('file:')) return url;

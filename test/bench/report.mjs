@@ -1,4 +1,4 @@
-/** Figures as tables for people, on the terminal and in a document, and as JSON for programs. */
+/** Formats benchmark results as tables for the terminal and for Markdown, and as JSON. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 
 const ABSENT = '–';
@@ -12,7 +12,10 @@ export function describeFigures({ cases, about }) {
   ].join('\n\n');
 }
 
-/** Between the marks of `section`, if the file has them. */
+/**
+ * Writes the results as Markdown. If the file has the begin and end markers of `section`, only the
+ * text between them is replaced.
+ */
 export function writeMarkdown(file, { cases, about }, section = 'figures') {
   const [begin, end] = ['begin', 'end'].map((which) => `<!-- ${section}: ${which} -->`);
   const notes = notesOf(cases).map((note) => `- ${note}`);
@@ -62,7 +65,7 @@ function figureRows(cases) {
   return [head, ...rows];
 }
 
-/** As in "1.27 × etcd (1.19 – 1.31)". */
+/** Formats the ratios to other systems, as in "1.27 × etcd (1.19 – 1.31)". */
 function describeRatios(ratios) {
   const parts = Object.entries(ratios).map(([peer, { values, median, lowest, highest }]) => {
     const spread = values.length > 1 ? ` (${lowest.toFixed(2)} – ${highest.toFixed(2)})` : '';
@@ -71,7 +74,7 @@ function describeRatios(ratios) {
   return parts.join(', ') || ABSENT;
 }
 
-/** The median, and between which values it lies. */
+/** Formats the median, followed by the range of the values. */
 function describeSpread(summary) {
   if (summary?.median === undefined) return ABSENT;
   const { values, lowest, highest } = summary;
@@ -108,7 +111,10 @@ function describeCosts({ details, seconds, costs, generatorCpu }) {
   ];
 }
 
-/** Processor seconds within the time measured, resident memory at its end, and the longest pause of its event loop. */
+/**
+ * Formats a member's CPU seconds during the measurement, its resident memory at the end, and its
+ * longest event-loop stall.
+ */
 function describeCost({ cpuSeconds, residentMb, longestPauseMs }) {
   const cpu = cpuSeconds === undefined ? ABSENT : `${cpuSeconds.toFixed(1)} s`;
   const memory = residentMb === undefined ? ABSENT : `${residentMb.toFixed(0)} MB`;
@@ -116,7 +122,7 @@ function describeCost({ cpuSeconds, residentMb, longestPauseMs }) {
   return `${cpu} ${memory}${pause}`;
 }
 
-/** As in `p99Ms`: 12.3 → p99 12.3 ms. */
+/** Formats a detail using the unit in its name: `p99Ms` with 12.3 becomes "p99 12.3 ms". */
 function describeDetail([name, value]) {
   const [, what, unit] = /^(.*?)(Ms|Mb|Kb)$/.exec(name);
   const words = what.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);

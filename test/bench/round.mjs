@@ -1,7 +1,8 @@
 /**
- * `node test/bench/round.mjs`: what a round costs, that is everything between a write and its answer, in each member: processor
- * time by stage, turns of the event loop and system calls. Three runs of the same load: undisturbed for the total, under
- * the profiler for the stages, under strace for the calls (left out where there is none).
+ * `node test/bench/round.mjs` measures what one replication round (everything between a write and
+ * its response) costs each member: CPU time by stage, event-loop iterations and system calls. It
+ * runs the same load three times: plain for the total, under the profiler for the stages, and under
+ * strace for the system calls (skipped if strace is not installed).
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -15,7 +16,7 @@ import { readProfile, timesByFile } from './profile.mjs';
 const SHAPES = ['1x1', '100x1'];
 const SECONDS = 4;
 const TRACED_SECONDS = 1;
-/** The first that fits names the stage. */
+/** Maps profile locations to stages. The first matching pattern wins. */
 const STAGES = [
   [/^src|^dist\/(.*\/)?(protocols|rpc)\//, 'doors'],
   [/^dist\/.*\/?(server)\//, 'server'],
@@ -36,7 +37,10 @@ const { load, warmUp } = await import('./zookeeper.mjs');
 const { settingsFor } = await import('./settings.mjs');
 const { metered } = await import('./usage.mjs');
 
-/** One load on a cluster of its own; `look(system, work)` answers what it saw while `work` ran. */
+/**
+ * Runs one load against a fresh cluster. `observe(system, work)` returns its measurements taken
+ * while `work` ran.
+ */
 async function during(shape, { profile, seconds }, look) {
   const [connections, depth] = shape.split('x').map(Number);
   const system = await startSystem('rollcall', { profile });
@@ -52,14 +56,14 @@ async function during(shape, { profile, seconds }, look) {
   }
 }
 
-/** Writes of the leader's log so far. */
+/** Returns the number of fsyncs of the leader's log so far, which is the number of rounds. */
 async function roundsOf(system) {
   const { http } = await system.leader();
   const text = await (await fetch(`http://${http}/metrics`)).text();
   return Number(/^rollcall_log_fsync_seconds_count (\d+)/m.exec(text)[1]);
 }
 
-/** Microseconds of processor time a round in each member, the leader first. */
+/** Returns the CPU time per round of each member in microseconds, leader first. */
 async function totals(shape) {
   const { rounds, costs, perSecond, leader } = await during(
     shape,
@@ -104,7 +108,7 @@ async function leaderFirst(system) {
   return [leader, ...names.filter((name) => name !== leader)];
 }
 
-/** System calls a round, by what they were on. */
+/** Returns each member's system calls per round, by category. */
 async function calls(shape) {
   const folder = makeFolder();
   const { rounds, names } = await during(

@@ -1,7 +1,8 @@
 /**
- * Runs the rounds. Each system is started afresh for each workload of each round, alone on the machine,
- * and the order of systems turns from round to round, so that drift of the machine hits all alike. A workload that `isCold` gets
- * a fresh system for each case, since one case would warm the next.
+ * Runs the benchmark rounds. Each system is started fresh for each workload of each round and runs
+ * alone on the machine. The order of the systems alternates between rounds, so that drift in
+ * machine performance affects all equally. A workload with `isCold` gets a fresh system per case,
+ * because one case would warm up the next.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +10,7 @@ import { describeProfile, readProfile } from './profile.mjs';
 import { PEERS, startSystem } from './systems/index.mjs';
 import { metered } from './usage.mjs';
 
-/** One sample a case, system and round: `{ workload, case, system, values, … }`. */
+/** Returns one sample per case, system and round: `{ workload, case, system, values, … }`. */
 export async function runRounds(options, { progress, print }) {
   const samples = [];
   for (let round = 0; round < options.rounds; round++) {
@@ -53,7 +54,7 @@ async function runSystem({ name, workload, cases, round, options, progress, prin
   return samples;
 }
 
-/** Of the leader of each case, while it was measured. */
+/** Prints the leader's CPU profile for each case, limited to the measured interval. */
 function printProfiles(samples, { folder, prefix }, print) {
   for (const { workload, case: label, span, costs } of samples) {
     const leader = costs.find(({ isLeader }) => isLeader)?.name;
@@ -63,7 +64,9 @@ function printProfiles(samples, { folder, prefix }, print) {
   }
 }
 
-/** A case can name fewer systems than its workload. */
+/**
+ * Returns the workload's cases for a system. A case may support fewer systems than its workload.
+ */
 function casesOf({ name, workload, options }) {
   return workload
     .cases(options.settings)
@@ -71,7 +74,7 @@ function casesOf({ name, workload, options }) {
     .filter(({ label }) => options.case === undefined || label.includes(options.case));
 }
 
-/** Only what runs in this language writes profiles. */
+/** Returns where to write CPU profiles. Only Node.js systems write them. */
 function profileFor({ name, workload, round, options }) {
   if (options.profile === undefined || PEERS.includes(name)) return undefined;
   return { folder: options.profile, prefix: `${workload.name}-${name}-${round + 1}` };
@@ -82,7 +85,7 @@ function sampleHead({ one, workload, name, round }) {
   return { workload: workload.name, case: label, unit, better, goal, system: name, round };
 }
 
-/** A case that fails is a finding, not the end of the run. */
+/** Returns the sample for a failed case. The failure is reported, and the run continues. */
 function failedSample(head, error) {
   return { ...head, values: [], details: {}, costs: [], notes: [`failed: ${error.message}`] };
 }

@@ -1,7 +1,7 @@
-/** What all workloads share: the value that is written, and how much of everything a run does. */
+/** Settings shared by all workloads: the value to write, and the sizes and durations of a run. */
 export const VALUE = Buffer.alloc(100, 'x');
 
-/** Enough for stable figures on a quiet machine. */
+/** Default settings, large enough for stable results on an idle machine. */
 const FULL = {
   seconds: 5,
   warmUpSeconds: 3,
@@ -10,7 +10,7 @@ const FULL = {
   minuteSeconds: 60,
   watchers: [10, 100, 1000, 3000],
   sessions: 9000,
-  /** Longer than a session lasts unheard. */
+  /** Longer than the session timeout, so that the sessions depend on their heartbeats. */
   idleSeconds: 12,
   nodes: [200_000],
   picks: 5_000_000,
@@ -19,7 +19,7 @@ const FULL = {
   followed: 1000,
 };
 
-/** Only shows that everything runs: its figures mean nothing. */
+/** Settings for `--quick`. They only show that everything runs; the results are meaningless. */
 const QUICK = {
   seconds: 0.5,
   warmUpSeconds: 0.3,

@@ -1,6 +1,7 @@
 /**
- * Loaded into a member before it starts: notes when each of its stages ends, by the monotonic clock that all processes of a
- * machine share, and writes them down when the member ends. The product itself knows nothing of it.
+ * Instrumentation preloaded into a member. It records when each processing stage ends, using the
+ * monotonic clock that all processes on a machine share, and writes the timestamps to a file on
+ * exit. The product code is unaware of it.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,9 @@
-/** Samples into figures: one summary a case and system, over all rounds. Pure. */
+/**
+ * Aggregates benchmark samples into one summary per case and system, over all rounds. It has no
+ * side effects.
+ */
 
-/** Above this share of a core a generator measures itself. */
+/** Fraction of a core above which the load generator is the bottleneck. */
 const GENERATOR_CPU_MAX = 0.9;
 
 export function median(values) {
@@ -9,7 +12,10 @@ export function median(values) {
   return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }
 
-/** `{ workload, case, unit, better, goal, systems: { [name]: summary }, ratios: { [peer]: … } }`, in order of running. */
+/**
+ * Returns `{ workload, case, unit, better, goal, systems: { [name]: summary }, ratios: { [peer]: …
+ * } }` for each case, in the order they ran.
+ */
 export function summarize(samples) {
   const cases = new Map();
   for (const sample of samples) {
@@ -58,14 +64,20 @@ function spreadOf(values) {
   return { values, median: median(values), lowest, highest };
 }
 
-/** What the round in the middle cost: costs of different rounds do not mix. */
+/**
+ * Returns the resource costs of the median round, so that costs from different rounds are not
+ * mixed.
+ */
 function typicalOf(samples) {
   const sorted = [...samples].sort((a, b) => median(a.values) - median(b.values));
   const { details, seconds, costs } = sorted[sorted.length >> 1];
   return { details, seconds, costs };
 }
 
-/** How many times better than each peer, round by round: what slows the machine down for a while hits both. */
+/**
+ * Returns how many times better Rollcall is than each other system. Ratios are computed per round,
+ * so that a temporary slowdown of the machine affects both sides.
+ */
 function ratiosOf(samples, better) {
   const ours = samples.filter(({ system }) => system === 'rollcall');
   const peers = new Set(samples.map(({ system }) => system).filter((name) => name !== 'rollcall'));
@@ -74,7 +86,7 @@ function ratiosOf(samples, better) {
       samples.filter(({ system }) => system === peer).map((sample) => [sample.round, sample]),
     );
     const ratios = ours.map((sample) => ratioOf(sample, theirs.get(sample.round), better));
-    // A figure of 0 was too small to be measured.
+    // A value of 0 was too small to measure, so drop its ratio.
     return [peer, spreadOf(ratios.filter((ratio) => ratio > 0 && Number.isFinite(ratio)))];
   });
   return Object.fromEntries(found.filter(([, spread]) => spread !== undefined));

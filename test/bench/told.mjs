@@ -1,6 +1,8 @@
 /**
- * `node test/bench/told.mjs`: where the time goes between a change of an instance and its subscribers, stage by stage, in the leader
- * and in the followers. Nothing is warmed up and a change comes every second, as joins come. Medians of all changes.
+ * `node test/bench/notification-latency.mjs` breaks down the latency between a change to an
+ * instance and its delivery to subscribers, stage by stage, on the leader and the followers. There
+ * is no warm-up and one change per second, as with real registrations. Reports medians over all
+ * changes.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,7 +26,7 @@ const COUNT = Number(values.subscribers);
 const CHANGES = Number(values.changes);
 const SUBSCRIBERS = fileURLToPath(new URL('./generators/subscribers.mjs', import.meta.url));
 
-/** Each by the first mark of its kind after the one before it. */
+/** The leader's stages. Each ends at the first matching mark after the previous stage. */
 const LEADER = [
   ['the request is read', /^asked$/],
   ['it is proposed to the others', /^decided$/],
@@ -43,7 +45,7 @@ const FOLLOWER = [
 if (!buildIsCurrent()) await build();
 const { startSystem } = await import('./systems/index.mjs');
 
-/** The changes, and the marks of each member. */
+/** Makes the changes, and returns their arrival times and the stage marks of each member. */
 async function watched(folder) {
   const system = await startSystem('rollcall', { marks: folder });
   const subscribers = startGenerator(SUBSCRIBERS);
@@ -68,7 +70,10 @@ async function watched(folder) {
   return { changes, members: members.map((one) => [one.name === leader, marksOf(one)]) };
 }
 
-/** Milliseconds from the change to the end of each stage; NaN for one that was not seen. */
+/**
+ * Returns the milliseconds from the change to the end of each stage, or NaN for a stage that was
+ * not observed.
+ */
 function timesOf(stages, marks, { fromMs }) {
   let place = marks.findIndex(([at]) => at >= fromMs);
   return stages.map(([, pattern]) => {

@@ -1,17 +1,17 @@
 /**
- * What processes cost, as the kernel counts it: processor seconds and resident memory. Where there is
- * no /proc the answers are undefined, never guesses.
+ * Reads the CPU time and resident memory of processes from /proc. Where /proc does not exist, the
+ * results are undefined rather than estimated.
  */
 import { readFileSync } from 'node:fs';
 
-/** Kernel ticks in /proc are a hundredth of a second on every Linux that Node runs on. */
+/** Clock ticks per second in /proc. The value is 100 on every Linux that Node.js supports. */
 const TICKS_PER_SECOND = 100;
 const UTIME = 11;
 const STIME = 12;
 const CHILDREN_UTIME = 13;
 const CHILDREN_STIME = 14;
 
-/** Of the fields after the command's name, which may itself hold blanks. */
+/** Returns the fields of /proc/PID/stat after the command name, which may itself contain spaces. */
 function statFields(pid) {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -27,7 +27,7 @@ export function cpuSeconds(pid) {
   return (Number(fields[UTIME]) + Number(fields[STIME])) / TICKS_PER_SECOND;
 }
 
-/** Of children that have ended. */
+/** Returns the total CPU seconds of this process's children that have exited. */
 export function endedChildrenCpuSeconds() {
   const fields = statFields('self');
   if (fields === undefined) return undefined;
@@ -43,12 +43,17 @@ export function residentMb(pid) {
   }
 }
 
-/** Of the kernel's monotonic clock: all processes of a machine share it, and profiles are written in it. */
+/**
+ * Returns the kernel's monotonic time. All processes on a machine share this clock, and CPU
+ * profiles use it.
+ */
 export function monotonicMs() {
   return Number(process.hrtime.bigint()) / 1e6;
 }
 
-/** The cost of `work` to each member, and when it was, beside whatever `work` answers. */
+/**
+ * Runs `work` and returns its result, together with its time span and each member's resource usage.
+ */
 export async function metered(members, work) {
   await takePauses(members());
   const before = new Map(members().map(({ pid }) => [pid, cpuSeconds(pid)]));
@@ -65,7 +70,10 @@ export async function metered(members, work) {
   return { ...answer, span: { fromMs, toMs }, seconds: (toMs - fromMs) / 1000, costs };
 }
 
-/** Systems whose event loops can be asked say how long they were held up since then. */
+/**
+ * Returns each member's longest event-loop stall since the previous call, for systems that report
+ * it.
+ */
 function takePauses(members) {
   return Promise.all(members.map(({ takeLongestPauseMs }) => takeLongestPauseMs?.()));
 }

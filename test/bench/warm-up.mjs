@@ -1,18 +1,22 @@
 /**
- * Both virtual machines compile as they go: figures of a system that is still getting faster are not its own. The slower the
- * machine, the longer that takes.
+ * Warm-up for benchmarks. V8 and the JVM both compile just in time, so a system that is still
+ * speeding up gives misleading results. Warm-up takes longer on slower machines.
  */
 
-/** So much more than ever before counts as rising. */
+/** A slice counts as an improvement if its rate exceeds the best so far by this factor. */
 const RISE = 1.03;
 const STEADY_SLICES = 2;
 const SLICES_MAX = 15;
-/** Of the time set for warming up. Slices of one second ended while both systems still had a fifth to gain: noise looked like the end. */
+/**
+ * Length of a slice as a fraction of `warmUpSeconds`. With one-second slices, noise ended the
+ * warm-up while both systems still had 20 % to gain.
+ */
 const SLICE_SHARE = 2 / 3;
 
 /**
- * Loads a system in slices until figures stop rising, and answers the rate of the last. `load` makes one: it takes the seconds and
- * the rate of the one before, 0 at first, and answers its own.
+ * Applies load in slices until the rate stops rising, and returns the last rate. `load` runs one
+ * slice: it receives the duration in seconds and the previous rate (0 at first), and returns the
+ * new rate.
  */
 export async function untilSteady({ warmUpSeconds }, load) {
   let rate = 0;

@@ -1,14 +1,17 @@
-/** Writers at a steady pace, each one write at a time, and how long nobody had an answer. */
+/**
+ * Generates writes at a steady rate, one at a time per writer, and measures the longest gap between
+ * acknowledgements.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** `paceMs`: between two writes of one writer. */
+/** Starts the writers. `paceMs` is the interval between two writes of one writer. */
 export function startWrites(writers, paceMs) {
   let stopping = false;
   let times = [];
   const work = writers.map(async (writer) => {
     while (!stopping) {
       const nextMs = performance.now() + paceMs;
-      // The pause shows in the times; what an attempt ran into does not matter here.
+      // Ignore errors. A failed write appears as a gap between the acknowledgement times.
       await writer.write().then(
         () => times.push(performance.now()),
         () => {},

@@ -1,16 +1,19 @@
-/** What all workloads over ZooKeeper's protocol share: who is connected to, and how a system gets warm. */
+/** Helpers shared by all ZooKeeper protocol workloads: the ports to connect to, and the warm-up. */
 import { runNative } from './native.mjs';
 import { VALUE } from './settings.mjs';
 import { untilSteady } from './warm-up.mjs';
 
-/** Of all members, as the generators take them; the leader's first, for who has one connection only. */
+/**
+ * Returns the ZooKeeper ports of all members as a comma-separated list for the generators. The
+ * leader's port comes first, so that a single connection goes to the leader.
+ */
 export async function portsOf(system) {
   const leader = await system.leader();
   const others = system.members.filter(({ name }) => name !== leader.name);
   return [leader, ...others].map(({ zooKeeperPort }) => zooKeeperPort).join(',');
 }
 
-/** `amount`: so many requests, or seconds as in `5s`. */
+/** Runs the load generator. `amount` is a number of requests, or a duration such as `5s`. */
 export async function load({ system, kind, connections, depth, amount, metered }) {
   const args = [await portsOf(system), kind, connections, depth, VALUE.length, amount];
   return runNative('zookeeper-load', args, metered);
@@ -23,7 +26,7 @@ export async function warmUp({ system, settings, kind, connections, depth }) {
   });
 }
 
-/** Before workloads that ask too little to warm anybody. */
+/** Warms up a system before a workload whose own load is too light to do so. */
 export async function prepareWarm(system, settings) {
   for (const kind of ['set', 'get']) {
     await warmUp({ system, settings, kind, connections: 100, depth: 10 });

@@ -1,4 +1,4 @@
-/** Inputs that once broke their target, kept in corpus.txt. */
+/** The fuzzer's regression corpus: inputs that once made a target fail, stored in corpus.txt. */
 import { readFileSync } from 'node:fs';
 
 export interface CorpusEntry {
@@ -9,7 +9,10 @@ export interface CorpusEntry {
 
 const LINE = /^(\S+) ([0-9a-f]*) (.+)$/;
 
-/** Relative to the folder of the project: compiled code lies elsewhere. */
+/**
+ * Reads the corpus. The path is relative to the project root, because the compiled code is in
+ * another directory.
+ */
 export function readCorpus(file = 'test/fuzz/corpus.txt'): CorpusEntry[] {
   const lines = readFileSync(file, 'utf8').split('\n');
   return lines.filter((line) => line !== '' && !line.startsWith('#')).map(entryOf);

@@ -1,7 +1,7 @@
 /**
- * Which blocks of the product have run, as V8 itself counts them: what makes an input worth keeping is that
- * it went where none went before. Code that was compiled before this began is counted by whole functions only:
- * begin first, import the targets then.
+ * Block coverage of the product code, from V8's precise coverage. The fuzzer keeps an input if it
+ * reaches a new block. V8 counts only whole functions for code compiled before coverage starts, so
+ * create this object before importing the targets.
  */
 import { type Profiler, Session } from 'node:inspector';
 
@@ -23,7 +23,7 @@ export class Coverage {
     return this.#seen.size;
   }
 
-  /** Blocks that ran since the last call, and never in what was remembered. */
+  /** Returns the blocks that ran since the last call and have not been passed to `remember()`. */
   takeNew(): readonly string[] {
     const { result } = this.#post('Profiler.takePreciseCoverage') as Answer;
     const ours = result.filter(({ url }) => this.#isOurs(url));
@@ -38,7 +38,7 @@ export class Coverage {
     this.#session.disconnect();
   }
 
-  /** The inspector of one's own process answers at once. */
+  /** Calls the inspector. An in-process inspector session responds synchronously. */
   #post(method: string, parameters: object = {}): unknown {
     let answer: unknown;
     let failure: Error | null = null;
@@ -51,7 +51,10 @@ export class Coverage {
   }
 }
 
-/** By their beginnings: where a block seems to end depends on how often its neighbours ran. */
+/**
+ * Identifies each executed block by its start offset, because its reported end depends on how often
+ * adjacent blocks ran.
+ */
 function blocksThatRan({ url, functions }: Profiler.ScriptCoverage): string[] {
   return functions.flatMap(({ ranges }) =>
     ranges.filter(({ count }) => count > 0).map(({ startOffset }) => `${url}:${startOffset}`),

@@ -1,7 +1,7 @@
 /**
- * Feeds one target: seeds first, then mutations of what has proved worth keeping. Guided by coverage when given
- * it; without, the same seed feeds the same inputs. An input that breaks its target is made as small as it
- * stays broken.
+ * Mutation fuzzer for one target. It runs the seeds first, then mutations of the inputs in its
+ * pool. With a `Coverage` it is coverage-guided; without one, the same random seed produces the
+ * same inputs. A failing input is shrunk to a minimal one that still fails.
  */
 import { performance } from 'node:perf_hooks';
 import type { Random } from '../../src/lib/environment.js';
@@ -9,10 +9,13 @@ import type { Coverage } from './coverage.js';
 import { mutate } from './mutate.js';
 import type { Target } from './target.js';
 
-/** Asking what was covered costs about as much as a hundred inputs. */
+/** Inputs per coverage query. One query costs about as much as running a hundred inputs. */
 const BATCH = 200;
 const KEPT_MAX = 2_000;
-/** No reader may take longer for INPUT_BYTES_MAX; far above what any takes on a busy machine. */
+/**
+ * Time limit for one input of up to INPUT_BYTES_MAX bytes. It is far above what any parser needs on
+ * a busy machine.
+ */
 const SLOW_MS = 1_000;
 
 export interface Finding {
@@ -24,7 +27,7 @@ export interface Finding {
 export interface FuzzOptions {
   readonly random: Random;
   readonly inputs: number;
-  /** Stops early then. */
+  /** Deadline, as a `performance.now()` time, at which fuzzing stops early. */
   readonly untilMs?: number;
   readonly coverage?: Coverage;
 }
@@ -39,7 +42,7 @@ export async function fuzz(target: Target, options: FuzzOptions): Promise<FuzzRe
   return new Fuzzing(target, options).run();
 }
 
-/** undefined: it holds. */
+/** Runs the target on one input. Returns the failure text, or undefined if the input passes. */
 export async function failureOf(target: Target, input: Uint8Array): Promise<string | undefined> {
   const startedMs = performance.now();
   try {
@@ -72,7 +75,7 @@ class Fuzzing {
       finding = await this.#feed(batch);
       const blocks = this.#options.coverage?.takeNew() ?? [];
       if (finding === undefined && blocks.length > 0) await this.#keepNew(batch);
-      // Whoever it was: it is new only once.
+      // Mark the blocks as seen even if no single input was found to reach them.
       this.#options.coverage?.remember(blocks);
     }
     return { inputs: this.#inputs, kept: this.#kept, finding };
@@ -103,9 +106,10 @@ class Fuzzing {
     coverage?.remember(coverage.takeNew());
   }
 
-  /** Something in here went where none went before: halved until it is found. */
+  /** Bisects a batch that reached new coverage, and adds the responsible inputs to the pool. */
   async #keepNew(batch: readonly Uint8Array[]): Promise<void> {
-    // V8 tells a block from the one around it only when it ran less often: so something else runs as well.
+    // V8 reports a block separately only if it ran less often than the enclosing block, so run
+    // another input as well.
     for (const input of [this.#pool[0]!, ...batch]) await failureOf(this.#target, input);
     if (batch.length > 1) {
       if (this.#options.coverage!.takeNew().length === 0) return;
@@ -126,7 +130,7 @@ class Fuzzing {
     else this.#pool[this.#options.random.below(KEPT_MAX)] = input;
   }
 
-  /** Cuts away whatever is not needed for it to fail. */
+  /** Minimizes a failing input by removing every range that is not needed for the failure. */
   async #shrunk(input: Uint8Array, error: string): Promise<Finding> {
     let smallest = { input, error };
     for (let step = Math.ceil(input.length / 2); step >= 1; step = step >> 1)

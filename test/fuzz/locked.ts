@@ -1,4 +1,7 @@
-/** A target with four locks one behind the other, which chance alone does not open: for tests of the fuzzer. */
+/**
+ * A target for testing the fuzzer itself. It fails only on a four-byte magic value, which is found
+ * with coverage guidance but not by random inputs.
+ */
 import type { Target } from './target.js';
 
 export const LOCKED: Target = {

@@ -1,13 +1,19 @@
-/** Makes inputs out of inputs: small hurts to valid bytes, parts of one in another, numbers at their bounds. */
+/**
+ * Input mutators of the fuzzer: small changes to valid bytes, splicing of two inputs, and boundary
+ * values.
+ */
 import type { Random } from '../../src/lib/environment.js';
 
-/** Larger inputs find nothing that smaller ones do not, but slowly. */
+/** Maximum input size. Larger inputs only slow the fuzzer down without finding more bugs. */
 export const INPUT_BYTES_MAX = 4_096;
 const HURTS_MAX = 4;
 
 type Hurt = (input: Uint8Array, random: Random, other: Uint8Array) => Uint8Array;
 
-/** What breaks readers: ends of ranges, signs of lengths, varints, text that is none. */
+/**
+ * Byte sequences that tend to break parsers: boundary values, negative lengths, long varints and
+ * invalid UTF-8.
+ */
 const MAGIC: readonly (readonly number[])[] = [
   [0],
   [0x7f],

@@ -1,16 +1,22 @@
-/** What a fuzzer needs of something that reads bytes which nobody vouches for. */
+/** A fuzz target: a parser of untrusted bytes, with the properties to check. */
 
 export interface Target {
   readonly name: string;
-  /** What it reads, and whose word the bytes are. */
+  /** Describes what the target parses and where the bytes come from. */
   readonly about: string;
-  /** Valid inputs to begin with: mutations of them get further than noise. */
+  /** Valid starting inputs. Their mutations reach deeper code than random bytes do. */
   readonly seeds: readonly Uint8Array[];
-  /** Throws when the reader does what it must not: throw, loop, accept what it then cannot write again. */
+  /**
+   * Throws if the parser misbehaves: it throws, loops, or accepts a value that it cannot encode
+   * again.
+   */
   readonly run: (input: Uint8Array) => void | Promise<void>;
 }
 
-/** Decoders of our own formats: total, and what they accept means one thing. */
+/**
+ * Builds a round-trip check for one of Rollcall's own formats: decoding never throws, and an
+ * accepted value encodes and decodes to the same value.
+ */
 export function roundTrip<T>(
   decode: (bytes: Uint8Array) => T | undefined,
   encode: (value: T) => Uint8Array,

@@ -1,7 +1,7 @@
 /**
- * Goal: no bytes, whoever wrote them, make a reader do anything but read or refuse. Method: seeded mutations of
- * valid inputs for each target, the same in every run; what once broke one, for ever; `node test/tools/fuzz.mjs` goes on,
- * guided by coverage, for as long as it is given.
+ * Tests that every decoder either accepts or cleanly rejects arbitrary bytes. Each target runs on
+ * seeded, reproducible mutations of valid inputs, and on the corpus of inputs that once caused a
+ * failure. For longer, coverage-guided fuzzing, run `node test/tools/fuzz.mjs`.
  */
 import { describe, expect, it } from 'vitest';
 import { readCorpus } from '../fuzz/corpus.js';

@@ -1,6 +1,7 @@
 /**
- * A member's own clock: its rate may change at any time, its wall time may be set to anything, and while its
- * machine is suspended its monotonic time stands still. Monotonic time never goes back.
+ * Simulated clock of a member. Its rate can change at any time, its wall time can be set to any
+ * value, and its monotonic time stops while the machine is suspended. Monotonic time never goes
+ * backwards.
  */
 
 import type { Clock, Time } from '../../src/lib/environment.js';
@@ -8,18 +9,23 @@ import { TIMER_MS_MAX } from '../../src/lib/time/system-clock.js';
 import type { SimProcess } from './process.js';
 import type { SeededRandom, World } from './world.js';
 
-/** By how much the rates of two clocks may differ, as share. */
+/** Maximum relative difference between the rates of any two clocks. */
 export const RATE_ERROR = 0.05;
 
 /**
- * `error` from -1 to 1. The bound is one of any two clocks, a slow client's and a fast leader's too: each is off the
- * world's time by half of it, or the two of them would differ by twice what anybody is promised anything for.
+ * Converts a drift `error` from -1 to 1 into a clock rate. `RATE_ERROR` bounds the difference
+ * between any two clocks, such as a slow client's and a fast leader's. Each clock therefore
+ * deviates from simulated time by at most half of it; otherwise two could differ by twice the drift
+ * that the guarantees allow.
  */
 export function rateOf(error: number): number {
   return (1 + RATE_ERROR) ** (error / 2);
 }
 
-/** Of a client's clock: a third are right, a third as wrong as may be. */
+/**
+ * Draws the rate of a client's clock. Roughly a third of the clocks are exact, and a third have the
+ * maximum drift.
+ */
 export function drawRate(random: SeededRandom): number {
   const off = random.pick([0, 0, -1, 1, (random.below(201) - 100) / 100]);
   return rateOf(off);
@@ -29,7 +35,7 @@ export class SimClock implements Clock {
   readonly #world: World;
   #rate = 1;
   #wallOffsetMs = 0;
-  /** Where the present rate began, in time of the world and in its own. */
+  /** Time at which the current rate took effect, in simulated time and in local time. */
   #sinceMs = 0;
   #ownMs = 0;
   #isSuspended = false;
@@ -51,7 +57,7 @@ export class SimClock implements Clock {
     return this.#world.wallMs() + this.#wallOffsetMs;
   }
 
-  /** `error` from -1 to 1: as share of the furthest. */
+  /** Sets the drift as a fraction of the maximum, from -1 to 1. */
   drift(error: number): void {
     this.#settle();
     this.#rate = rateOf(error);
@@ -78,10 +84,16 @@ export class SimClock implements Clock {
   }
 }
 
-/** Nothing ends by itself in a world: who keeps his process alive by a timer that rings after weeks needs none. */
+/**
+ * Intervals at least this long are not scheduled. They only serve to keep a process alive, and a
+ * simulated process never exits on its own.
+ */
 const NEVER_MS = TIMER_MS_MAX;
 
-/** Time as somebody has it whose process can be paused, and whose clock may be wrong. */
+/**
+ * Returns the clock and timers of a simulated process, which can be paused and whose clock may
+ * drift.
+ */
 export function timeOf(process: SimProcess, clock: Clock & { readonly rate: number }): Time {
   const own = (ms: number): number => Math.max(0, Math.ceil(ms)) / clock.rate;
   return {

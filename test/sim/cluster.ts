@@ -1,4 +1,7 @@
-/** The members of one run over their network, drawn from the swarm, and the list of what must not have been. */
+/**
+ * A simulated cluster: the members of one run and their network, configured from the swarm
+ * parameters, and the list of invariant violations found.
+ */
 
 import { formatEpochToken, initialEpoch } from '../../src/model/cluster-epoch.js';
 import { asClusterId, asMemberId, type ClusterId } from '../../src/model/ids.js';
@@ -13,7 +16,7 @@ import type { Swarm } from './swarm.js';
 import { Traffic } from './traffic.js';
 import { type SeededRandom, shuffled, type World } from './world.js';
 
-/** The one that takes the place of the first, with members of its own. */
+/** Cluster ID and first member number of the cluster that replaces the original one. */
 const OTHER = { clusterId: asClusterId('f'.repeat(32)), firstMember: 10 };
 
 export class Cluster implements SimCluster {
@@ -48,26 +51,32 @@ export class Cluster implements SimCluster {
     this.recorder = new Recorder(() => world.nowMs());
   }
 
-  /** Arrow: it is handed on alone. */
+  /** Records a violation. It is an arrow function because callers pass it around unbound. */
   readonly problem = (text: string): void => {
     this.problems.push(`${this.world.nowMs().toFixed(1)} ms: ${text}`);
   };
 
-  /** All, until it is decided who stays dead; without those that are removed, or rightly turned away. */
+  /**
+   * Members that are expected to run: all until `heal()` drops the permanently dead ones, except
+   * those that were removed or correctly rejected.
+   */
   get standing(): readonly SimMember[] {
     return this.#standing.filter(
       (sim) => !sim.isRemoved && !sim.isTurnedAway && !this.#waitsForPlace(sim),
     );
   }
 
-  /** The voter whose place it is to take came back while it learned: it waits for as long as that one lives. */
+  /**
+   * Returns true if the voter that a learner was to replace has come back. The learner then waits
+   * for as long as that voter is running.
+   */
   #waitsForPlace(newcomer: SimMember): boolean {
     const isBefore = ({ id, name, isServing }: SimMember) =>
       id !== newcomer.id && name === newcomer.name && isServing && !this.roster.isRemoved(id);
     return !newcomer.isServing && this.members.some(isBefore);
   }
 
-  /** Every state at the same place, and everyone up who is to be. */
+  /** True if all active members are running and at the same revision. */
   get isLevel(): boolean {
     const revisions = this.standing.map(({ member }) => member?.core.tree.revision);
     return new Set(revisions).size === 1 && revisions[0] !== undefined;
@@ -105,7 +114,10 @@ export class Cluster implements SimCluster {
     return sim;
   }
 
-  /** Every machine is lost with its disk. Others with the same addresses are to start a cluster that was never heard of. */
+  /**
+   * Destroys every machine and its disk, and creates the members of a brand-new cluster at the same
+   * addresses.
+   */
   replace(how: 'kill' | 'power'): void {
     this.world.count('cluster replaced');
     const { members, history } = this;
@@ -121,9 +133,10 @@ export class Cluster implements SimCluster {
     for (const listener of this.#replaceListeners) listener();
   }
 
-  /** From here on the others are dead, and so is the machine of each. As many stay as can still agree. */
+  /** Powers off as many members as possible for the rest of the run, while keeping a quorum. */
   leaveDead(random: SeededRandom): void {
-    // Who loses a voter while another is being removed may need two of two, and no guard can foresee that.
+    // Losing a voter while another is being removed may leave a quorum of two out of two, which no
+    // guard can foresee.
     if (this.changesAsked > 0) return;
     const suspects = this.suspects();
     const spare = this.members.filter(({ isOut }) => !isOut);
@@ -139,7 +152,7 @@ export class Cluster implements SimCluster {
     }
   }
 
-  /** Between members that are well everything takes long. */
+  /** Adds high latency to all links between healthy members. */
   slowDown(): void {
     this.#links.busy();
   }

@@ -1,6 +1,7 @@
 /**
- * A cluster whose disks go bad, in virtual time: bits flip in logs and states of members that are down,
- * while someone writes to the others. It watches at every step that leaders and states never contradict.
+ * Test harness for disk corruption, in virtual time. Flips bits in the logs and state databases of
+ * stopped members while writes go to the others. After every step it checks that no term has two
+ * leaders and no revision has two digests.
  */
 import { encodeBody } from '../../src/codec/command.js';
 import type { LogEvent } from '../../src/lib/environment.js';
@@ -42,12 +43,15 @@ export class DamagedCluster {
   members: readonly SimMember[];
   readonly acknowledged: string[] = [];
   readonly problems: string[] = [];
-  /** Warnings and errors of all members. */
+  /** Warnings and errors logged by all members. */
   readonly said: Said[] = [];
   readonly #create: (id: MemberId, name: string) => SimMember;
   readonly #leaders = new Map<number, string>();
   readonly #digests = new Map<number, string>();
-  /** What they hold is known to be wrong, until they were fenced so many times. */
+  /**
+   * Members whose state was deliberately corrupted, with the fencing count at which they are
+   * considered repaired.
+   */
   readonly #diverged = new Map<SimMember, number>();
   #writes = 0;
   #added = 0;
@@ -78,7 +82,7 @@ export class DamagedCluster {
     return cluster;
   }
 
-  /** One that was never here, on an empty disk. It is to be started, and to join. */
+  /** Creates a new member with an empty disk. The caller must start it and make it join. */
   add(name: string): SimMember {
     const id = asMemberId((++this.#added).toString(16).padStart(16, '0'));
     const newcomer = this.#create(id, name);
@@ -86,7 +90,7 @@ export class DamagedCluster {
     return newcomer;
   }
 
-  /** Those that are not out for good. */
+  /** Members that are not permanently down. */
   get standing(): readonly SimMember[] {
     return this.members.filter(({ isOut }) => !isOut);
   }
@@ -99,7 +103,7 @@ export class DamagedCluster {
     await this.world.run(ms, () => this.#check());
   }
 
-  /** What takes virtual time, outside of any member. */
+  /** Advances virtual time until the promise settles. For work that runs outside any member. */
   async settled<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false;
     const settle = () => {
@@ -118,7 +122,9 @@ export class DamagedCluster {
     }
   }
 
-  /** Its state is wrong from now on, and only the others can tell. */
+  /**
+   * Corrupts the member's state so that only a digest comparison with other members can detect it.
+   */
   async diverge(sim: SimMember): Promise<void> {
     const name = await stateName(this, sim);
     const change = async () => divergeState(await sim.machine.states.open(name, 'existing'));
@@ -126,7 +132,10 @@ export class DamagedCluster {
     this.#diverged.set(sim, sim.fencings + 1);
   }
 
-  /** Fenced, or given the whole state anew before it was compared. */
+  /**
+   * Waits until the diverged member has been fenced, or has received a full snapshot before any
+   * digest comparison.
+   */
   async untilRight(sim: SimMember, withinMs: number): Promise<void> {
     const isEqual = () => {
       const trees = this.members.flatMap(({ member }) => (member ? [member.core.tree] : []));
@@ -138,7 +147,7 @@ export class DamagedCluster {
     this.#diverged.delete(sim);
   }
 
-  /** Writes through members that are up, 50 a second. */
+  /** Sends writes to random running members, at 50 per second. */
   async write(count: number): Promise<void> {
     for (let i = 0; i < count; i++) {
       const up = this.members.filter(({ member }) => member?.core.parts.quarantine.isOn === false);
@@ -159,7 +168,7 @@ export class DamagedCluster {
       if (tree.get(path) === undefined) this.problems.push(`${path} was acknowledged and is lost`);
   }
 
-  /** One request at that member, and what came of it. */
+  /** Sends one read to the member and returns the response. */
   async ask(at: SimMember): Promise<Delivery | undefined> {
     let answer: Delivery | undefined;
     const deliver = (batch: readonly Delivery[]) => {
@@ -177,7 +186,7 @@ export class DamagedCluster {
     return answer;
   }
 
-  /** One change there, and what came of it. */
+  /** Sends one write to the member and returns the response. */
   async change(at: SimMember): Promise<Delivery | undefined> {
     let answer: Delivery | undefined;
     this.#writeAt(at, (delivery) => {
@@ -228,18 +237,21 @@ export class DamagedCluster {
   }
 }
 
-/** The oldest part of a member's log, in a frame that others follow. */
+/** Flips a bit in the member's oldest log segment, in a frame that is not the last. */
 export async function flipLog(cluster: DamagedCluster, sim: SimMember, share = 0.5): Promise<void> {
   const [name] = await logNames(cluster, sim);
   const bytes = sim.machine.disk.contents(name!);
   const used = bytes.findLastIndex((byte) => byte !== 0);
-  // What pads a frame belongs to nothing.
+  // Skip zero bytes, because frame padding is not covered by any checksum.
   const at = bytes.findIndex((byte, i) => byte !== 0 && i >= used * share);
   bytes[at]! ^= 4;
   sim.machine.disk.overwrite(name!, bytes);
 }
 
-/** The head of the newest frame, wherever in the last few sectors it begins, which alone may name the latest vote. */
+/**
+ * Corrupts the header of the newest log frame, which may hold the only record of the latest vote.
+ * Flips a bit in each of the last few sectors, since the frame may begin in any of them.
+ */
 export async function flipLastFrame(cluster: DamagedCluster, sim: SimMember): Promise<void> {
   const name = (await logNames(cluster, sim)).at(-1)!;
   const bytes = sim.machine.disk.contents(name);
@@ -249,7 +261,10 @@ export async function flipLastFrame(cluster: DamagedCluster, sim: SimMember): Pr
   sim.machine.disk.overwrite(name, bytes);
 }
 
-/** In the frame that holds the entry, wherever this member has it; false: it has it no more. */
+/**
+ * Flips a bit in the log frame that holds the entry. Returns false if the member no longer has the
+ * entry.
+ */
 export function flipEntry({ id, machine }: SimMember, index: number): boolean {
   for (const name of machine.disk.names) {
     const number = parseSegmentName(name);
@@ -280,7 +295,7 @@ function frameOf(bytes: Uint8Array, seed: number, index: number): number | undef
   return undefined;
 }
 
-/** One bit of one row. */
+/** Flips one bit in a row of the member's state database. */
 export async function flipState(cluster: DamagedCluster, sim: SimMember): Promise<void> {
   const name = await stateName(cluster, sim);
   const change = async (): Promise<void> => {
@@ -295,7 +310,7 @@ export async function flipState(cluster: DamagedCluster, sim: SimMember): Promis
   await cluster.settled(change());
 }
 
-/** The state's directory cannot be opened any more. */
+/** Damages the member's state directory so that it cannot be opened. */
 export async function spoilState(cluster: DamagedCluster, sim: SimMember): Promise<void> {
   sim.machine.states.damage(await stateName(cluster, sim));
 }
@@ -309,7 +324,7 @@ export interface DiskCopy {
   readonly states: readonly (readonly [name: string, rows: readonly Row[]])[];
 }
 
-/** Of a member that is down. */
+/** Copies the disk of a stopped member. */
 export function copyDisk({ machine: { disk, states } }: SimMember): DiskCopy {
   return {
     files: disk.names.map((name) => [name, disk.contents(name)]),
@@ -317,7 +332,7 @@ export function copyDisk({ machine: { disk, states } }: SimMember): DiskCopy {
   };
 }
 
-/** While it is down: as from a backup, nothing that is newer stays. */
+/** Restores a stopped member's disk from a copy, as from a backup. All newer data is lost. */
 export async function putBack(
   cluster: DamagedCluster,
   { machine: { disk, states } }: SimMember,

@@ -1,6 +1,7 @@
 /**
- * What each directed link between members does to frames: delay with a floor and a long tail, loss, copies that
- * come later, and frames that overtake. Links of one seed may differ from each other as much as seeds do.
+ * Fault model of each directed link between members: latency with a minimum and a long tail, loss,
+ * delayed duplicates and reordering. The links of one seed can differ from each other as much as
+ * those of different seeds.
  */
 
 import type { MemberId } from '../../src/model/ids.js';
@@ -16,11 +17,11 @@ const CALM: LinkTerms = {
   overtake: 0,
   silentDeath: 0,
 };
-/** Everybody takes long to come to what was sent. */
+/** A lossless link with high latency, as between overloaded machines. */
 const BUSY: LinkTerms = { ...CALM, floorMs: 1, meanMs: 40 };
-/** The longest delay, in means. */
+/** Maximum delay, as a multiple of the mean delay. */
 const TAIL = 20;
-/** How much later a copy comes, in means. */
+/** Extra delay of a duplicate frame, as a multiple of the mean delay. */
 const COPY_LATER = 10;
 const FINE = 1_000_000;
 
@@ -29,22 +30,22 @@ export class Links implements NetworkPolicy {
   readonly #terms: LinkTerms;
   readonly #differ: boolean;
   readonly #links = new Map<string, { readonly terms: LinkTerms; readonly random: SeededRandom }>();
-  /** In place of what was drawn. */
+  /** If set, replaces the randomly drawn config of every link. */
   #now: LinkTerms | undefined;
 
-  /** `differ`: each link draws terms of its own, and those here mean nothing. */
+  /** If `isPerLink` is true, each link draws its own config and `config` is ignored. */
   constructor(world: World, terms: LinkTerms, differ: boolean) {
     this.#world = world;
     this.#terms = terms;
     this.#differ = differ;
   }
 
-  /** All is well from here on. */
+  /** Makes all links fast and reliable from now on. */
   calm(): void {
     this.#now = CALM;
   }
 
-  /** Nothing is lost, but all is late. */
+  /** Makes all links lossless but slow from now on. */
   busy(): void {
     this.#now = BUSY;
   }

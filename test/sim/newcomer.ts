@@ -1,7 +1,7 @@
 /**
- * What the process of a member does that joins a running cluster, in each of its lives: unless it votes already, it asks
- * others to let it in until it is settled, and opens no door to clients before. A member that is reached may be anyone,
- * as with a list of addresses.
+ * Simulates the join procedure that a new member runs on every boot. Unless it is already a voter,
+ * it sends join requests until it has joined, and opens no client listeners before then. Each
+ * request goes to a random member, as with a list of join addresses.
  */
 import { RollcallError } from '../../src/model/errors.js';
 import type { MembershipResponse } from '../../src/model/membership.js';
@@ -12,7 +12,7 @@ import type { SeededRandom } from './world.js';
 const ASK_EVERY_MS = 100;
 const GIVEN_UP_MS = 3_000;
 
-/** Before its first start. */
+/** Makes the member run the join procedure on every boot. Call it before the first start. */
 export function joinOnStart(cluster: SimCluster, sim: SimMember): void {
   const random = cluster.world.stream(`newcomer ${sim.id}`);
   sim.onLife((life) => new Joining({ cluster, sim, life, random }));
@@ -75,7 +75,7 @@ class Joining {
     const { isSettled, code, text } = answer;
     this.#askedAtMs = Number.NEGATIVE_INFINITY;
     if (isSettled) return this.#settled();
-    // Another newcomer knows no better.
+    // Ignore UNAVAILABLE and NO_QUORUM, which may come from another member that has not joined yet.
     if (code !== 'UNAVAILABLE' && code !== 'NO_QUORUM') sim.told = answer;
     if (code === 'REMOVED') sim.fail(new RollcallError('REMOVED', text));
   }

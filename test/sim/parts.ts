@@ -1,4 +1,7 @@
-/** How the parts of one simulated run see each other: who uses the cluster, who disturbs it, who watches it. */
+/**
+ * Interfaces between the parts of a simulation run: the cluster, its clients, the fault injectors
+ * (nemeses) and the checkers.
+ */
 
 import type { MemberId } from '../../src/model/ids.js';
 import type { Configuration } from '../../src/model/raft-log.js';
@@ -10,16 +13,19 @@ import type { Swarm } from './swarm.js';
 import type { Traffic } from './traffic.js';
 import type { SeededRandom, World } from './world.js';
 
-/** One whose place another has taken. */
+/** A cluster that another one has replaced during the run. */
 export interface FormerCluster {
   readonly members: readonly SimMember[];
   readonly history: string;
   readonly endedMs: number;
 }
 
-/** What the log says of who the members are. */
+/** Cluster membership according to the Raft log. */
 export interface Roster {
-  /** Whether these can decide, whichever of the changes under way comes to hold. */
+  /**
+   * Returns true if these members form a quorum, whichever of the pending configuration changes
+   * takes effect.
+   */
   isQuorum(ids: ReadonlySet<MemberId>): boolean;
   isRemoved(id: MemberId): boolean;
 }
@@ -27,82 +33,96 @@ export interface Roster {
 export interface SimCluster {
   readonly world: World;
   readonly swarm: Swarm;
-  /** Others, once the cluster is replaced. */
+  /** The current members. Replacing the cluster replaces all of them. */
   readonly members: readonly SimMember[];
   readonly founders: Configuration;
-  /** One that was never here, on an empty disk: when it is started, it joins. */
+  /** Adds a new member with an empty disk. It joins the cluster when it is started. */
   add(name: string): SimMember;
-  /** Told of each, before it starts. */
+  /** Registers a listener that is called for each added member, before it starts. */
   onAdded(listener: (sim: SimMember) => void): void;
-  /** Set by whoever looks into the members' logs. */
+  /** Set by the checker that inspects the members' logs. */
   roster: Roster;
-  /** The token that members give with their revisions. */
+  /** The cluster epoch token that members return with their revisions. */
   readonly history: string;
   /** Set once the cluster is replaced. */
   readonly former: FormerCluster | undefined;
-  /** Told when other members have taken the places of the former, before they start. */
+  /**
+   * Registers a listener that is called when the cluster is replaced, before the new members start.
+   */
   onReplaced(listener: () => void): void;
   readonly network: MemoryNetwork;
-  /** What passed between members lately. */
+  /** Recent frames between members. */
   readonly traffic: Traffic;
-  /** What clients see. */
+  /** Records what clients observe. */
   readonly recorder: Recorder;
-  /** Something that must not be, told at once. */
+  /** Reports an invariant violation immediately. */
   readonly problem: Problem;
-  /** Those that must be well in the end: all, until it is decided that the others stay dead for ever. */
+  /** Members that must be healthy at the end of the run: all except those left permanently down. */
   readonly standing: readonly SimMember[];
-  /** Those whose disks may hold less than they promised; set by whoever damages disks. */
+  /** Returns the members whose disks may have lost acknowledged data. Set by the disk nemesis. */
   suspects: () => readonly SimMember[];
-  /** Changes of the members that operators wait for: each may still come to hold. */
+  /** Number of operator membership changes that await a response. Each may still take effect. */
   changesAsked: number;
 }
 
-/** A client of any kind, with a life of its own from `start` on. */
+/** A simulated client program of any kind. It runs on its own once started. */
 export interface SimProgram {
   readonly name: string;
   start(): void;
-  /** Its process ends: its connection is closed, or vanishes with its machine. */
+  /** Kills the program. Its connection is closed, or vanishes along with its machine. */
   die(): void;
-  /** Nothing new is begun; what is open is brought to its end. */
+  /** Stops starting new operations and lets pending ones finish. */
   drain(): void;
-  /** Dead, or over by itself: another may take its place. */
+  /** True once the program was killed or has exited, so that another may replace it. */
   readonly isGone: boolean;
-  /** At the end of the run, after healing: what must not be, in words. */
+  /** Returns descriptions of the violations found at the end of the run, after healing. */
   problems(): readonly string[];
 }
 
-/** One kind of client program. Made before any member starts. */
+/** A factory for one kind of client program. It is created before any member starts. */
 export interface Fleet {
   readonly name: string;
-  /** Persistent nodes that its programs work below, parents first: they are there before any program starts. */
+  /**
+   * Persistent nodes under which the programs work, parents first. They are created before any
+   * program starts.
+   */
   readonly paths: readonly string[];
-  /** A new program each time; `random` is its own. */
+  /** Creates a new program with its own random stream. */
   create(name: string, random: SeededRandom): SimProgram;
-  /** What it knows of its own programs, held against the members. */
+  /** Checks that compare what the fleet's programs observed with the members' state. */
   readonly checks: readonly StepCheck[];
 }
 
 export type FleetFactory = (cluster: SimCluster, random: SeededRandom) => Fleet;
 
-/** A kind of fault: it acts by itself from `start` on, until what that answers is called; then all is well again. */
+/**
+ * A fault injector, named as in Jepsen. `start()` begins injecting faults and returns a function
+ * that stops and heals them.
+ */
 export interface Nemesis {
   start(): () => void;
 }
 
-/** Made before any member starts. Draws from a stream of its own how bad it is; undefined: this seed goes without. */
+/**
+ * Creates a nemesis before any member starts, drawing its severity from its own random stream.
+ * Returns undefined if this seed does not use it.
+ */
 export type NemesisFactory = (cluster: SimCluster, random: SeededRandom) => Nemesis | undefined;
 
-/** Looks inside at every step. */
+/** A white-box invariant check that inspects the members after every step. */
 export interface StepCheck {
-  /** After every event. */
+  /** Called after every simulation event. */
   step(): void;
-  /** After healing and draining. */
+  /** Called once, after the faults have healed and the clients have drained. */
   final(healedAtMs: number): void;
 }
 
 export type StepCheckFactory = (cluster: SimCluster) => StepCheck;
 
-/** Before any member starts; what it answers tells the truth at the end of the run. */
+/**
+ * Attaches to the cluster before any member starts. The returned function yields the ground truth
+ * at the end of the run.
+ */
 export type TruthTap = (cluster: SimCluster) => () => GroundTruth;
 
 export type Problem = (text: string) => void;

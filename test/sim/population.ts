@@ -1,4 +1,7 @@
-/** The client programs of one run: how many there are at once, that some die, and that others take their place. */
+/**
+ * Manages the client programs of one fleet: keeps the target number running, kills some at random,
+ * and starts replacements.
+ */
 import type { Fleet, SimCluster, SimProgram } from './parts.js';
 import type { Clients } from './swarm.js';
 import type { SeededRandom } from './world.js';
@@ -19,7 +22,7 @@ export class Population {
     this.#random = cluster.world.stream(`population ${fleet.name}`);
   }
 
-  /** Those that are missing begin. Answers how to stop replacing. */
+  /** Starts programs up to the target number. Returns a function that stops replacing them. */
   start(): () => void {
     for (let i = this.#active.length; i < this.#terms.atOnce; i++) this.#add();
     return this.#cluster.world.every(REPLACE_EVERY_MS, () => this.#replace());

@@ -1,6 +1,6 @@
 /**
- * The process that a member runs in: it can be stopped for a while, as by SIGSTOP or a paused machine. What
- * happens to it meanwhile waits and comes over it when it goes on.
+ * A simulated OS process. It can be paused, as by SIGSTOP or a suspended machine. Tasks that arrive
+ * during a pause are queued and run when it resumes.
  */
 import type { World } from './world.js';
 
@@ -19,7 +19,10 @@ export class SimProcess {
     return this.#isPaused;
   }
 
-  /** Everything that reaches the process goes through here. */
+  /**
+   * Runs a task in the process, or queues it while the process is paused. All input must go through
+   * here.
+   */
   run(task: () => void): void {
     if (this.#isDead) return;
     if (this.#isPaused || this.#waiting.length > 0) this.#waiting.push(task);
@@ -35,7 +38,10 @@ export class SimProcess {
     this.#world.schedule(0, () => this.#goOn());
   }
 
-  /** One thing an event; what comes meanwhile lines up behind, as on a connection. */
+  /**
+   * Runs one queued task per simulation event. New tasks queue behind the backlog, which preserves
+   * order as on a connection.
+   */
   #goOn(): void {
     if (this.#isPaused) return;
     this.#waiting.shift()?.();
@@ -49,7 +55,7 @@ export class SimProcess {
     this.#turns.clear();
   }
 
-  /** Rejects when the process dies first. */
+  /** Resolves when the process next gets to run. Rejects if it dies first. */
   turn(): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.#isDead) reject(new Error('the process is dead'));
@@ -66,7 +72,7 @@ export class SimProcess {
     this.#world.schedule(delayMs, () => this.run(task));
   }
 
-  /** Late ticks are not made up for. */
+  /** Runs a task periodically and returns a function that stops it. Missed ticks are skipped. */
   every(intervalMs: number, task: () => void): () => void {
     let isStopped = false;
     const again = () => {

@@ -1,8 +1,8 @@
-/** Some seeds of the simulator as one test; files that call this run side by side. */
+/** Runs a range of simulator seeds as one test. Test files that use it run in parallel. */
 import { expect, test } from 'vitest';
 import { RUN, runSeed } from './run.js';
 
-/** So that a range that does nothing is no success. */
+/** Minimum average number of log entries per seed, so that runs that do nothing cannot pass. */
 const ENTRIES_MIN = 50;
 const PROBLEMS_SHOWN = 5;
 
@@ -33,7 +33,7 @@ export function testDeterminism(seeds: readonly number[]): void {
   });
 }
 
-/** Seeds have 32 bits. */
+/** Returns `count` consecutive seeds, wrapping around at 32 bits. */
 export function range(first: number, count: number): readonly number[] {
   return Array.from({ length: count }, (_, i) => (first + i) >>> 0);
 }

@@ -1,6 +1,7 @@
 /**
- * One run from one seed: the seed draws the faults, the timings and the load; a phase with all faults is
- * followed by healing, after which the cluster must converge in bounded virtual time.
+ * Runs one deterministic simulation. The seed determines the faults, timings and load. A phase with
+ * all faults is followed by healing, after which the cluster must converge within bounded virtual
+ * time.
  */
 import { encodeBody } from '../../src/codec/command.js';
 import { sliceHistoryForEra } from './checkers/eras.js';
@@ -35,20 +36,34 @@ export interface RunOptions {
   readonly healedMs: number;
 }
 
-/** Long enough for elections, countdowns at full and whatever is open to come to an end after healing. */
+/**
+ * Default phase durations. The healed phase is long enough for elections, full session timeouts and
+ * pending operations to complete.
+ */
 export const RUN = { faultyMs: 6_000, healedMs: 4_500 };
-/** Links may lose and clog much from the start. */
+/**
+ * Number of bootstrap attempts. It is high because links may be very lossy and slow from the start.
+ */
 const FOUNDING_TRIES = 100;
 const FOUNDING_TRY_MS = 200;
-/** Starts, elections, and a state fetched from a leader that first lets its own be compared. */
+/**
+ * Time allowed for a leader to emerge after healing. It covers restarts, elections, and fetching a
+ * snapshot from a leader that first has its own digest verified.
+ */
 const LED_WITHIN_MS = 6_000;
-/** The dead one is silent for long enough, its successor learns, and takes its place. */
+/**
+ * Time allowed for a replacement: the dead member must be unreachable for long enough, then its
+ * successor catches up as a learner and takes its place.
+ */
 const JOINED_WITHIN_MS = 10_000;
 const CALM_MS = 1_500;
-/** Until the suspects that were held after an outage must be unlisted. */
+/** Extra time until the suspects held after an outage must have been unlisted. */
 const HOLDS_MS = 2_000;
 const STANDSTILLS_MS = 12_000;
-/** Where there was a cluster, there is none for so long at most; and its successor's members start so far apart. */
+/**
+ * Maximum time without any cluster during a replacement, and maximum delay between the starts of
+ * the new members.
+ */
 const GONE_MS_MAX = 4_000;
 const APART_MS_MAX = 600;
 
@@ -64,7 +79,10 @@ class Simulation {
   readonly #fleets: readonly Fleet[];
   readonly #populations: readonly Population[];
   readonly #trace: StepCheck;
-  /** Of the cluster that stands there now, as its faults are. */
+  /**
+   * White-box checks of the current cluster. Like the nemeses, they are recreated when the cluster
+   * is replaced.
+   */
   #inside: readonly StepCheck[];
   #nemeses: readonly Nemesis[];
 
@@ -91,7 +109,8 @@ class Simulation {
   }
 
   #createNemeses(purpose: string): readonly Nemesis[] {
-    // Who knows what damaged disks still hold, counts on members that stay.
+    // Disk faults and membership changes exclude each other, because the fault atlas assumes a
+    // fixed set of members.
     const without = this.#swarm.changesMembers ? 'disk faults' : 'members';
     return NEMESES.filter(([name]) => name !== without).flatMap(
       ([name, create]) => create(this.#cluster, this.#world.stream(`${purpose} ${name}`)) ?? [],
@@ -112,13 +131,16 @@ class Simulation {
     const programs = this.#populations.flatMap((population) => population.programs);
     for (const program of programs) program.drain();
     await this.#pass(CALM_MS + (this.#swarm.clients.has('outages') ? HOLDS_MS : 0));
-    // What is on its way to a member arrives.
+    // Let in-flight messages reach the members.
     for (let i = 0; i < 40 && !this.#cluster.isLevel; i++) await this.#pass(20);
     this.#judge(healedAtMs);
     return this.#result();
   }
 
-  /** Nothing else is wrong then: whoever writes nothing is held up by his own client. */
+  /**
+   * Runs the overload phase with all other faults healed, so that a writer that makes no progress
+   * must be blocked by its own client.
+   */
   async #standStill(): Promise<void> {
     this.#cluster.heal();
     await this.#led();
@@ -130,7 +152,10 @@ class Simulation {
     stop();
   }
 
-  /** Faults are over; all is well from when no client's machine stands still and somebody can lead again, which must be soon. */
+  /**
+   * After the faults end, waits until no client is paused and a leader is ready, which must happen
+   * soon. Returns that time, from which the cluster counts as healed.
+   */
   async #led(): Promise<number> {
     const stillMs = clientNetOf(this.#cluster).stillUntilMs - this.#world.nowMs();
     if (stillMs > 0) await this.#pass(stillMs);
@@ -142,7 +167,10 @@ class Simulation {
     return this.#world.nowMs();
   }
 
-  /** Newcomers are let in, or rightly turned away, and who was removed has heard of it. */
+  /**
+   * Waits until joining members have been admitted or correctly rejected, and removed members have
+   * been notified.
+   */
   async #joined(): Promise<void> {
     const dueMs = this.#world.nowMs() + JOINED_WITHIN_MS;
     const isJoined = () =>
@@ -165,7 +193,10 @@ class Simulation {
         problem(`${rule}: ${text}`);
   }
 
-  /** Its clients find another cluster where theirs was, while their ways are disturbed; then all faults strike that. */
+  /**
+   * Replaces the cluster with a new one at the same addresses while client network faults are
+   * active, then runs the fault phase against it.
+   */
   async #replaced(): Promise<void> {
     const [cluster, random] = [this.#cluster, this.#world.stream('successor')];
     cluster.replace(random.pick(['kill', 'power']));
@@ -182,7 +213,7 @@ class Simulation {
     await this.#disturbed();
   }
 
-  /** All faults, and the programs at work. */
+  /** Runs the client programs with all nemeses active. */
   async #disturbed(): Promise<void> {
     const stops = this.#populations.map((population) => population.start());
     for (const nemesis of this.#nemeses) stops.push(nemesis.start());
@@ -197,7 +228,7 @@ class Simulation {
     });
   }
 
-  /** A leader, and the parents that clients create below. */
+  /** Waits for a leader, and creates the parent nodes that the clients need. */
   async #found(): Promise<void> {
     const paths = [...new Set(this.#fleets.flatMap(({ paths }) => paths))];
     for (let i = 0; i < FOUNDING_TRIES; i++) {

@@ -1,7 +1,7 @@
 /**
- * One member in virtual time: the production `Member`, log and checkpoint code over disks and a network in
- * memory. It can lose its power (un-synced bytes are kept, lost or torn), be killed, be stopped for a while,
- * and start again. Its clock runs at a rate of its own.
+ * A simulated member in virtual time: the production `Member`, log and checkpoint code on an
+ * in-memory disk and network. It can lose power (unsynced bytes are kept, lost or torn), be killed,
+ * be paused, and restart. Its clock runs at its own rate.
  */
 
 import type { Logger } from '../../src/lib/environment.js';
@@ -32,7 +32,7 @@ import type { SeededRandom, World } from './world.js';
 
 export const CLUSTER_ID = asClusterId('c'.repeat(32));
 
-/** Small, so that segments change often. */
+/** Small storage sizes, so that log segments rotate often. */
 const STORAGE_SIZES: StorageSizes = { segmentBytes: 16 * 1024, allocateBytes: 4 * 1024 };
 
 const say = (fields: object, message: string) => console.log(message, fields);
@@ -53,24 +53,29 @@ export interface SimMemberOptions {
   readonly raftLimits?: RaftLimits;
   readonly storage?: StorageSizes;
   readonly logger?: Logger;
-  /** It opens no doors by itself: whoever lets it join tells it to. */
+  /**
+   * If true, the member does not open its client listeners on startup. The join procedure calls
+   * `serve()` once it has joined.
+   */
   readonly joins?: boolean;
 }
 
-/** One life of a member, from the end of its start on. */
+/**
+ * One boot of a member: the running `Member` and its process, available once startup has finished.
+ */
 export interface Life {
   readonly member: Member;
   readonly process: SimProcess;
 }
 
-/** What stands between a member and its ports, to see what passes. */
+/** Wraps a member's transport or log, so that checkers can observe what passes through. */
 export interface Decorator {
   transport?(transport: Transport, sim: SimMember): Transport;
-  /** Each time that a log is opened, also in quarantine. */
+  /** Called each time a log is opened, including in quarantine. */
   log?(opened: OpenedLog, sim: SimMember): OpenedLog;
 }
 
-/** A client's connection. What it sends to a process that is stopped waits there. */
+/** A client connection to the member. Requests to a paused process are queued. */
 export interface Connection {
   use(task: (attachment: Attachment) => void): void;
 }
@@ -85,23 +90,29 @@ export class SimMember {
   readonly #states: MemoryStateDatabases;
   #process: SimProcess;
   #isStarted = false;
-  /** undefined while down or starting. */
+  /** The running member, or undefined while it is down or starting. */
   member: Member | undefined;
-  /** The member stopped itself: always a finding. */
+  /** The unexpected error with which the member stopped itself. It always indicates a bug. */
   failure: Error | undefined;
-  /** Times that its state was found to be wrong. */
+  /** Number of times that the member fenced itself because its state was found to be wrong. */
   fencings = 0;
-  /** Whether a fault that was put into its disk explains why it stopped: then its process just ends. */
+  /**
+   * Returns true if an injected fault explains the error. The process then exits without a
+   * violation.
+   */
   excuses: (error: Error) => boolean = () => false;
-  /** The newest cluster version that the build of its next life knows. */
+  /** Highest cluster version that the member's build supports, from its next boot on. */
   maxSupportedVersion: number;
-  /** Somebody damages its disk now and then. */
+  /** True if a nemesis may damage this member's disk. */
   mayBeDamaged = false;
-  /** Its disk has lost what it needs to come back under its id: dead for the rest of the run. */
+  /**
+   * True if the member stays down for the rest of the run, for example because its disk lost what
+   * it needs to rejoin under its ID.
+   */
   isOut = false;
-  /** It was told that it is a member no more, and its process has ended. */
+  /** True if the member was notified of its removal and its process has exited. */
   isRemoved = false;
-  /** What it was told last when it asked to join; undefined once it is settled. */
+  /** The last response to its join request, or undefined once it has joined. */
   told: MembershipResponse | undefined;
   #syncsFromMs = 0;
   #diskDelayMsMax: number;
@@ -114,7 +125,7 @@ export class SimMember {
 
   constructor(options: SimMemberOptions) {
     const { world, clusterId = CLUSTER_ID } = options;
-    // Whoever stands in its place in another cluster has luck of its own.
+    // A member with the same name in a replacement cluster gets its own random streams.
     const own = clusterId === CLUSTER_ID ? options.name : `${options.name} of ${clusterId}`;
     this.#diskDelayMsMax = options.diskDelayMsMax;
     this.id = options.id;
@@ -135,7 +146,7 @@ export class SimMember {
     this.#states = new MemoryStateDatabases({ schedule });
   }
 
-  /** What it finds when it starts: for damage, while it is down. */
+  /** The member's disk and state databases, exposed for injecting damage while it is down. */
   get machine(): { readonly disk: MemoryDisk; readonly states: MemoryStateDatabases } {
     return { disk: this.#disk, states: this.#states };
   }
@@ -144,17 +155,23 @@ export class SimMember {
     return this.member !== undefined;
   }
 
-  /** Clients may come. */
+  /** True if the member accepts clients. */
   get isServing(): boolean {
     return this.member !== undefined && this.#serving === this.member;
   }
 
-  /** By an operator's wish, or because another of its name lives. */
+  /**
+   * True if the join was rejected, by an operator's decision or because a live member has the same
+   * name.
+   */
   get isTurnedAway(): boolean {
     return this.told?.code === 'DENIED' || this.told?.code === 'ID_IN_USE';
   }
 
-  /** A newcomer's is its own: whoever had its name may come back. */
+  /**
+   * A joining member gets a unique peer address, because the previous member with its name may come
+   * back.
+   */
   get peerAddress(): string {
     return `${this.name}:${this.#options.joins === true ? Number.parseInt(this.id.slice(-3), 16) : 1}`;
   }
@@ -171,22 +188,24 @@ export class SimMember {
     return this.#options.raftLimits ?? RAFT_LIMITS_DEFAULT;
   }
 
-  /** Before the first start. */
+  /** Adds a decorator. Call it before the first start. */
   decorate(decorator: Decorator): void {
     this.#decorators.push(decorator);
   }
 
-  /** Told whenever its process ends, or its machine. */
+  /**
+   * Registers a listener that is called whenever the process is killed or the machine loses power.
+   */
   onDeath(listener: (how: 'kill' | 'power') => void): void {
     this.#deathListeners.push(listener);
   }
 
-  /** Told of every life when it begins. */
+  /** Registers a listener that is called after each boot. */
   onLife(listener: (life: Life) => void): void {
     this.#lifeListeners.push(listener);
   }
 
-  /** Told of every life when its doors open. */
+  /** Registers a listener that is called on each boot, when the member starts serving clients. */
   onDoors(listener: (life: Life) => void): void {
     this.#doorListeners.push(listener);
   }
@@ -196,12 +215,15 @@ export class SimMember {
     for (const listener of this.#doorListeners) listener(life);
   }
 
-  /** Asks there; nothing comes of it while nobody is. */
+  /** Sends a membership change to this member. There is no response if it is down. */
   changeMembers(request: MembershipRequest, answer: (answer: MembershipResponse) => void): void {
     this.#process.run(() => this.member?.changeMembers(request, 3_000, answer));
   }
 
-  /** As if its process had ended by itself. */
+  /**
+   * Handles a fatal error of the member: exits if the error is expected, otherwise records it as a
+   * failure.
+   */
   fail(error: Error): void {
     if (this.excuses(error)) this.stop('kill');
     else this.failure = error;
@@ -217,7 +239,7 @@ export class SimMember {
     });
   }
 
-  /** The process dies; with `power`, the machine too. */
+  /** Kills the process. With `power`, the machine also loses its unsynced data. */
   stop(how: 'kill' | 'power'): void {
     this.#isStarted = false;
     this.#process.kill();
@@ -236,7 +258,10 @@ export class SimMember {
     }
   }
 
-  /** No sync that begins meanwhile ends before this is over. */
+  /**
+   * Stalls the disk: an fsync that starts within `forMs` does not complete before that time is
+   * over.
+   */
   stallDisk(forMs: number): void {
     this.#syncsFromMs = this.#options.world.nowMs() + forMs;
   }
@@ -246,7 +271,9 @@ export class SimMember {
     return Math.max(0, this.#syncsFromMs - this.#options.world.nowMs());
   }
 
-  /** Stands still for a while, unless it does already; a machine that is suspended, with its clock. */
+  /**
+   * Pauses the process, unless it is already paused. Suspending the machine also stops its clock.
+   */
   pause(forMs: number, what: 'process' | 'machine' = 'process'): void {
     const process = this.#process;
     if (process.isPaused || !this.#isStarted) return;
@@ -257,7 +284,7 @@ export class SimMember {
     });
   }
 
-  /** Its disk is quick from here on, and not stalled. */
+  /** Makes the disk fast from now on and ends any stall. */
   calmDisk(): void {
     this.#diskDelayMsMax = Math.min(this.#diskDelayMsMax, 1);
     this.#syncsFromMs = 0;
@@ -331,7 +358,7 @@ export class SimMember {
     };
   }
 
-  /** As its process does. */
+  /** Restarts the member after it fenced itself, as the production process does. */
   #beginAnew(): void {
     this.fencings++;
     this.stop('kill');

@@ -1,7 +1,10 @@
 /**
- * A machine that has too much to do: a member is lost, and the others and their clients stand still for a third of each
- * second. Whoever writes all the time must get through when somebody who has just come does (I22). Time counts while somebody leads:
- * where elections are shorter than standstills nobody does for seconds, and it is not his own client that holds a writer up.
+ * Simulates an overloaded host: one member is killed, and the others and their clients are paused
+ * for a third of each second. A client that writes continuously must make progress whenever a newly
+ * connected client does (I22).
+ *
+ * Only time with a leader counts. If the election timeout is shorter than the pauses, there may be
+ * no leader for seconds, which is not the client's fault.
  */
 import { isRollcallError } from '../../src/client/index.js';
 import { Machine } from './clients/sdk/machine.js';
@@ -13,16 +16,19 @@ const WRITES_EVERY_MS = 40;
 const SECOND_MS = 1_000;
 const LOOK_MS = 20;
 const STANDS_STILL_MS = 333;
-/** About what an answer takes in such times: many calls end without one. */
+/** Call timeout. It is about the response time under this load, so many calls time out. */
 const TIMEOUT_MS = 1_000;
-/** An election, and to notice that a member does not answer. */
+/**
+ * Longest allowed stall of a writer: enough for an election and for detecting an unresponsive
+ * member.
+ */
 const HUNG_MS_MAX = 4_000;
 
 interface Writer {
   readonly machine: Machine;
-  /** When a write of it was answered last, in time that somebody led. */
+  /** Time of the writer's last successful write, counting only time with a leader. */
   writtenMs: number;
-  /** In which it wrote nothing and a newcomer did. */
+  /** Longest period in which this writer made no progress while a new client did. */
   hungMs: number;
 }
 
@@ -43,7 +49,7 @@ export class Standstills {
     }));
   }
 
-  /** Answers how to end it. */
+  /** Starts the scenario. Returns a function that stops it and checks the writers. */
   start(): () => void {
     const { world, members, problem } = this.#cluster;
     world.count('everybody stands still by turns');
@@ -73,7 +79,7 @@ export class Standstills {
     return new Machine({ cluster, name, random, timeoutMs: TIMEOUT_MS });
   }
 
-  /** At some moment of each. */
+  /** Calls `pause` at a random moment of each second. */
   #everySecond(pause: () => void): () => void {
     const { world } = this.#cluster;
     const spareMs = SECOND_MS - STANDS_STILL_MS;
@@ -89,7 +95,10 @@ export class Standstills {
     if (isLed) this.#ledMs += LOOK_MS;
   }
 
-  /** Somebody comes, writes once, and goes. */
+  /**
+   * Starts a new client that writes once and exits, and compares its progress with the long-running
+   * writers.
+   */
   #compare(): void {
     const cameMs = this.#ledMs;
     const machine = this.#createMachine(`newcomer-${this.#newcomers++}`);
@@ -103,7 +112,9 @@ export class Standstills {
   }
 }
 
-/** That it is there already is an answer as well: it has been through the log. */
+/**
+ * Sends one write. NODE_EXISTS also counts as success, because the request went through the log.
+ */
 function write(machine: Machine, answered: () => void): void {
   machine.process.run(() => {
     machine.client.create(`/${machine.name}`).then(answered, (error: unknown) => {

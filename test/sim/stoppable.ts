@@ -1,4 +1,7 @@
-/** A member's end of the network as its process sees it: what comes while that is stopped waits, as in a socket's buffer. */
+/**
+ * Wraps a member's transport so that input is queued while its process is paused, as in a socket's
+ * receive buffer.
+ */
 import type { Transport, TransportHandler } from '../../src/transport/transport.js';
 import type { SimProcess } from './process.js';
 

@@ -1,6 +1,7 @@
 /**
- * What a seed draws before anything happens: how large the cluster is, how its members are tuned, who uses it.
- * Each purpose has chance of its own, so that one more draw here changes no other. Faults draw for themselves.
+ * Swarm testing parameters, drawn from the seed before a run starts: cluster size, member tuning
+ * and client load. Each purpose has its own random stream, so adding a draw here does not change
+ * the others. Nemeses draw their own parameters.
  */
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../src/raft/raft.js';
 import { DEFAULT_TUNING, type Tuning } from '../../src/server/tuning.js';
@@ -13,17 +14,23 @@ export interface Swarm {
   readonly storage: StorageSizes;
   /** Longest time that a disk operation takes. */
   readonly diskDelayMsMax: number;
-  /** By fleet; those that are not named have none. */
+  /** Client counts by fleet name. Fleets that are not listed have no clients. */
   readonly clients: ReadonlyMap<string, Clients>;
   readonly network: LinkTerms;
   readonly linksDiffer: boolean;
-  /** Members join, are lost with their disks, replaced and removed. */
+  /** If true, members join, lose their disks, and are replaced and removed. */
   readonly changesMembers: boolean;
-  /** Halfway all machines of the cluster are lost, and others at the same addresses begin one of their own. */
+  /**
+   * If true, all machines are lost halfway through the run, and a new cluster is bootstrapped at
+   * the same addresses.
+   */
   readonly isReplaced: boolean;
-  /** After all faults a member is lost, and the others and their clients stand still by turns. */
+  /**
+   * If true, an overload phase follows the faults: one member is killed, and the others and their
+   * clients are paused repeatedly.
+   */
   readonly standsStill: boolean;
-  /** In the end a majority is healed, and the others stay dead for ever. */
+  /** If true, only a majority is healed at the end, and the other members stay down. */
   readonly leavesDead: boolean;
 }
 
@@ -34,20 +41,22 @@ export interface StorageSizes {
 
 export interface Clients {
   readonly atOnce: number;
-  /** New ones in place of those that are gone, over the whole run. */
+  /** Maximum number of programs over the whole run, including replacements. */
   readonly max: number;
-  /** Of 100 chances, each 300 ms long, that one dies. */
+  /** Probability in percent, per 300 ms, that one program is killed. */
   readonly deaths: number;
 }
 
-/** Delays in ms, chances out of 10 000. */
+/**
+ * Fault parameters of a peer link. Delays are in milliseconds, and probabilities are out of 10,000.
+ */
 export interface LinkTerms {
   readonly floorMs: number;
   readonly meanMs: number;
   readonly loss: number;
   readonly repeat: number;
   readonly overtake: number;
-  /** That nobody sees the connections of a killed member close. */
+  /** Probability that a peer does not see the connection close when a member is killed. */
   readonly silentDeath: number;
 }
 
@@ -74,19 +83,25 @@ export function drawSwarm(world: World): Swarm {
   };
 }
 
-/** One of so many seeds. */
+/** Each of these scenarios is enabled for one in this many seeds. */
 const REPLACED_SHARE = 10;
 const CHANGES_SHARE = 4;
 const STILL_SHARE = 10;
 
-/** A disk that is always so slow is sick by the member's own rule, and a cluster of such is not one to be led. */
+/**
+ * Caps disk latency at the shortest election timeout divided by this ratio. Members would consider
+ * a consistently slower disk unhealthy, and such a cluster could keep no leader.
+ */
 const DISK_SHARE = 10;
 
 function shortestElectionMs({ electionTicksMin, raftTickMs }: Tuning): number {
   return electionTicksMin * raftTickMs;
 }
 
-/** Ticks of ms, then counted in ticks: heartbeat, shortest and longest election. Low ones make for many elections. */
+/**
+ * Raft timings: the tick in milliseconds, then the heartbeat interval and the minimum and maximum
+ * election timeout in ticks. Low values cause many elections.
+ */
 const RAFT_CLOCKS = [
   [15, 5, 30, 50],
   [15, 5, 30, 50],
@@ -141,17 +156,20 @@ function drawStorage(random: SeededRandom): StorageSizes {
   };
 }
 
-/** One of so many seeds has clients of ZooKeeper as well. */
+/** One in this many seeds also has ZooKeeper clients. */
 const ZOOKEEPER_SHARE = 3;
 
-/** One of so many has servers that register by saying so again and again. */
+/** One in this many seeds has servers with TTL registrations, renewed by heartbeats. */
 const KEPT_SHARE = 4;
 
-/** One of so many has services that are cut off as a whole. Each program is a service. */
+/**
+ * One in this many seeds has services whose instances are cut off together. Each program is one
+ * service.
+ */
 const OUTAGES_SHARE = 3;
 const OUTAGES: Clients = { atOnce: 3, max: 3, deaths: 0 };
 
-/** At least one kind. */
+/** Draws the client fleets of a run. There is always at least one. */
 function drawFleets(world: World): ReadonlyMap<string, Clients> {
   const which = world.stream('fleets').pick(['raw', 'raw', 'sdk', 'both', 'both']);
   const names = which === 'both' ? ['raw', 'sdk'] : [which];
@@ -166,7 +184,9 @@ function drawClients(random: SeededRandom): Clients {
   return { atOnce: random.pick([2, 3, 4, 4, 6]), max: 12, deaths: random.pick([0, 5, 12, 25]) };
 }
 
-/** Some links are spared some faults entirely, others have them wildly. */
+/**
+ * Draws the fault parameters of a link. Each fault is absent on some links and severe on others.
+ */
 export function drawLink(random: SeededRandom): LinkTerms {
   const some = (max: number) => (random.below(3) === 0 ? 0 : random.below(max));
   return {

@@ -1,6 +1,7 @@
 /**
- * Folds everything that can be seen of a run into its trace: each state that a member reaches, each answer and each
- * event that a client is shown. Frames fold themselves as they arrive. Equal runs have equal traces.
+ * Hashes everything observable in a run into its trace: every state that a member reaches, and
+ * every response and event that a client receives. `Traffic` adds peer frames as they arrive.
+ * Identical runs have identical trace hashes, which verifies determinism.
  */
 import type { History } from './checkers/history.js';
 import type { SimCluster, StepCheck } from './parts.js';
@@ -26,7 +27,7 @@ export class Trace implements StepCheck {
   final(): void {}
 }
 
-/** What clients saw, at the end. */
+/** Adds the recorded client history to the trace hash, at the end of the run. */
 export function traceHistory(world: World, history: Omit<History, 'truth'>): void {
   for (const { client, startMs, endMs = 0, result, clientOrder } of history.operations) {
     const told = result?.type === 'failure' ? result.code : (result?.revision ?? 0);

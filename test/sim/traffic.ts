@@ -1,4 +1,6 @@
-/** Remembers the frames that passed between members lately, so that they can come back when nobody expects them. */
+/**
+ * Records recent frames between members, so that the replay nemesis can deliver them again later.
+ */
 import type { MemberId } from '../../src/model/ids.js';
 import type { World } from './world.js';
 
@@ -12,7 +14,7 @@ const FRAMES_KEPT = 4_000;
 
 export class Traffic {
   readonly #world: World;
-  /** A ring, oldest at `#next` once it is full. */
+  /** Ring buffer of frames. Once it is full, the oldest is at `#next`. */
   readonly #frames: Frame[] = [];
   #next = 0;
 
@@ -27,7 +29,10 @@ export class Traffic {
     this.#next = (this.#next + 1) % FRAMES_KEPT;
   }
 
-  /** Some in a row, as they came, `at` of 100 from the oldest. */
+  /**
+   * Returns up to `count` consecutive frames in arrival order, starting `percent` of the way from
+   * the oldest to the newest.
+   */
   slice(at: number, count: number): readonly Frame[] {
     const { length } = this.#frames;
     const oldest = length < FRAMES_KEPT ? 0 : this.#next;

@@ -1,10 +1,13 @@
-/** An operator's word about the cluster version, in virtual time. */
+/** Simulates an operator's request to upgrade the cluster version, in virtual time. */
 import type { MembershipResponse } from '../../src/model/membership.js';
 import type { DamagedCluster } from './damage.js';
 
 export const BY = { actor: 'ann', reason: 'all is well' };
 
-/** Whoever is asked, the leader does it. */
+/**
+ * Sends an upgrade request to a follower, which forwards it to the leader, and returns the
+ * response.
+ */
 export async function askUpgrade(
   cluster: DamagedCluster,
   { isAuto = false, isDryRun = false } = {},

@@ -1,18 +1,21 @@
 /**
- * Virtual time: one heap of events, one seeded source of chance. Nothing in a simulated cluster waits for
- * real time; after each event whatever its promises lead to is drained before the next one runs. The same
- * seed gives the same run.
+ * Discrete-event simulation core: virtual time, one event heap and one seeded random generator.
+ * Nothing in a simulated cluster waits for real time. After each event, all resulting promise
+ * callbacks run before the next event. The same seed always produces the same run.
  */
 import type { Clock, Random } from '../../src/lib/environment.js';
 
 interface Event {
   readonly atMs: number;
-  /** Ties go by the order of scheduling. */
+  /** Scheduling order, which breaks ties between events at the same time. */
   readonly order: number;
   readonly run: () => void;
 }
 
-/** Mulberry32: small, fast, good enough for faults. */
+/**
+ * Seeded pseudorandom generator (Mulberry32). It is small, fast and good enough for fault
+ * injection.
+ */
 export class SeededRandom implements Random {
   #state: number;
 
@@ -28,7 +31,7 @@ export class SeededRandom implements Random {
     return Math.floor((((t ^ (t >>> 14)) >>> 0) / 2 ** 32) * bound);
   }
 
-  /** True in `share` of 10 000 cases. */
+  /** Returns true with the given probability, out of 10,000. */
   chance(share: number): boolean {
     return this.below(10_000) < share;
   }
@@ -38,7 +41,7 @@ export class SeededRandom implements Random {
   }
 }
 
-/** Whoever is woken this often without time passing turns in a circle. */
+/** Maximum number of events without time advancing. Exceeding it indicates a livelock. */
 const EVENTS_AT_ONCE_MAX = 50_000;
 
 export class World implements Clock {
@@ -48,10 +51,10 @@ export class World implements Clock {
   #order = 0;
   #heap: Event[] = [];
   #eventsNow = 0;
-  /** Folds in everything that happens: equal for equal runs. */
+  /** Running hash of everything that happens. It is identical for identical runs. */
   #trace = 0x811c_9dc5;
   events = 0;
-  /** How often what happened: faults, operations, elections… */
+  /** Named counters of faults, operations, elections and other events. */
   readonly counts = new Map<string, number>();
 
   constructor(seed: number) {
@@ -59,7 +62,10 @@ export class World implements Clock {
     this.random = new SeededRandom(seed);
   }
 
-  /** Chance for one purpose: what others draw does not change it. The same name is the same stream anew. */
+  /**
+   * Returns an independent random stream for one purpose, unaffected by draws from other streams.
+   * The same name returns the same sequence from its start.
+   */
   stream(name: string): SeededRandom {
     return new SeededRandom(hashText(name, this.seed));
   }
@@ -92,7 +98,7 @@ export class World implements Clock {
     this.#push({ atMs: this.#nowMs + delayMs, order: this.#order++, run });
   }
 
-  /** Answers how to stop. */
+  /** Runs a callback periodically. Returns a function that stops it. */
   every(intervalMs: number, run: () => void): () => void {
     let stopped = false;
     const again = () => {
@@ -164,7 +170,7 @@ export function shuffled<T>(items: readonly T[], random: SeededRandom): T[] {
   return all;
 }
 
-/** FNV-1a. */
+/** Hashes a string with FNV-1a, continuing from `start`. */
 function hashText(text: string, start: number): number {
   let hash = start;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x0100_0193);
@@ -175,7 +181,7 @@ function isBefore(a: Event, b: Event): boolean {
   return a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order);
 }
 
-/** Every promise that can settle has settled. */
+/** Resolves once all pending promise callbacks have run. */
 function drained(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

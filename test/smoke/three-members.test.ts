@@ -1,4 +1,4 @@
-/** Smoke test of the built command: three member processes with real disks and sockets. */
+/** Smoke test of the built CLI: three member processes with real disks and sockets. */
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../support/client.js';
 import { TestCluster } from '../support/cluster.js';

@@ -1,6 +1,6 @@
 /**
- * Builds of the tests' programs for runs outside of a test runner: compiled, and copied with changes where a
- * run needs another core than the one that ships: a planted bug, or private fields opened to be looked into.
+ * Builds the test programs for runs outside the test runner. A build can be copied and patched when
+ * a run needs modified product code: a planted bug, or private fields exposed for inspection.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,7 +9,10 @@ import { root } from '../../scripts/staleness.mjs';
 
 const CACHE = join(root, 'node_modules', '.cache');
 
-/** Compiles the project at `config`, whose output goes to the cache folder `name`; returns that folder. */
+/**
+ * Compiles the project at `config`, which must emit into the cache directory `name`. Returns that
+ * directory.
+ */
 export function compile(config, name) {
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
   const args = [compiler, '-p', join(root, ...config.split('/'))];
@@ -18,7 +21,7 @@ export function compile(config, name) {
   return join(CACHE, name);
 }
 
-/** A copy of a build, to be changed; `discard` it in the end. */
+/** Copies a build so that it can be patched. Call `discard` on the copy afterwards. */
 export function copyBuild(build, name) {
   const copy = join(CACHE, name);
   discard(copy);
@@ -30,7 +33,7 @@ export function discard(copy) {
   rmSync(copy, { recursive: true, force: true });
 }
 
-/** Replaces the one place where `find` stands; anything else is an error. */
+/** Replaces the single occurrence of `find` in a file. Throws if there is not exactly one. */
 export function applyPatch(build, { name, file, find, replace }) {
   const path = join(build, ...file.split('/'));
   const source = readFileSync(path, 'utf8');
@@ -42,7 +45,10 @@ export function applyPatch(build, { name, file, find, replace }) {
   );
 }
 
-/** Private fields become plain ones, so that a search can copy and compare what a core is made of. */
+/**
+ * Rewrites `#private` fields as plain ones, so that the model checker can clone and compare the
+ * state of the Raft core.
+ */
 export function openFields(build, folder) {
   const path = join(build, ...folder.split('/'));
   for (const name of readdirSync(path).filter((entry) => entry.endsWith('.js'))) {

@@ -1,6 +1,7 @@
 /**
- * Whether the image of cluster/docker is complete, and its containers behave as the compose file wants them to, where no engine of
- * Docker runs: `node test/tools/check-image.mjs`. Needs root and `debootstrap`; takes some minutes.
+ * Checks, without a Docker engine, that the image of cluster/docker is complete and that its
+ * containers behave as the compose file specifies. Run it with `node test/tools/check-image.mjs`.
+ * It needs root and `debootstrap`, and takes several minutes.
  */
 import '../../scripts/setup.mjs';
 import { appendFileSync, chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -23,7 +24,10 @@ function build(folder) {
   return buildImage({ dockerfile, context: folder, folder, node: ensureNodeInstalled('24') });
 }
 
-/** The members of the compose file, by name, each at an address of this machine that its name leads to. */
+/**
+ * Starts the members of the compose file and returns them by name. Each name resolves to its own
+ * loopback address.
+ */
 function startMembers(image, folder) {
   const { services } = parse(readFileSync(join(FOLDER, 'compose.yaml'), 'utf8'), { merge: true });
   const members = Object.entries(services).filter(([, { image: of }]) =>

@@ -1,6 +1,7 @@
 /**
- * Containers of an image that was built without Docker: processes of their own, in its file system, as its user, with what a
- * service of a compose file says. Network and names are those of this machine. Needs root.
+ * Runs containers from an image that was built without Docker. Each has its own PID and mount
+ * namespaces and uses the image's file system and user, with the settings of a compose service. It
+ * shares the host's network and hostname. Needs root.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,7 +15,10 @@ export class Container {
   #process;
   log = '';
 
-  /** `service`: of a compose file. `data`: its volume, mounted where the image keeps what lasts. */
+  /**
+   * `service` is a service of a compose file. `data` is its volume, mounted at the image's data
+   * directory.
+   */
   constructor(image, service, data) {
     const { root, user, entrypoint, cmd, env } = image;
     const [uid, gid] = user.split(':');
@@ -28,7 +32,7 @@ export class Container {
       ...(service.read_only ? [`mount -o remount,bind,ro ${root}`] : []),
       `exec chroot ${root} setpriv --reuid=${uid} --regid=${gid} --clear-groups --no-new-privs --bounding-set=-all "$@"`,
     ];
-    // Its first process is process 1 of a world of its own.
+    // The container's first process is PID 1 in a new PID namespace.
     const apart = ['--mount', '--pid', '--fork', '--kill-child=KILL'];
     const inside = ['/bin/sh', '-ec', steps.join('\n'), 'container', ...entrypoint, ...cmd];
     const options = { env: this.#env, stdio: ['ignore', 'pipe', 'pipe'] };
@@ -39,7 +43,7 @@ export class Container {
       });
   }
 
-  /** As `docker exec` runs it: exit code and output. */
+  /** Runs a command like `docker exec`, and returns its exit code and output. */
   exec(...command) {
     const { root, user } = this.#image;
     const enter = ['--target', String(this.#first), '--mount', '--pid'];
@@ -49,7 +53,7 @@ export class Container {
     return { code: status, out: stdout + stderr };
   }
 
-  /** As `docker stop` does, without its patience: answers the exit code. */
+  /** Stops the container like `docker stop`, but without a kill timeout. Returns the exit code. */
   async stop(signal = 'SIGTERM') {
     if (this.#process.exitCode !== null) return this.#process.exitCode;
     const ended = once(this.#process, 'exit');
@@ -58,7 +62,7 @@ export class Container {
     return code;
   }
 
-  /** The process that is 1 inside, by its number outside. */
+  /** Host PID of the container's PID 1. */
   get #first() {
     const { pid, exitCode } = this.#process;
     const children = `/proc/${pid}/task/${pid}/children`;

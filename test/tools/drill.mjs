@@ -1,6 +1,6 @@
 /**
- * Runs drills at full length, those that the test tiers run short, and prints their figures as a table.
- * Progress goes to stderr. A drill that finds something wrong makes the exit code 1.
+ * Runs fault drills at full length (the test tiers run shortened versions) and prints their
+ * measurements as a table. Progress goes to stderr. Exits with code 1 if a drill fails.
  */
 import '../../scripts/setup.mjs';
 import { spawnSync } from 'node:child_process';
@@ -11,7 +11,7 @@ import { listFiles, root } from '../../scripts/staleness.mjs';
 
 const FOLDERS = ['test/e2e', 'test/compat', 'test/robustness'];
 const ENDING = /\.test\.ts$/;
-/** Only these measure; the others have no full length. */
+/** Matches test files that report measurements. Other tests have no full-length mode. */
 const REPORTS = /\bfigure\(/;
 
 /** Maps the name of each drill, such as `sdk/canary`, to its file. */
@@ -30,7 +30,7 @@ function printUsage(drills) {
   );
 }
 
-/** One after the other, never side by side: they measure. */
+/** Runs one drill. Drills never run in parallel, because that would distort their measurements. */
 function run([drill, path], part) {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-drill-'));
   const file = join(folder, 'figures');
@@ -42,7 +42,7 @@ function run([drill, path], part) {
     [vitest, 'run', path, '--no-file-parallelism', ...filter],
     {
       cwd: root,
-      // All of it is progress; only the table is the result.
+      // Send all vitest output to stderr, so that stdout holds only the result table.
       stdio: ['ignore', 2, 2],
       env: { ...process.env, ROLLCALL_DRILL_FIGURES: file },
     },

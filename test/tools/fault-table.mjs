@@ -1,7 +1,7 @@
 /**
- * `node test/tools/fault-table.mjs [-- ID ...]`: runs the tests of the fault table's rows, writes what came of them into
- * docs/internals/faults.md, and prints it with the counts of rows green, later and open. Exit code 1 when a test of a
- * chosen row failed.
+ * `node test/tools/fault-table.mjs [-- ID ...]` runs the tests for the rows of the fault table,
+ * writes the results into docs/internals/faults.md, and prints them with the number of `green`,
+ * `later` and `open` rows. Exits with code 1 if a test of a selected row fails.
  */
 import '../../scripts/setup.mjs';
 import { execFileSync } from 'node:child_process';
@@ -11,7 +11,7 @@ import { root } from '../../scripts/staleness.mjs';
 import { DOCS, readRows, resultOf, runTests } from './test-tables.mjs';
 
 const TABLE = 'faults.md';
-/** Of the cells behind the code. */
+/** Column indexes, counted after the row's code. */
 const [FAULT, RESULT, STATUS] = [0, 4, 5];
 const WIDTH = 64;
 
@@ -26,14 +26,17 @@ function choose(rows, codes) {
   );
 }
 
-/** Where the tests of a file say which rows they are for, only those of the chosen rows are run. */
+/**
+ * Runs the tests of the selected rows. In files whose titles carry row codes, only the matching
+ * tests run.
+ */
 function runOnly(rows, codes) {
   const files = [...new Set(rows.flatMap((row) => row.files))];
   const named = files.filter(isNamedByRows);
   const others = files.filter((file) => !named.includes(file));
   const pattern = codes.length === 0 ? '' : `(^|[ ,])(${codes.join('|')})[:, ]`;
   const results = new Map();
-  // One file at a time: members of real processes share the machine.
+  // Run one file at a time, because the members are real processes that share the machine.
   const run = (some, args) => {
     if (some.length === 0) return;
     const found = runTests(some, { args: ['--no-file-parallelism', ...args] });
@@ -48,7 +51,10 @@ function runOnly(rows, codes) {
 const isNamedByRows = (file) =>
   /['`][A-H]\d+(, [A-H]\d+)*:? \w/.test(readFileSync(join(root, file), 'utf8'));
 
-/** Of a file whose tests say which rows they are for, a row has its own; of any other file, all. */
+/**
+ * Returns a predicate for the tests of a row: those with its code if the file's titles carry codes,
+ * otherwise all tests of the file.
+ */
 const isOf =
   ({ code }) =>
   ({ codes }, all) =>
@@ -68,7 +74,10 @@ function statusOf(row, { passed, failed, skipped }) {
   return skipped > 0 ? 'green, but for what was skipped' : 'green';
 }
 
-/** Only results and status: the rest of a row may have been edited meanwhile. */
+/**
+ * Rewrites only the result and status columns, because the rest of a row may have been edited
+ * during the run.
+ */
 function write(chosen) {
   const file = join(DOCS, TABLE);
   const lines = readFileSync(file, 'utf8').split('\n');
@@ -86,7 +95,10 @@ function git(...args) {
   return execFileSync('git', args, { cwd: root, encoding: 'utf8' }).trim();
 }
 
-/** As in "2026-05-01 1a2b3c4"; a plus sign: with changes that are in no commit. */
+/**
+ * Returns the date and commit, as in "2026-05-01 1a2b3c4". A trailing plus sign marks uncommitted
+ * changes.
+ */
 function stamp() {
   const isDirty = git('status', '--porcelain', '--', 'src', 'test') !== '';
   const date = new Date().toISOString().slice(0, 10);

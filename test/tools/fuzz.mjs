@@ -1,6 +1,7 @@
 /**
- * Fuzzes every reader of bytes that nobody vouches for, guided by coverage: `--minutes N` (2), `--target NAME` for
- * one alone, `--seed S` (from the clock). Ends with 1 when one was broken, and says how to keep the input.
+ * Runs coverage-guided fuzzing on every parser of untrusted bytes. Options: `--minutes N` (default
+ * 2), `--target NAME` for a single target, and `--seed S` (default: derived from the clock). If a
+ * target fails, exits with code 1 and prints how to add the input to the corpus.
  */
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';

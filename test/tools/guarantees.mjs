@@ -1,6 +1,6 @@
 /**
- * `node test/tools/guarantees.mjs`: runs every test that docs/internals/guarantees.md names and prints its table, promise by
- * promise, with what came of them. Exit code 1 when a promise has no test or a test failed.
+ * `node test/tools/guarantees.mjs` runs every test named in docs/internals/guarantees.md and prints
+ * the result for each guarantee. Exits with code 1 if a guarantee has no test or a test fails.
  */
 import '../../scripts/setup.mjs';
 import { readRows, resultOf, runTests } from './test-tables.mjs';

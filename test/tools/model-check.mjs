@@ -1,14 +1,15 @@
 /**
- * Searches the small worlds of the raft core exhaustively: every order of messages, losses, repeats, time-outs,
- * syncs and crashes within published bounds. `--world NAME` searches one of them. Ends with 1 when an invariant
- * breaks, after the shortest way to it.
+ * Model checker for the Raft core. Exhaustively explores small scenarios ("worlds"): every order of
+ * messages, losses, duplicates, timeouts, fsyncs and crashes within the published bounds.
+ * `--world NAME` selects one scenario. If an invariant is violated, prints the shortest trace to it
+ * and exits with code 1.
  */
 import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { root } from '../../scripts/staleness.mjs';
 import { compile, copyBuild, openFields, programOf } from './builds.mjs';
 
-/** States of the largest worlds need room. */
+/** Heap size needed for the state space of the largest scenarios. */
 const HEAP_MB = 8_000;
 
 try {

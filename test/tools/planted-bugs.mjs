@@ -1,9 +1,11 @@
 /**
- * Proves that the simulator finds bugs: plants each of a list of small bugs into a copy of the build, one at a
- * time, and runs seeds from 1 on until a promise breaks; a bug that names a small world of the raft core is
- * looked for there. Names as arguments plant those alone, `--jobs J` so many
- * at a time (all cores). Ends with 1 when a bug is not found within its seeds, or when the build without any
- * breaks a promise in one of the seeds that found one.
+ * Mutation testing for the simulator: proves that it finds bugs. Plants each bug from a list into a
+ * copy of the build, one at a time, and runs seeds from 1 upwards until a guarantee is violated. A
+ * bug that names a Raft model-checking scenario (`world`) is searched for there instead.
+ *
+ * Pass bug names to plant only those. `--jobs J` sets the parallelism (default: all cores). Exits
+ * with code 1 if a bug is not found within its seeds, or if the unmodified build violates a
+ * guarantee on a seed that found one.
  */
 import { spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -14,7 +16,7 @@ import { parseArgs } from 'node:util';
 import { root } from '../../scripts/staleness.mjs';
 import { applyPatch, compile, copyBuild, discard, openFields, programOf } from './builds.mjs';
 
-/** A seed that takes longer does not end. */
+/** Time limit per seed. A seed that takes longer is considered hung. */
 const SEED_MS_MAX = 300_000;
 const DIES = 'the process dies';
 const TABLES = join(root, 'test', 'sim', 'planted');
@@ -27,7 +29,10 @@ function readPlants(names) {
   return names.length === 0 ? plants : plants.filter(({ name }) => names.includes(name));
 }
 
-/** What the first seed that breaks a promise says; undefined when none does. */
+/**
+ * Runs the seeds in order. Resolves with the first seed that violates a guarantee and its
+ * violations, or undefined if none does.
+ */
 function firstViolation(build, seeds) {
   const program = programOf(build, 'first-violation.js');
   const child = spawn(process.execPath, [program, JSON.stringify(seeds)], {
@@ -57,7 +62,10 @@ function firstViolation(build, seeds) {
   });
 }
 
-/** The shortest way to a violation in that small world of the raft core. */
+/**
+ * Runs the model checker on one Raft scenario. Resolves with the violations and the length of the
+ * shortest trace, if there are any.
+ */
 function searched(build, world) {
   openFields(build, 'src/raft');
   const wish = JSON.stringify({ world, json: true });
@@ -92,7 +100,10 @@ async function plant({ worlds, simulator }, bug) {
   }
 }
 
-/** An edit that no longer fits the code around it breaks the run, too. That says nothing of the checkers. */
+/**
+ * Returns true if the run failed because the patch no longer matches the surrounding code. Such a
+ * failure proves nothing about the checkers.
+ */
 function isMisfit(found) {
   const problem = found?.problems[0] ?? '';
   return problem === DIES || /\b(Reference|Syntax|Type)Error\b/.test(problem);

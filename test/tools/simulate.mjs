@@ -1,4 +1,4 @@
-/** Runs the simulator: whole clusters in virtual time, each drawn from its seed. */
+/** Runs the deterministic simulator: whole clusters in virtual time, each generated from a seed. */
 import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';

@@ -1,7 +1,8 @@
 /**
- * `node test/tools/soak.mjs`: a cluster of real processes under faults of all kinds at once, judged by the checkers of the
- * simulator. `--minutes N` (3), `--seed S` (drawn), `--members 3|5` (3). Runs a copy of this build, so that
- * nothing that is built meanwhile gets into it. Ends with 1 when a promise is broken.
+ * Soak test, run with `node test/tools/soak.mjs`: a cluster of real processes under all kinds of
+ * faults at once, verified by the simulator's checkers. Options: `--minutes N` (default 3),
+ * `--seed S` (default random), `--members 3|5` (default 3). It runs a copy of the build, so
+ * rebuilding meanwhile does not affect it. Exits with code 1 if a guarantee is violated.
  */
 import '../../scripts/setup.mjs';
 import { spawn, spawnSync } from 'node:child_process';

@@ -1,6 +1,6 @@
 /**
- * Documents whose tables name tests: reads their rows, runs what they name, and counts what came of it. A row
- * begins with its code; any of its cells may link to test files.
+ * Helpers for documents whose tables link to tests: read the rows, run the linked tests and count
+ * the results. A row begins with its code, and any cell may link to test files.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -11,10 +11,13 @@ import { root } from '../../scripts/staleness.mjs';
 export const DOCS = join(root, 'docs', 'internals');
 const ROW = /^\| ([A-Z]\d+) \|/;
 const LINK = /\]\(([^)]+)\)/g;
-/** Tests may say which rows they are for: "A8: …", "E7, E8 …". */
+/** Matches the row codes at the start of a test title, as in "A8: …" or "E7, E8 …". */
 const CODES = /^[A-Z]\d+(?:, [A-Z]\d+)*(?=[: ])/;
 
-/** Cells are what stands between the bars; `line` is where the row stands in the document. */
+/**
+ * Reads the table rows of a document. `cells` holds the cells after the code, and `line` is the
+ * row's line index.
+ */
 export function readRows(name) {
   const lines = readFileSync(join(DOCS, name), 'utf8').split('\n');
   return lines.flatMap((text, line) => {
@@ -30,13 +33,16 @@ const filesOf = (text) =>
     .map(([, link]) => relative(root, resolve(DOCS, link)))
     .filter((path) => path.endsWith('.test.ts'));
 
-/** By file: its tests, each with its state and the codes of the rows that it is for. */
+/**
+ * Runs the test files. Returns a map from each file to its tests, each with its state and row
+ * codes.
+ */
 export function runTests(files, { args = [] } = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-rows-'));
   const output = join(folder, 'results.json');
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
   const reporters = ['--reporter=default', '--reporter=json', `--outputFile=${output}`];
-  // All that it says is progress; only the table is the result.
+  // Send all vitest output to stderr, so that stdout holds only the result table.
   spawnSync(process.execPath, [vitest, 'run', ...files, ...reporters, ...args], {
     cwd: root,
     stdio: ['ignore', 2, 2],
@@ -51,7 +57,7 @@ function testsOf({ status, assertionResults }) {
     state: one.status === 'passed' || one.status === 'failed' ? one.status : 'skipped',
     codes: codesOf([...one.ancestorTitles, one.title]),
   }));
-  // A file that cannot be loaded has no tests to fail.
+  // A file that fails to load reports no failed tests, so add one for it.
   const isBroken = status === 'failed' && tests.every(({ state }) => state !== 'failed');
   return isBroken ? [...tests, { state: 'failed', codes: [] }] : tests;
 }
@@ -60,7 +66,10 @@ function codesOf(titles) {
   return titles.flatMap((title) => CODES.exec(title)?.[0].split(', ') ?? []);
 }
 
-/** Of all tests of a row's files. `isOfRow` may leave out those of other rows. */
+/**
+ * Counts the passed, failed and skipped tests in a row's files. `isOfRow` can exclude tests that
+ * belong to other rows.
+ */
 export function resultOf({ files }, results, isOfRow = () => true) {
   const broken = [{ state: 'failed', codes: [] }];
   const tests = files.flatMap((file) => {

@@ -1,7 +1,8 @@
 /**
- * `node test/tools/zookeeper-clients.mjs`: runs ZooKeeper's clients through what they can do and prints the table client × feature. With
- * `--zookeeper` against ZooKeeper itself, which proves the programs; with `--jars FOLDER` the Java ones run with the
- * versions that lie there. Exit code 1 when anything failed.
+ * `node test/tools/zookeeper-clients.mjs` runs the feature tests of each ZooKeeper client library
+ * and prints a client × feature table. `--zookeeper` runs them against real ZooKeeper, to validate
+ * the test programs. `--jars DIR` runs the Java clients with the jar versions in that directory.
+ * Exits with code 1 if anything fails.
  */
 import '../../scripts/setup.mjs';
 import { spawnSync } from 'node:child_process';
@@ -20,7 +21,7 @@ function run(env) {
     [vitest, 'run', 'test/compat/zookeeper', '--exclude', '**/differ.test.ts'],
     {
       cwd: root,
-      // All that it says is progress; only the table is the result.
+      // Send all vitest output to stderr, so that stdout holds only the result table.
       stdio: ['ignore', 2, 2],
       env: { ...process.env, ...env, ROLLCALL_CLIENT_RESULTS: file },
     },

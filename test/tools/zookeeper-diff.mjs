@@ -1,8 +1,12 @@
 /**
- * `node test/tools/zookeeper-diff.mjs`: plays drawn requests of several clients at a real ZooKeeper and at Rollcall and compares what they
- * hear. `--requests N` (100000), `--seed S` (drawn), `--zookeeper` compares ZooKeeper with itself, which proves the
- * comparison. Ends with 1 at the first difference that docs/compatibility/zookeeper.md does not name, with a short way to it.
- * ZooKeeper is the 3.9.6 of Maven Central; without Maven it is the one that is installed.
+ * Differential test, run with `node test/tools/zookeeper-diff.mjs`: sends random requests from
+ * several clients to real ZooKeeper and to Rollcall, and compares the responses and notifications.
+ * Options: `--requests N` (default 100000), `--seed S` (default random), and `--zookeeper`, which
+ * compares ZooKeeper with itself to validate the comparison.
+ *
+ * At the first difference not listed in docs/compatibility/zookeeper.md, it prints a short
+ * reproduction and exits with code 1. It uses ZooKeeper 3.9.6 from Maven Central, or the installed
+ * version if Maven is unavailable.
  */
 import '../../scripts/setup.mjs';
 import { spawnSync } from 'node:child_process';
@@ -28,7 +32,10 @@ function readOptions() {
   };
 }
 
-/** The folder of its jars; undefined: the installed ones will do. */
+/**
+ * Downloads ZooKeeper with Maven. Returns the directory of its jars, or undefined to use the
+ * installed ones.
+ */
 function fetchZooKeeper(folder) {
   const jars = join(folder, 'jars');
   const args = ['-q', '-B', '-f', POM, 'dependency:copy-dependencies', `-DoutputDirectory=${jars}`];
@@ -51,7 +58,7 @@ function run({ requests, seed, isProof }, { file, jars }) {
     ...(jars === undefined ? {} : { ROLLCALL_TEST_JARS: jars }),
     ...(isProof ? { ROLLCALL_TEST_AGAINST: 'zookeeper' } : {}),
   };
-  // All of it is progress; only the counts are the result.
+  // Send all vitest output to stderr, so that stdout holds only the counts.
   return spawnSync(process.execPath, args, { cwd: root, stdio: ['ignore', 2, 2], env }).status ?? 1;
 }
 

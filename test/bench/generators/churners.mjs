@@ -1,4 +1,7 @@
-/** Clients of the SDK that come and go: each registers an instance and takes it off the roll, again and again. */
+/**
+ * Load generator for registration churn: each SDK client repeatedly registers and deregisters an
+ * instance.
+ */
 import { connect } from '../../../dist/client/index.js';
 import { ownCpu, quantile, serveSteps } from './generator.mjs';
 

@@ -1,4 +1,7 @@
-/** Clients that write one value after the other, each with a connection of its own: the SDK's, or etcd3's. */
+/**
+ * Load generator of closed-loop writers, each with its own connection, using the Rollcall SDK or
+ * etcd3.
+ */
 import { connect } from '../../../dist/client/index.js';
 import { VALUE } from '../settings.mjs';
 import { ownCpu, quantile, serveSteps } from './generator.mjs';
@@ -24,7 +27,7 @@ async function openRollcall(endpoint, path) {
 
 async function openEtcd(endpoint, path) {
   const { Etcd3 } = await import('etcd3');
-  // Else all clients of a process share one connection.
+  // Without this option, all clients in a process share one connection.
   const grpcOptions = { 'grpc.use_local_subchannel_pool': 1 };
   const client = new Etcd3({ hosts: endpoint, grpcOptions });
   const write = () => client.put(path).value(VALUE).exec();

@@ -1,4 +1,7 @@
-/** Clients of the SDK that discover one service: a change is held when the application's callback has it. */
+/**
+ * Load generator of SDK clients that discover one service. A change counts as delivered when it
+ * reaches the application's callback.
+ */
 import { connect } from '../../../dist/client/index.js';
 import { monotonicMs } from '../usage.mjs';
 import { ownCpu, serveSteps } from './generator.mjs';
@@ -18,13 +21,16 @@ async function open({ endpoints, clients, perClient, service }) {
 }
 
 function note({ instances }) {
-  // Who joins is last on the roll.
+  // The newest instance is last in the list.
   if (instances.at(-1)?.id !== wanted) return;
   arrivals.push(monotonicMs());
   if (arrivals.length >= count) wake();
 }
 
-/** Armed before the instance joins; `collect` answers when every callback has seen it. */
+/**
+ * Sets the instance to wait for. Call it before the instance registers; `collect` then resolves
+ * once every callback has seen it.
+ */
 function expect({ id }) {
   wanted = id;
   arrivals = [];

@@ -1,4 +1,4 @@
-/** A gRPC server whose only method answers nothing, at once. */
+/** Baseline gRPC server whose only method immediately returns an empty response. */
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { serveSteps } from './generator.mjs';
 

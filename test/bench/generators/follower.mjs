@@ -1,4 +1,7 @@
-/** One client of the SDK that follows many services, and says what it weighs before and after. */
+/**
+ * Load generator of one SDK client that watches many services, and reports its memory use before
+ * and after.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';

@@ -1,6 +1,7 @@
 /**
- * Both ends of a generator: a Node process of its own, so that what it costs is not taken for the cost of
- * what it measures. It answers requests one after the other, and ends when its parent does.
+ * Parent and child sides of a load generator. A generator is a separate Node.js process, so that
+ * its cost is not attributed to the system under test. It handles one request at a time and exits
+ * when its parent does.
  */
 import { writeFileSync } from 'node:fs';
 import { setPriority } from 'node:os';
@@ -9,7 +10,7 @@ import { end, start } from '../processes.mjs';
 
 const NICENESS = 10;
 
-/** The parent's end. */
+/** Starts a generator process and returns the parent's handle to it. */
 export function startGenerator(file, { profile, namespaces } = {}) {
   const command = [process.execPath, [...profileFlags(profile), file]];
   const child = start(...(namespaces ? inOwnNetwork(...command) : command), {
@@ -42,13 +43,16 @@ function profileFlags(profile) {
   return ['--cpu-prof', '--cpu-prof-dir', folder, '--cpu-prof-name', file];
 }
 
-/** A profile is written only on the way out. */
+/** Lets the generator exit normally, because a CPU profile is only written on exit. */
 async function leave(child) {
   child.disconnect();
   await child.ended;
 }
 
-/** The generator's end: `steps` are what it can be asked, by name; the default is `run`. */
+/**
+ * Serves the parent's requests in the generator process. `steps` maps step names to handlers; the
+ * default step is `run`.
+ */
 export function serveSteps(steps) {
   process.once('disconnect', () => process.exit(0));
   process.on('message', async ({ step = 'run', ...request }) => {
@@ -61,18 +65,22 @@ export function serveSteps(steps) {
 }
 
 /**
- * Clients live elsewhere: from now on this process takes what the members leave, or they would wait for a
- * processor that no client of theirs would take from them.
+ * Lowers this process's priority, so that it only uses CPU that the members leave idle. Real
+ * clients run on other machines and would not compete with the members.
  */
 export function yieldToMembers() {
   setPriority(NICENESS);
   try {
-    // Where each session of processes has a share of its own, Linux weighs these instead.
+    // With autogroup scheduling, Linux weighs process sessions rather than processes, so renice the
+    // autogroup too.
     writeFileSync('/proc/self/autogroup', String(NICENESS));
   } catch {}
 }
 
-/** The share of one core that this process took. */
+/**
+ * Starts measuring this process's CPU use. The returned function gives it as a fraction of one
+ * core.
+ */
 export function ownCpu() {
   const before = process.cpuUsage();
   const startMs = performance.now();
@@ -82,7 +90,7 @@ export function ownCpu() {
   };
 }
 
-/** Of sorted values. */
+/** Returns the quantile `q` of an ascending array. */
 export function quantile(sorted, q) {
   if (sorted.length === 0) return undefined;
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * q))];

@@ -1,6 +1,7 @@
 /**
- * One token that takes whatever it can get, as somebody would who wants to stop the others. It speaks the protocol itself, since no
- * library would do what it does, and lives on a machine of its own: it takes only what the members leave of this one.
+ * Load generator for a noisy neighbor: one token that uses all the resources it can get, like a
+ * denial-of-service attacker. It uses raw HTTP/2, because no client library would misbehave this
+ * way. It runs at low priority, as if on its own machine.
  */
 import http2 from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -27,7 +28,10 @@ function dial(i) {
   return connection;
 }
 
-/** One for each member, made anew when it is closed. */
+/**
+ * Returns a lookup of one shared connection per member, which reconnects when the connection is
+ * closed.
+ */
 function sharedConnections() {
   const shared = [];
   return (i) => {
@@ -38,7 +42,10 @@ function sharedConnections() {
   };
 }
 
-/** Resolves when it is over, however it ended. `isRead`: whoever does not read leaves the answer to the member. */
+/**
+ * Makes one gRPC call and resolves when it ends, whatever the outcome. With `isRead` false, the
+ * response is never read and stays in the member's send buffer.
+ */
 async function call(connection, { path }, message, { isRead = true, endsAfter } = {}) {
   const headers = { ':method': 'POST', ':path': path, authorization: `Bearer ${token}` };
   const kind = { 'content-type': 'application/grpc', te: 'trailers' };
@@ -54,7 +61,7 @@ async function call(connection, { path }, message, { isRead = true, endsAfter } 
     }
     await ended;
   } catch {
-    // The connection was closed: by the member, as a rule.
+    // The connection was closed, usually by the member.
     await sleep(RETRY_MS);
   }
 }
@@ -69,7 +76,7 @@ function framed(name, message) {
 const setOf = (path, bytes, version) =>
   framed('SetRequest', { path: `${parent}/${path}`, data: Buffer.alloc(bytes, 'x'), version });
 
-/** So many at a time, until this process ends. */
+/** Runs `action` in `concurrency` parallel loops until the process exits. */
 function crowd(width, act) {
   for (let i = 0; i < width; i++)
     void (async () => {
@@ -111,7 +118,7 @@ const KINDS = {
     crowd(1500, async (i) => {
       const connection = dial(i);
       await call(connection, Tree.Get, message);
-      // Most stay for a while.
+      // Keep most connections open for a while.
       await sleep(i % 50 === 0 ? 0 : 10_000);
       connection.destroy();
     });

@@ -1,16 +1,21 @@
-/** Clients of the SDK that do nothing: each has a connection and a session, which it keeps alive. */
+/**
+ * Load generator of idle SDK clients. Each has a connection and a session, which it keeps alive.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../dist/client/index.js';
 import { ownCpu, serveSteps, yieldToMembers } from './generator.mjs';
 
-/** Connections that are made at once: a start is not to be a storm. */
+/** Number of connections opened concurrently, limited to avoid a connection storm at startup. */
 const AT_ONCE = 50;
 const PATIENCE_MS = 60_000;
 
 yieldToMembers();
 
 const sessions = [];
-/** Clients without a member, and what became of those that were: asking each of them would cost them time. */
+/**
+ * Counts of disconnected and failed-over clients. They are tracked through the logger, because
+ * polling every client would cost CPU time.
+ */
 let away = 0;
 let moved = 0;
 let lastBackMs = 0;
@@ -30,7 +35,7 @@ const logger = {
   },
 };
 
-/** The SDK spreads them over the members. */
+/** Opens the sessions. The SDK spreads the clients across the members. */
 async function open({ endpoints, sessions: wanted, timeoutMs }) {
   const cpu = ownCpu();
   const startMs = performance.now();
@@ -50,7 +55,10 @@ function look() {
   return { lost: sessions.filter(({ state }) => state === 'LOST').length };
 }
 
-/** What becomes of them within `forMs`: how many had to move, when the last of them was back, and who was not. */
+/**
+ * Observes the clients for `forMs`. Returns how many failed over, when the last one reconnected,
+ * and how many are still disconnected.
+ */
 async function follow({ forMs }) {
   const startMs = performance.now();
   moved = 0;

@@ -1,9 +1,12 @@
-/** Longer ways between members, as between machines in different zones: what one sends reaches the other so much later. */
+/** TCP proxies that add latency between members, to simulate machines in different zones. */
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { serveSteps } from './generator.mjs';
 
-/** A port for each of `ports`: whoever connects there reaches that one, and each way takes `delayMs`. */
+/**
+ * Starts one proxy for each of `ports` and returns the proxy ports. Each direction is delayed by
+ * `delayMs`.
+ */
 async function open({ ports, delayMs }) {
   return { ports: await Promise.all(ports.map((port) => listenFor(port, delayMs))) };
 }
@@ -19,7 +22,10 @@ async function listenFor(port, delayMs) {
   return server.address().port;
 }
 
-/** Timers of the same length end in the order in which they began. */
+/**
+ * Forwards data after a delay. Order is preserved because timers of equal duration fire in the
+ * order they were set.
+ */
 function carry(from, to, delayMs) {
   from.on('data', (bytes) => setTimeout(() => to.write(bytes), delayMs));
   from.on('error', () => {});

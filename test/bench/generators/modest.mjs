@@ -1,6 +1,8 @@
 /**
- * Clients of the SDK with a token each that ask for little, once a second: a write, until the client's own watch has told of it, a read,
- * and a registration that ends at once. Each is begun on time, whatever became of the one before.
+ * Load generator of well-behaved SDK clients, each with its own token. Once per second each does a
+ * write (timed until its own watch delivers it), a read, and a registration that it closes
+ * immediately. The load is open-loop: each operation starts on schedule, even if the previous one
+ * is still pending.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../dist/client/index.js';
@@ -26,7 +28,7 @@ class Modest {
   #client;
   #path;
   #count = 0;
-  /** Writes that the watch has not told of yet, by what they wrote. */
+  /** Resolvers for the writes that the watch has not delivered yet, keyed by the written value. */
   #told = new Map();
 
   constructor(client, path) {

@@ -1,4 +1,4 @@
-/** Picks of the SDK's default balancer, from a view that the cluster keeps current. */
+/** Measures the time per pick of the SDK's default load balancer, on a live view of a service. */
 import { connect } from '../../../dist/client/index.js';
 import { serveSteps } from './generator.mjs';
 
@@ -17,7 +17,7 @@ async function measure(client, { service, instances, picks, accounted }) {
   const discovery = await client.discover(service).ready({ min: instances });
   const once = accounted ? () => discovery.acquire()[Symbol.dispose]() : () => discovery.pick();
   const times = Array.from({ length: ROUNDS }, () => timeOf(once, picks / ROUNDS));
-  // The first is the compiler's.
+  // Skip the first round, which is JIT warm-up.
   return times.slice(1).sort((a, b) => a - b)[(ROUNDS - 1) >> 1];
 }
 

@@ -1,11 +1,14 @@
-/** Clients of the SDK that register: each has one session, with one instance in every service. */
+/**
+ * Load generator of SDK clients that register. Each has one session, with one instance in every
+ * service.
+ */
 import { connect } from '../../../dist/client/index.js';
 import { ownCpu, serveSteps } from './generator.mjs';
 
 const PORT = 8000;
 const PATIENCE_MS = 120_000;
 
-/** How long until all are registered. */
+/** Registers all instances and returns how long that took. */
 async function open({ endpoints, clients, services }) {
   const cpu = ownCpu();
   const startMs = performance.now();

@@ -1,6 +1,7 @@
 /**
- * One client of the SDK that keeps `window` requests under way: writes, or so many reads for each. Every 16th is
- * timed: timing all would cost the client a noticeable part of what is measured.
+ * Load generator of one SDK client that keeps `window` requests in flight: writes, with
+ * `readsPerWrite` reads for each. Only every 16th request is timed, because timing all of them
+ * would noticeably slow the client.
  */
 import { connect } from '../../../dist/client/index.js';
 import { ownCpu, quantile, serveSteps } from './generator.mjs';
@@ -13,7 +14,8 @@ let paths;
 let value;
 
 async function open({ endpoints, id, bytes }) {
-  // Stays where it was sent, so that leader and followers can be told apart.
+  // Disable member discovery, so that the client stays on the given member and leader and followers
+  // can be measured separately.
   client = connect(endpoints, { learnMembers: false, timeoutMs: 30_000 });
   value = Buffer.alloc(bytes, 'x');
   const parent = `/bench-sdk-${id}`;

@@ -1,7 +1,8 @@
 /**
- * Many subscribers in one process. A subscriber holds a change when something that contains the change's marker has reached it.
- * Raw streams are not decoded, which would measure the decoder; a library is measured up to the application's callback. Times are of the
- * kernel's monotonic clock, which all processes of a machine share.
+ * Load generator of many subscribers in one process. A change counts as delivered when a subscriber
+ * receives data that contains the change's marker. Raw streams are not decoded, to avoid measuring
+ * the decoder; client libraries are measured up to the application's callback. Times come from the
+ * kernel's monotonic clock, which all processes on a machine share.
  */
 import { connect } from 'node:net';
 import { openChannel } from '../systems/channel.mjs';
@@ -10,8 +11,9 @@ import { monotonicMs } from '../usage.mjs';
 import { ownCpu, serveSteps } from './generator.mjs';
 
 /**
- * By kind: how many subscribers share a connection at most, and how one is made. `open` answers a function that adds a subscriber, which
- * calls `hear` once it follows, and then with the bytes of all that it is told.
+ * Subscriber kinds. `share` is the maximum number of subscribers per connection. `open` opens a
+ * connection and returns a function that adds a subscriber. The subscriber calls `onData` once when
+ * it is subscribed, and then with the bytes of every update.
  */
 const KINDS = {
   subscribe: { share: 10, open: raw(openChannel, (to, path, bytes) => to.subscribe(path, bytes)) },
@@ -24,7 +26,7 @@ const KINDS = {
   etcd3: { share: 1, open: openEtcd3 },
   zookeeper: { share: 1, open: openZooKeeper },
 };
-/** Connections that are made at once: a start is not to be a storm. */
+/** Number of connections opened concurrently, limited to avoid a connection storm at startup. */
 const AT_ONCE = 50;
 
 let subscribers = 0;
@@ -34,10 +36,10 @@ let arrivals = [];
 let wake = () => {};
 let failure;
 
-/** Resolves when every subscriber follows. */
+/** Opens the subscribers, and resolves once all of them are subscribed. */
 async function open({ addresses, count, subscription }) {
   const { share: shareMax, open: openConnection } = KINDS[subscription.kind];
-  // A few subscribers are spread over the members, too.
+  // Spread the subscribers across all members even when there are only a few.
   const share = Math.min(shareMax, Math.ceil(count / addresses.length));
   for (let i = 0; subscribers < count; i++) {
     const add = await openConnection(addresses[i % addresses.length], subscription);
@@ -94,7 +96,7 @@ async function openSdk(address, { service }) {
 
 async function openEtcd3(address, { key }) {
   const { Etcd3 } = await import('etcd3');
-  // Else all clients of a process share one connection.
+  // Without this option, all clients in a process share one connection.
   const grpcOptions = { 'grpc.use_local_subchannel_pool': 1 };
   const watcher = await new Etcd3({ hosts: address, grpcOptions }).watch().key(key).create();
   return (hear) => {
@@ -103,7 +105,10 @@ async function openEtcd3(address, { key }) {
   };
 }
 
-/** A watch tells of a change; a read brings the data and sets the next watch. */
+/**
+ * A ZooKeeper watch only signals a change, so each notification triggers a read that fetches the
+ * data and sets the next watch.
+ */
 async function openZooKeeper(address, { path }) {
   const client = await openZooKeeperClient(address);
   return (hear) => {
@@ -128,7 +133,10 @@ function until(isTrue) {
   });
 }
 
-/** Armed before the change is made; `collect` answers when all hold it. */
+/**
+ * Sets the marker to wait for. Call it before making the change; `collect` then resolves once all
+ * subscribers have received it.
+ */
 function expect(request) {
   marker = Buffer.from(request.marker);
   arrivals = [];

@@ -1,4 +1,7 @@
-/** Several generators that ran at the same time, as one: rates add up, of times the worst counts. */
+/**
+ * Combines the results of generators that ran concurrently: rates are summed, and latencies take
+ * the worst value.
+ */
 export function together(answers) {
   const worst = (pick) => Math.max(...answers.map((answer) => pick(answer) ?? 0));
   const sum = (pick) => answers.reduce((total, answer) => total + pick(answer), 0);

@@ -1,11 +1,13 @@
 /**
- * Open-loop arrivals: requests begin when they are due, however the ones before them fare. What the caller's own
- * process is late by is part of a latency, and told apart as lag.
+ * Open-loop request arrivals: each request starts when it is due, regardless of earlier ones.
+ * Scheduling delay in the load process counts towards latency, and is also reported separately as
+ * lag.
  */
 
 /**
- * `ask(n, dueMs)` for each, until aborted; milliseconds are since `startMs` by the wall clock. Before that they
- * come ever faster, so that nobody is cold when it counts.
+ * Calls `sendRequest(n, dueMs)` for each arrival until aborted. Times are wall-clock milliseconds
+ * since `startMs`. Before `startMs` the rate ramps up linearly, so that everything is warm when
+ * measurement begins.
  */
 export function arrive({ rate, startMs, signal }, ask) {
   return new Promise((resolve) => {
@@ -26,7 +28,10 @@ export function arrive({ rate, startMs, signal }, ask) {
   });
 }
 
-/** When the nth is due, of those that begin at `fromMs`. */
+/**
+ * Returns a function that gives the due time of the nth request, for a schedule that starts at
+ * `fromMs`.
+ */
 function timesOf(rate, fromMs) {
   const rampMs = Math.max(0, -fromMs);
   const inRamp = (rate * rampMs) / 2000;

@@ -1,6 +1,6 @@
 /**
- * What a server of the lab is told to be like: how long its work takes, how often it fails, whether it answers at
- * all. A newcomer may be cold: slower by a factor that falls to one within a while.
+ * Configurable behavior of a lab server: its latency, its error rate, and whether it hangs. A new
+ * server may start cold, slowed by a factor that decays to one over `fadeMs`.
  */
 export const WELL = { latencyMs: 10, factor: 1, fadeMs: 0, errorPercent: 0, isHung: false };
 
@@ -8,18 +8,22 @@ export class Behaviour {
   #told = WELL;
   #sinceMs = 0;
 
-  /** What is not mentioned is as in health. */
+  /** Sets the behavior. Omitted fields take their healthy defaults. */
   become(told) {
     this.#told = { ...WELL, ...told };
     this.#sinceMs = performance.now();
   }
 
-  /** undefined: no answer, ever. */
+  /**
+   * Returns the outcome and duration of the next request, or undefined if the server hangs and
+   * never responds.
+   */
   next() {
     const { latencyMs, errorPercent, isHung } = this.#told;
     if (isHung) return undefined;
     const isError = Math.random() * 100 < errorPercent;
-    // Half of it fixed, half of it exponential: a mean of `latencyMs`, with a tail.
+    // Half of the latency is fixed and half exponential, which gives a mean of `latencyMs` with a
+    // long tail.
     const workMs = (latencyMs / 2) * (1 - Math.log(1 - Math.random()));
     return { isError, workMs: isError ? 1 : workMs * this.#factor() };
   }

@@ -1,4 +1,4 @@
-/** A load process, from the side of who starts it. */
+/** The parent's handle to a load-generating process. */
 import { Child } from './child.mjs';
 
 export class Caller {
@@ -8,7 +8,7 @@ export class Caller {
     this.#child = child;
   }
 
-  /** Resolves when it could call. */
+  /** Starts a load process, and resolves when it is ready to send requests. */
   static async open(config) {
     const child = new Child('./load.mjs');
     child.tell({ type: 'open', config });
@@ -25,7 +25,7 @@ export class Caller {
     this.#child.tell({ type: 'go', startMs });
   }
 
-  /** Everything that it has seen, when its last request has ended. */
+  /** Stops the load, and resolves with all recorded results once the last request has finished. */
   async stop() {
     const done = this.#child.hear('done');
     this.#child.tell({ type: 'stop' });

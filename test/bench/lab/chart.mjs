@@ -1,10 +1,13 @@
-/** One chart of a picture: a line for each server over time, one of them told apart. */
+/** Draws one chart of a lab figure: a line per server over time, with one server highlighted. */
 import { line, lines, text } from './svg.mjs';
 
 const TICKS = [0, 0.5, 1];
 const NICE = [1, 2, 2.5, 5, 10];
 
-/** `box`: left, top, width, height. `series`: values of each server; `top`: where the scale is cut off. */
+/**
+ * Returns the SVG elements of a chart. `box` has left, top, width and height, and `series` has the
+ * values of each server. Values above the top of the scale are clipped.
+ */
 export function chart({ box, title, unit, seconds, marks }, series) {
   const top = niceAbove(Math.max(1, ...series.map(({ values }) => highest(values))));
   const x = (second) => box.left + (second / seconds) * box.width;
@@ -23,7 +26,7 @@ export function chart({ box, title, unit, seconds, marks }, series) {
   ];
 }
 
-/** Below, in seconds. */
+/** Returns the labels of the time axis below the charts, in seconds. */
 export function timeAxis({ left, top, width }, seconds) {
   const step = niceAbove(seconds / 6);
   const ticks = [];
@@ -49,7 +52,10 @@ function moment({ box, at, name }) {
   ];
 }
 
-/** One slow moment of one server must not flatten all the others: a few may be cut off. */
+/**
+ * Returns the 98th percentile, so that one latency spike is clipped instead of flattening the other
+ * lines.
+ */
 function highest(values) {
   const known = values.filter((value) => value !== null).sort((a, b) => a - b);
   return known[Math.floor((known.length - 1) * 0.98)] ?? 0;

@@ -1,6 +1,6 @@
 /**
- * A program of the lab as a process of its own, spoken to by messages. It ends when this process does, and one that
- * ends before it has answered says why.
+ * Runs a lab program as a child process, controlled by IPC messages. It exits when this process
+ * does. If it exits before responding, the error includes its stderr.
  */
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -9,14 +9,14 @@ import { end, start } from '../processes.mjs';
 export class Child {
   #process;
 
-  /** `program`: a file of this folder. */
+  /** `program` is the name of a file in this directory. */
   constructor(program, args = []) {
     const path = fileURLToPath(new URL(program, import.meta.url));
     this.#process = start(process.execPath, [path, ...args], {
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       serialization: 'advanced',
     });
-    // One that was killed is still told things.
+    // Ignore errors from sending messages to a child that was killed.
     this.#process.on('error', () => {});
     this.program = program;
   }

@@ -1,4 +1,4 @@
-/** Three members of a real cluster, each a process of its own, that can all be killed and started again. */
+/** A real three-member cluster, one process per member. All members can be killed and restarted. */
 import { join } from 'node:path';
 import { root } from '../../../scripts/staleness.mjs';
 import { end, makeFolder, removeFolder, start, until } from '../processes.mjs';
@@ -27,7 +27,7 @@ export class Cluster {
     return this.#members.map(({ address }) => address);
   }
 
-  /** Resolves when all of them serve and follow a leader. */
+  /** Starts the stopped members, and resolves when all of them are serving and have a leader. */
   async startAll() {
     for (const member of this.#members) {
       if (member.child === undefined) member.child = startMember(member);

@@ -1,4 +1,7 @@
-/** The servers of the lab, by place: programmed, killed, frozen, restarted. Each keeps its ports for good. */
+/**
+ * Controls the lab's servers by index (`place`): sets their behavior, and kills, pauses and
+ * restarts them. Each server keeps its ports across restarts.
+ */
 import { Child } from './child.mjs';
 import { freePorts } from './ports.mjs';
 
@@ -25,12 +28,12 @@ export class Fleet {
     return this.#servers.map(({ place, port, grpcPort }) => ({ place, port, grpcPort }));
   }
 
-  /** Those that run. */
+  /** Indexes of the running servers. */
   get living() {
     return this.#servers.filter(({ child }) => child !== undefined).map(({ place }) => place);
   }
 
-  /** Resolves when it is on the roll. */
+  /** Starts a server, and resolves when it is registered. */
   async start(place, behaviour = {}) {
     const server = this.#servers[place];
     const { port, grpcPort } = server;
@@ -47,7 +50,7 @@ export class Fleet {
     this.#servers[place].child.signal(signal);
   }
 
-  /** SIGKILL: as a crash. SIGTERM: in order. */
+  /** Stops a server: SIGKILL simulates a crash, and SIGTERM a graceful shutdown. */
   async end(place, signal) {
     const server = this.#servers[place];
     const { child } = server;
@@ -56,7 +59,7 @@ export class Fleet {
     server.child = undefined;
   }
 
-  /** All of them live and are well. */
+  /** Restarts all stopped servers and resets all others to healthy behavior. */
   async heal() {
     for (const { place, child } of this.#servers) if (child !== undefined) this.behave(place, {});
     const dead = this.#servers.filter(({ child }) => child === undefined);

@@ -1,4 +1,7 @@
-/** The one method of the lab's gRPC servers, with text for messages: what is sent is not the point. */
+/**
+ * Definition of the lab's only gRPC method. Messages are plain text, because their content does not
+ * matter.
+ */
 const text = {
   requestSerialize: (value) => Buffer.from(value),
   requestDeserialize: (bytes) => bytes.toString(),

@@ -1,6 +1,7 @@
 /**
- * HAProxy in front of the servers, as it is usually set up: round robin, checks, retries on another server. It keeps
- * its port when it is killed and started again. What it sends where, its statistics say.
+ * Runs HAProxy in front of the lab's servers with a typical configuration: round-robin, health
+ * checks and retries on another server. It keeps its port across restarts. Attempts per server are
+ * read from its statistics socket.
  */
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -12,7 +13,7 @@ import { nowMs } from './arrivals.mjs';
 import { freePorts } from './ports.mjs';
 
 const POLL_MS = 50;
-/** Columns of `show stat`: the server's name, and requests it was given. */
+/** Columns of `show stat`: the server's name and its total number of requests. */
 const [NAME, GIVEN] = [1, 30];
 
 export const isInstalled = () => spawnSync('haproxy', ['-v']).status === 0;
@@ -58,7 +59,7 @@ export class Hop {
     removeFolder(this.#folder);
   }
 
-  /** As a load process tells them. */
+  /** Returns the attempts since `startMs`, in the format that a load process reports. */
   attemptsSince(startMs) {
     const attempts = this.#attempts.filter(({ atMs }) => atMs >= startMs);
     const atMs = Float64Array.from(attempts, ({ atMs }) => atMs - startMs);
@@ -69,7 +70,7 @@ export class Hop {
     return join(this.#folder, `haproxy.${ending}`);
   }
 
-  /** Whether it answered. */
+  /** Reads HAProxy's statistics. Returns true if it responded. */
   async #poll() {
     const socket = connect(this.#file('sock'), () => socket.end('show stat\n'));
     const lines = await text(socket).catch(() => '');

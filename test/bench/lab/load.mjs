@@ -1,6 +1,7 @@
 /**
- * The load process: one contender, asked by open-loop arrivals. Messages: `open` with what it needs, answered by
- * `ready`; `go`; `stop`, answered by `done` with all it has seen, once the last request has ended.
+ * The load process: sends open-loop requests through one contender. IPC protocol: `open` carries
+ * the config and is acknowledged by `ready`; `go` starts the load; `stop` ends it, and `done`
+ * returns all records once the last request has finished.
  */
 import { once } from 'node:events';
 import { arrive, nowMs } from './arrivals.mjs';
@@ -18,7 +19,7 @@ async function hear(type) {
 
 const { config } = await hear('open');
 const { rate } = config;
-/** By the wall clock, one for all callers of a run. */
+/** Wall-clock start time, shared by all load processes of a run. */
 let { startMs = nowMs() } = config;
 const records = new Records();
 const sinceStart = () => nowMs() - startMs;

@@ -1,6 +1,7 @@
 /**
- * `node test/bench/lab/main.mjs`: every contender through every scenario, on servers and members that are real processes. Progress
- * goes to stderr, tables to stdout. Whatever happens, nothing that it started is left running.
+ * Load-balancing lab, run with `node test/bench/lab/main.mjs`: runs every contender through every
+ * scenario, with real server and member processes. Progress goes to stderr and tables to stdout.
+ * All child processes are stopped on any exit.
  */
 import { writeFileSync } from 'node:fs';
 import { cpus, loadavg } from 'node:os';
@@ -30,7 +31,7 @@ function toJson({ rate, seconds, servers }, results) {
     seconds,
     servers,
   };
-  // JSON knows no infinity: what never came is null.
+  // JSON has no Infinity, so times of events that never happened become null.
   return `${JSON.stringify({ about, results }, rounded, 1)}\n`;
 }
 

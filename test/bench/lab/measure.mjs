@@ -1,6 +1,7 @@
 /**
- * Figures out of what callers saw: how many requests failed, how long they took from when they were due, how evenly
- * they were spread, how soon a sick server was left and used again.
+ * Computes the lab's statistics from the recorded requests: failure rate, latency measured from
+ * each request's due time, evenness of the load, and how quickly traffic left an unhealthy server
+ * and returned to it.
  */
 import { createHistogram } from 'node:perf_hooks';
 import { WARM_SHARE } from './run.mjs';
@@ -8,11 +9,11 @@ import { windowOf } from './scenarios.mjs';
 import { timelineOf } from './timeline.mjs';
 
 const BUCKET_MS = 100;
-/** Fewer in a row prove nothing at a low rate. */
+/** Number of consecutive buckets per window. Fewer are too noisy at a low request rate. */
 const BUCKETS = 5;
 const LEFT_SHARE = 0.1;
 const BACK_SHARE = 0.5;
-/** From here on it is the caller's own process that latencies are about. */
+/** Scheduling lag above which the latencies measure the load process rather than the servers. */
 const LAG_MS_MAX = 10;
 
 export function measure({ seen, marks, places }, { scenario, contender, seconds }) {
@@ -48,7 +49,7 @@ export function measure({ seen, marks, places }, { scenario, contender, seconds 
   };
 }
 
-/** Columns end to end. */
+/** Concatenates the columns of several tables. */
 function joined(tables) {
   const there = tables.filter((table) => table !== undefined);
   const names = Object.keys(there[0] ?? {});
@@ -57,7 +58,7 @@ function joined(tables) {
   );
 }
 
-/** Of all, the warming up left out. */
+/** Returns the request count, failure count and success rate, excluding the warm-up. */
 function outcome({ atMs, isOk }, warmMs) {
   const counted = isOk.filter((_, i) => atMs[i] >= warmMs);
   const failed = counted.filter((ok) => ok === 0).length;
@@ -71,7 +72,10 @@ function latencies({ atMs, latencyMs, isOk }, { fromMs, toMs }) {
   );
 }
 
-/** In microseconds inside: histograms take whole numbers. */
+/**
+ * Returns p50, p99 and p99.9 in milliseconds. Values are recorded in microseconds, because the
+ * histogram only takes integers.
+ */
 function percentiles(valuesMs) {
   const histogram = createHistogram();
   for (const ms of valuesMs) histogram.record(Math.max(1, Math.round(ms * 1000)));
@@ -80,7 +84,10 @@ function percentiles(valuesMs) {
   return { p50: at(50), p99: at(99), p999: at(99.9) };
 }
 
-/** The most that one has, over the mean: 1 is even. */
+/**
+ * Returns the attempts of the busiest server divided by the mean. A value of 1 means perfectly even
+ * load.
+ */
 function spreadOf({ atMs, place }, { fromMs, toMs }, places) {
   const counts = new Map(places.map((each) => [each, 0]));
   for (const [i, each] of place.entries()) {
@@ -92,7 +99,10 @@ function spreadOf({ atMs, place }, { fromMs, toMs }, places) {
   return sum === 0 ? Number.NaN : (Math.max(...all) * all.length) / sum;
 }
 
-/** Infinity: not within the run. undefined: there was nobody to leave. */
+/**
+ * Returns how long traffic took to leave the affected server and to return to it. A time is
+ * Infinity if it did not happen within the run, and undefined if the scenario affects no server.
+ */
 function stays({ attempts, marks, scenario, seconds, places }) {
   const { sick, newcomer } = scenario;
   const place = newcomer ? places.length : sick;
@@ -112,7 +122,10 @@ function stays({ attempts, marks, scenario, seconds, places }) {
   return { leaveMs: find(marks.began, (share) => share < LEFT_SHARE), returnMs };
 }
 
-/** From then until the first of so many buckets whose share of the fair share is fit. */
+/**
+ * Returns the time from `fromMs` until the first window in which the server's load, relative to its
+ * fair share, satisfies `matches`.
+ */
 function firstMs({ counts, all, servers, fromMs, isFit }) {
   const sum = (values, from) => values.slice(from, from + BUCKETS).reduce((a, b) => a + b, 0);
   for (let i = Math.ceil(fromMs / BUCKET_MS); i + BUCKETS <= counts.length; i++) {

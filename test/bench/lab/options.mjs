@@ -1,4 +1,7 @@
-/** The command line of the lab: what is let loose on whom, how much, and where the figures go. */
+/**
+ * Command-line options of the lab: which contenders and scenarios to run, at what load, and where
+ * to write the results.
+ */
 import { parseArgs } from 'node:util';
 import { NAMES, POLICIES } from './contenders/names.mjs';
 import { SCENARIOS } from './scenarios.mjs';
@@ -30,11 +33,14 @@ const OPTIONS = {
   'no-build': { type: 'boolean', default: false },
   help: { type: 'boolean', short: 'h', default: false },
 };
-/** Below, nothing is left to balance over, or windows too short to judge. */
+/**
+ * Minimum values. Below them there is nothing to balance over, or the measurement windows are too
+ * short.
+ */
 const LEAST = { rate: 10, seconds: 4, servers: 3 };
 const SERVERS_MAX = 100;
 
-/** Throws with what is wrong. */
+/** Parses the arguments. Throws an error that describes any invalid option. */
 export function parseOptions(args) {
   const { values } = parseArgs({ args, options: OPTIONS });
   const { rate, seconds, servers } = values;

@@ -1,6 +1,7 @@
 /**
- * `node test/bench/lab/pictures.mjs FILE`: pictures from the JSON of the lab: requests and latency of each server over
- * time while one dies, slows, joins. One file a scenario.
+ * `node test/bench/lab/pictures.mjs FILE` draws SVG charts from the lab's JSON output: the request
+ * rate and latency of each server over time while one fails, slows down or joins. It writes one
+ * file per scenario.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,7 +26,7 @@ const OPTIONS = {
 const [WIDTH, HEIGHT] = [760, 430];
 const LOAD = { left: 60, top: 70, width: 680, height: 130 };
 const LATENCY = { ...LOAD, top: 245 };
-/** What is marked as the fault, in a picture. */
+/** Chart labels for the start and end of the fault, by scenario. */
 const WORDS = {
   slow: ['slow', 'well again'],
   failing: ['fails', 'well again'],

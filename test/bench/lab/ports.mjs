@@ -1,6 +1,6 @@
 /**
- * Ports that stay ours while their owner is down: below the range from which the system serves outgoing
- * connections, so that a server or member that comes back finds its own free.
+ * Allocates ports below the ephemeral range that the OS uses for outgoing connections, so that a
+ * restarted server or member finds its port still free.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -8,7 +8,7 @@ import { createServer } from 'node:net';
 const FROM = 12_000;
 const COUNT = 18_000;
 
-/** Held open together, so that all differ. */
+/** Returns `count` free ports. All are bound at the same time, so that they are distinct. */
 export async function freePorts(count) {
   const servers = [];
   while (servers.length < count) {

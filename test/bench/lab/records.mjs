@@ -1,6 +1,6 @@
 /**
- * What a load process has seen, one row a request and one an attempt, in arrays that a message carries whole. What
- * came before the start only warmed up, and is left out.
+ * Records of a load process, one row per request and one per attempt, in typed-array columns that
+ * fit in one IPC message. Warm-up requests from before the start are dropped.
  */
 
 const NOWHERE = -1;
@@ -40,7 +40,7 @@ export class Records {
   #attempt = { atMs: new Column(Float64Array), place: new Column(Int8Array) };
   #reasons = new Map();
 
-  /** `error` undefined: it was answered. */
+  /** Records a finished request. `error` is undefined if it succeeded. */
   request({ atMs, latencyMs, lagMs, place = NOWHERE, error }) {
     if (atMs < 0) return;
     const request = this.#request;
@@ -68,7 +68,7 @@ export class Records {
   }
 
   #fail(error) {
-    // Without times and addresses, which make each its own.
+    // Strip times and addresses, so that errors of the same kind are counted together.
     const text = String(error?.message ?? error).replace(/ after .*|\d+\.\d+\.\d+\.\d+:\d+/g, '');
     const reason = [error?.code, text].filter(Boolean).join(' ');
     if (this.#reasons.size >= REASONS_MAX && !this.#reasons.has(reason)) return;

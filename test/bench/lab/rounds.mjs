@@ -1,4 +1,7 @@
-/** One world, and every run in it: scenario by scenario, so that contenders meet each under the same weather. */
+/**
+ * Runs all scenarios against one shared cluster and server fleet. Runs are grouped by scenario, so
+ * that all contenders face each one under the same machine conditions.
+ */
 import { makeFolder, removeFolder } from '../processes.mjs';
 import { Cluster } from './cluster.mjs';
 import { HOP, POLICIES } from './contenders/names.mjs';
@@ -9,7 +12,7 @@ import { runOnce } from './run.mjs';
 import { SCENARIOS } from './scenarios.mjs';
 import { describeScenario, LEGEND } from './table.mjs';
 
-/** Before anything is measured. */
+/** Duration of the warm-up run, before anything is measured. */
 const WARM_UP_SECONDS = 4;
 const ON_THE_ROLL = [...POLICIES, 'dispatcher', 'grpc-rollcall'];
 
@@ -33,13 +36,19 @@ export async function runScenarios(options, { say, print }) {
   }
 }
 
-/** The servers' processes too are slow until they are compiled. */
+/**
+ * Runs once without measuring, because the server processes are also slow until the JIT has
+ * compiled them.
+ */
 async function warmUp(world, contender, { rate }) {
   const [scenario] = SCENARIOS;
   await runOnce(world, { scenario, contender, rate, seconds: WARM_UP_SECONDS });
 }
 
-/** What has no balancer in between cannot lose it, and what knows no roll does not miss it. */
+/**
+ * Pairs each scenario with the contenders it applies to. Proxy failures only apply to the proxy,
+ * and cluster failures only to contenders that use service discovery.
+ */
 function planOf({ scenarios, policies }, say) {
   const isThere = !policies.includes(HOP) || isInstalled();
   if (!isThere) say('haproxy CANNOT BE RUN AND IS LEFT OUT (Debian: apt-get install haproxy)');
@@ -79,7 +88,7 @@ async function runAll(world, { scenario, contenders, options, say }) {
       results.push(result);
       say(`${scenario.name}, ${contender}: ${inShort(result)}`);
     } catch (error) {
-      // One that cannot be run keeps no other from it.
+      // One failing contender must not prevent the others from running.
       say(`${scenario.name}, ${contender}: NO RESULT: ${error.message}`);
       process.exitCode = 1;
       await world.cluster.startAll();

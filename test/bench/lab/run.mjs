@@ -1,6 +1,6 @@
 /**
- * One contender through one scenario: the world made ready, callers started, the scenario's acts done at their
- * times, and everything that was seen, handed back as it was recorded.
+ * Runs one contender through one scenario: prepares the servers, starts the load, performs the
+ * scenario's actions on schedule, and returns the raw records.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,12 +9,21 @@ import { Caller } from './caller.mjs';
 import { HOP } from './contenders/names.mjs';
 import { Hop } from './haproxy.mjs';
 
-/** Before the start, load rises to its full rate: processes are compiled, connections open. */
+/**
+ * Time before the start in which the load ramps up to its full rate, while the JIT warms up and
+ * connections open.
+ */
 const RISE_MS = 2_000;
-/** Figures begin here: averages are known. */
+/**
+ * Fraction of the run that is excluded from the statistics, while the balancers' moving averages
+ * settle.
+ */
 export const WARM_SHARE = 0.1;
 
-/** `world`: cluster, fleet, a folder. The fleet is well before and whole after. */
+/**
+ * Runs one scenario. `world` holds the cluster, the fleet and a temporary directory. The fleet must
+ * be healthy before the run, and is restored afterwards.
+ */
 export async function runOnce(world, { scenario, contender, rate, seconds }) {
   const { fleet } = world;
   await scenario.prepare?.({ fleet });
@@ -83,7 +92,7 @@ class Run {
     const world = { ...this.#world, restartCaller: () => this.#restartCaller() };
     for (const { at, mark, act } of this.#scenario.acts) {
       await this.#until(at);
-      // A fault is one from its first moment, a cure when it has taken.
+      // Mark a fault when its action starts, and the recovery when its action has completed.
       if (mark === 'began') this.#mark(mark);
       await act(world);
       if (mark === 'ended') this.#mark(mark);
@@ -95,7 +104,10 @@ class Run {
     this.#marks[name] = nowMs() - this.#startMs;
   }
 
-  /** The new one first stands ready, so that it is its start that is tried, and not its absence. */
+  /**
+   * Replaces the load process. The new one is ready before the old one stops, so that the scenario
+   * tests its startup rather than a gap in the load.
+   */
   async #restartCaller() {
     const next = await Caller.open(this.#config);
     const before = this.#caller;

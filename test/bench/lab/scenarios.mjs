@@ -1,7 +1,8 @@
 /**
- * What happens to the servers, the cluster or the hop while callers call. A scenario: whom it strikes, what there is
- * before, and its acts, each at a share of the time. `began`: the fault; `ended`: all is well again, as far as the
- * scenario knows; both are marked when the act is done.
+ * Lab scenarios: faults of the servers, the cluster or the proxy while load is running. A scenario
+ * names the affected server, an optional preparation, and actions that run at given fractions of
+ * the run. The mark `began` is the start of the fault, and `ended` is when the scenario has undone
+ * it.
  */
 const SICK = 0;
 const [BEGINS, MIDDLE, ENDS] = [0.3, 0.5, 0.65];
@@ -18,7 +19,7 @@ const whenSick = (name, about, { begin, end }) => ({
 
 const isWell = (fleet) => fleet.behave(SICK, {});
 const last = (fleet) => fleet.places.length - 1;
-/** Of the whole run, for a newcomer to get warm. */
+/** Fraction of the run that a newly started server takes to warm up. */
 const FADE_SHARE = 0.1;
 
 const joining = (name, about, balancingFor) => ({
@@ -97,7 +98,7 @@ export const SCENARIOS = [
   },
 ];
 
-/** When the fault begins and ends; a scenario without one is measured whole. */
+/** Returns the time window of the fault, or the whole run for a scenario without one. */
 export const windowOf = ({ acts, name }, seconds) =>
   acts.length === 0
     ? { name, fromMs: 0, toMs: seconds * 1000 }

@@ -1,6 +1,7 @@
 /**
- * One server of the lab: HTTP and gRPC, both on the roll, both behaving as the last message said. Argument: its
- * place, ports, endpoints and how it behaves at first, as JSON.
+ * One lab server: registers an HTTP and a gRPC service, which both behave as set by the last IPC
+ * message. Its argument is JSON with its index (`place`), ports, cluster endpoints and initial
+ * behavior.
  */
 import { createServer } from 'node:http';
 import { Server, status } from '@grpc/grpc-js';

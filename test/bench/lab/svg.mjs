@@ -1,4 +1,7 @@
-/** Pieces of a picture as text. Colours come from classes, so that a picture can be read on light and dark. */
+/**
+ * Builds SVG elements as strings. Colors come from CSS classes, so that charts are readable on
+ * light and dark backgrounds.
+ */
 
 const STYLE = `
 text { font: 12px system-ui, sans-serif; fill: #57606a; }
@@ -38,7 +41,7 @@ export function line({ from, to, kind }) {
   return `<line class="${kind}" x1="${x1}" y1="${y1}" x2="${x2}" y2="${y2}"/>`;
 }
 
-/** Where there is no value (null), the line has a gap. */
+/** Returns the polylines of a series. A null value leaves a gap in the line. */
 export function lines(points, kind) {
   const pieces = [[]];
   for (const point of points) {

@@ -1,4 +1,4 @@
-/** The figures as a table for each scenario, for people. */
+/** Formats the lab's results as one human-readable table per scenario. */
 
 const ms = (value) => (Number.isFinite(value) ? value.toFixed(1) : '–');
 const span = (value) => {
@@ -10,7 +10,7 @@ const times = (value) => (Number.isFinite(value) ? value.toFixed(2) : '–');
 const COLUMNS = [
   ['contender', ({ contender }) => contender],
   ['requests', ({ requests }) => String(requests)],
-  // Never rounded up: one failure in a million is no success rate of 100.
+  // Round down, so that one failure in a million is not shown as 100 % success.
   ['ok %', ({ successPercent }) => String(Math.floor(successPercent * 1000) / 1000)],
   ['failed', ({ failed }) => String(failed)],
   ['p50 ms', ({ p50 }) => ms(p50)],

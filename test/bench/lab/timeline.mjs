@@ -1,6 +1,6 @@
-/** Requests a second and median latency of each server over time, for pictures. */
+/** Computes the request rate and median latency of each server over time, for the charts. */
 
-/** So many points a line, whatever the length of the run. */
+/** Number of points per line, regardless of the length of the run. */
 const POINTS = 60;
 
 export function timelineOf({ requests, attempts, seconds }) {
@@ -17,7 +17,7 @@ export function timelineOf({ requests, attempts, seconds }) {
   return { bucketMs, servers: places.map(server) };
 }
 
-/** By place, for each bucket the rows that fall into it. */
+/** Returns, for each server index, the row numbers that fall into each time bucket. */
 function cut({ atMs, place }, { places, bucketMs, keep }) {
   const empty = () => Array.from({ length: POINTS }, () => []);
   const cells = new Map(places.map((each) => [each, empty()]));
@@ -28,7 +28,7 @@ function cut({ atMs, place }, { places, bucketMs, keep }) {
   return cells;
 }
 
-/** null: nothing was answered. */
+/** Returns the median, or null if no request succeeded. */
 function median(values) {
   if (values.length === 0) return null;
   return values.sort((a, b) => a - b)[values.length >> 1];

@@ -1,11 +1,14 @@
-/** Raw gRPC calls: paths and bytes, no codec, so that every system is measured by the same client. */
+/**
+ * A raw gRPC client that takes paths and bytes without a codec, so that every system is measured
+ * with the same client.
+ */
 import { Client, credentials } from '@grpc/grpc-js';
 
 const RECONNECT = {
   'grpc.initial_reconnect_backoff_ms': 50,
   'grpc.min_reconnect_backoff_ms': 50,
   'grpc.max_reconnect_backoff_ms': 200,
-  // A connection of its own for every channel.
+  // Give each channel its own connection.
   'grpc.use_local_subchannel_pool': 1,
 };
 
@@ -20,9 +23,9 @@ export function openChannel(address) {
         const done = (error, answer) => (error === null ? resolve(answer) : reject(error));
         client.makeUnaryRequest(path, asIs, asIs, message, { deadline }, done);
       }),
-    /** One request, many answers. */
+    /** Opens a server-streaming call. */
     subscribe: (path, message) => client.makeServerStreamRequest(path, asIs, asIs, message),
-    /** Requests and answers on one stream. */
+    /** Opens a bidirectional stream. */
     converse: (path) => client.makeBidiStreamRequest(path, asIs, asIs),
     close: () => client.close(),
   };

@@ -1,4 +1,7 @@
-/** Three etcd members on loopback, to measure beside: same disk, same fsync, same generators. */
+/**
+ * Runs three etcd members on loopback for comparison, with the same disk, fsync and load
+ * generators.
+ */
 import { execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,7 +25,7 @@ const REMOVE = '/etcdserverpb.Cluster/MemberRemove';
 const PROMOTE = '/etcdserverpb.Cluster/MemberPromote';
 const WATCH = '/etcdserverpb.Watch/Watch';
 
-/** The few fields of etcd's public API that are asked for here. */
+/** The subset of etcd's public API messages that the benchmarks use. */
 const { root } = protobuf.parse(`syntax = "proto3";
   message PutRequest { bytes key = 1; bytes value = 2; }
   message RangeRequest { bytes key = 1; }
@@ -48,7 +51,7 @@ function decode(type, bytes) {
   return found.toObject(found.decode(bytes), { longs: String, arrays: true, defaults: true });
 }
 
-/** As in "etcd Version: 3.4.23"; throws with what is missing. */
+/** Returns the version printed as "etcd Version: 3.4.23". Throws if etcd is not installed. */
 export function etcdVersion() {
   try {
     return /\d+\.\d+\.\d+/.exec(execFileSync('etcd', ['--version'], { encoding: 'utf8' }))[0];
@@ -70,7 +73,10 @@ async function planMembers(folder, reached) {
   );
 }
 
-/** `clientSocket`: where the others reach it. */
+/**
+ * Builds a member's configuration. `advertisedPort` is the peer port at which the other members
+ * reach it.
+ */
 function planMember(folder, name, [client, peer, outer = peer]) {
   const url = (port) => `http://127.0.0.1:${port}`;
   const flags = {
@@ -136,14 +142,14 @@ class Etcd {
     await this.leader();
   }
 
-  /** Resolves when it votes. */
+  /** Adds a member, and resolves when it is a voter. */
   async add(name) {
     const member = withChannel(planMember(this.#folder, name, await freePorts(2)));
     this.#members.push(member);
     await this.#join(member);
   }
 
-  /** Its disk is lost, and another takes its place. */
+  /** Simulates the loss of a member's disk, and replaces it with a new member. */
   async replace({ name }) {
     const member = this.#find(name);
     await end(member.child);
@@ -167,7 +173,10 @@ class Etcd {
     await this.#change(PROMOTE, 'MemberRequest', { id: added.member.id });
   }
 
-  /** Refused for as long as somebody was away lately, or lags. */
+  /**
+   * Sends a membership request to the leader and retries it. etcd rejects changes while a member
+   * was recently down or is lagging.
+   */
   #change(path, type, message) {
     let refusal;
     const ask = async () => {
@@ -202,7 +211,7 @@ class Etcd {
     return { write: steadyWriter(channels.length, attempt), close: () => closeAll(channels) };
   }
 
-  /** A key that subscribers watch, and how to change it. */
+  /** Creates a key for subscribers to watch, and returns a function that changes it. */
   async prepareFanout() {
     const { channel } = await this.leader();
     const change = (marker) =>

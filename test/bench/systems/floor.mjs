@@ -1,4 +1,6 @@
-/** A gRPC server in this language that does nothing: the wall that no unary call gets past. */
+/**
+ * A no-op grpc-js server, as a baseline: the throughput limit for unary calls served by grpc-js.
+ */
 import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';
 import { removeFolder } from '../processes.mjs';

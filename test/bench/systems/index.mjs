@@ -1,4 +1,4 @@
-/** The systems that can be measured, by name, each started afresh in a folder of its own. */
+/** The systems that can be benchmarked, by name. Each is started fresh in its own directory. */
 import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';
 import { makeFolder } from '../processes.mjs';
@@ -15,25 +15,34 @@ const STARTS = {
 };
 const VERSIONS = { etcd: etcdVersion, zookeeper: zooKeeperVersion };
 
-/** Can be asked for with --beside. */
+/** Names of the systems that `--beside` accepts. */
 export const PEERS = Object.keys(VERSIONS);
 
-/** Throws with what is missing when it cannot be run. */
+/**
+ * Returns a system's installed version. Throws an error that names what is missing if it cannot be
+ * run.
+ */
 export const versionOf = (peer) => VERSIONS[peer]();
 
-/** ZooKeeper's members listen where the others reach them. */
+/**
+ * Systems that support `--apart`. ZooKeeper does not, because its members listen on the same ports
+ * that they advertise.
+ */
 const CAN_STAND_APART = ['rollcall', 'etcd'];
 const LINKS = fileURLToPath(new URL('../generators/links.mjs', import.meta.url));
 let links;
 
-/** `apart`: what one member sends reaches another so many milliseconds later. */
+/** Starts a system. `apart` adds that many milliseconds of one-way latency between members. */
 export function startSystem(name, { dir, profile, marks, apart }) {
   if (apart !== undefined && !CAN_STAND_APART.includes(name))
     throw new Error(`--apart is not for ${name}`);
   return STARTS[name]({ folder: makeFolder(dir), profile, marks, reached: wayTo(apart) });
 }
 
-/** Gives the ports at which members reach each other's. */
+/**
+ * Returns a function that maps the members' peer ports to the ports to advertise: those of delay
+ * proxies if `delayMs` is set.
+ */
 function wayTo(delayMs) {
   if (delayMs === undefined) return async (ports) => ports;
   return async (ports) => {

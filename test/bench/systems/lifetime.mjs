@@ -1,10 +1,12 @@
-/** How systems under test begin: a whole cluster, and a newcomer to it. */
+/** Helpers that start a system under test: a whole cluster, or a member that joins it. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { end } from '../processes.mjs';
 
 const JOINING_MS = 1_000;
 
-/** A system either starts, or leaves nothing of itself running beside the next one. */
+/**
+ * Starts a system. If that fails, stops it so that nothing keeps running alongside the next one.
+ */
 export async function startedOrStopped(system) {
   try {
     await system.startAll();
@@ -15,7 +17,9 @@ export async function startedOrStopped(system) {
   }
 }
 
-/** A newcomer that is killed while it joins, and goes on from what it has by then. */
+/**
+ * Starts a joining member, kills it during the join, and restarts it with the data it has so far.
+ */
 export async function startKilledOnce(member, start) {
   start(member);
   await sleep(JOINING_MS);

@@ -1,6 +1,7 @@
 /**
- * Three of our own members, built from this repository, on loopback. What every system under test
- * offers: `members`, `leader`, the prepared calls of the unary generators, a writer, and an end.
+ * Runs three Rollcall members, built from this repository, on loopback. Like every system under
+ * test it provides `members`, `leader`, prepared calls for the unary load generators, a writer, and
+ * `stop`.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,20 +15,23 @@ import { VALUE } from '../settings.mjs';
 import { startedOrStopped, startKilledOnce } from './lifetime.mjs';
 
 const MAIN = join(root, 'dist', 'command', 'main.js');
-/** The same before it is bundled: a profile of it names the files of the source. */
+/** The unbundled entry point, whose CPU profiles name the individual source files. */
 const MAIN_IN_FILES = join(root, 'dist', 'cli', 'main.js');
 const MARKS = new URL('../stage-marks.mjs', import.meta.url).href;
 const NODE = '/bench-unary';
 const SERVICE = 'bench-fanout';
-/** Node looks every ten milliseconds, and counts those in. */
+/**
+ * Matches the maximum event-loop lag. Node.js samples it every 10 ms and includes that interval in
+ * the value.
+ */
 const LONGEST_LAG = /^rollcall_nodejs_eventloop_lag_max_seconds (\S+)$/m;
 const LAG_RESOLUTION_MS = 10;
-/** On a busy machine, with a million nodes. */
+/** Startup timeout of a standalone member, sized for a million nodes on a busy machine. */
 const ALONE_MS_MAX = 120_000;
 
 /**
- * `profile`: a folder and a prefix; members then write processor profiles when they end. `marks`: a folder; there they write when
- * each of their stages ended.
+ * Starts the cluster. With `profile` (a directory and a file prefix), members write CPU profiles on
+ * exit. With `marks` (a directory), they write the end time of each processing stage there.
  */
 export async function startRollcall({ folder, profile, marks, reached }) {
   const plans = await planMembers(folder, reached);
@@ -44,7 +48,10 @@ async function planMembers(folder, reached) {
   return names.map((name, i) => planMember({ folder, name, ports: ports.slice(i * 4), way }));
 }
 
-/** `way`: into the cluster. */
+/**
+ * Builds a member's configuration. `way` holds the flags with which it bootstraps or joins the
+ * cluster.
+ */
 function planMember({ folder, name, ports: [client, peer, http, zooKeeperPort], way }) {
   const flags = {
     '--name': name,
@@ -92,7 +99,7 @@ class Rollcall {
     return this.#members.map(({ address }) => address);
   }
 
-  /** For preparing and asking, never for measuring. */
+  /** Client for setup and status queries. It is never used for measurements. */
   get client() {
     this.#client ??= connect(this.endpoints);
     return this.#client;
@@ -115,7 +122,7 @@ class Rollcall {
     this.#find(name).child.kill(signal);
   }
 
-  /** Milliseconds from its start until it serves. */
+  /** Restarts a member, and returns the milliseconds from its start until it is ready. */
   async restart({ name }) {
     const member = this.#find(name);
     await end(member.child);
@@ -132,7 +139,7 @@ class Rollcall {
     return performance.now() - startMs;
   }
 
-  /** Resolves when it votes. */
+  /** Adds a member, and resolves when it is a voter. */
   async add(name) {
     const ports = await freePorts(4);
     const member = { ...planMember({ folder: this.#folder, name, ports }), child: undefined };
@@ -141,7 +148,7 @@ class Rollcall {
     await until(() => this.#promoted(member), `${name} votes`);
   }
 
-  /** Its disk is lost, and another takes its place. */
+  /** Simulates the loss of a member's disk, and replaces it with a new member. */
   async replace({ name }) {
     const member = this.#find(name);
     await end(member.child);
@@ -163,7 +170,10 @@ class Rollcall {
     await this.#untilReady(member);
   }
 
-  /** One that two others wait for votes by itself. */
+  /**
+   * Returns true if the member is a voter, and otherwise requests its promotion. A third member is
+   * promoted automatically.
+   */
   async #promoted({ name }) {
     const members = await this.client.members();
     if (members.some((member) => member.name === name && member.voter)) return true;
@@ -171,7 +181,7 @@ class Rollcall {
     return false;
   }
 
-  /** A command of ours, against these members. */
+  /** Runs a `rollcall` command against this cluster. */
   async run(...args) {
     const env = { ...process.env, ROLLCALL_ENDPOINTS: this.endpoints.join() };
     const child = start(process.execPath, [MAIN, ...args], { env });
@@ -179,7 +189,7 @@ class Rollcall {
     if (code !== 0) throw new Error(`rollcall ${args.join(' ')}: ${child.errorText}`);
   }
 
-  /** The only member of another cluster; its data are in `folder`, below its name. */
+  /** Starts a separate single-member cluster, with its data directory at `dir/name`. */
   async startAlone(name, folder) {
     const ports = await freePorts(4);
     const way = ['--initial-members', `${name}=127.0.0.1:${ports[1]}`];
@@ -192,25 +202,30 @@ class Rollcall {
     await this.client.create(NODE, VALUE);
   }
 
-  /** How often the node was set: what shows that answers were more than refusals. */
+  /**
+   * Returns how many times the node was set, which proves that the responses were not rejections.
+   */
   async writes() {
     const { stat } = await this.client.get(NODE);
     return stat.version;
   }
 
-  /** A writer of one value at a time, as an application would have it. */
+  /** Opens a writer that writes one value at a time through the SDK, as an application would. */
   async openWriter() {
     const client = connect(this.endpoints);
     const { path } = await client.create('/bench-writer-', '', { sequential: true });
     return { write: () => client.set(path, VALUE), close: () => client.close() };
   }
 
-  /** As an hour without changes would leave it. */
+  /** Puts the members' compiled code into the state it has after an idle hour. */
   async rest() {
     for (const member of this.members) await age(member);
   }
 
-  /** A service with one instance that changes, and subscribers of the service. */
+  /**
+   * Registers one instance, and returns a function that changes it and the ways to subscribe to its
+   * service.
+   */
   async prepareFanout() {
     const { address } = await this.leader();
     const client = connect(address, { learnMembers: false });
@@ -236,7 +251,7 @@ class Rollcall {
     await this.#client?.close();
     const isToWrite = this.#profile !== undefined || this.#marks !== undefined;
     const signal = isToWrite ? 'SIGTERM' : 'SIGKILL';
-    // A hung one wakes to die.
+    // Resume stopped members, so that they can handle the signal.
     for (const { child } of this.#members) child.kill('SIGCONT');
     await Promise.all(this.#members.map(({ child }) => end(child, signal)));
     removeFolder(this.#folder);
@@ -252,7 +267,8 @@ class Rollcall {
     const flags = ['--inspect-port=0', ...this.#profileFlags(member), ...this.#marksFlags];
     const args = [...flags, main, 'serve', ...member.args, ...member.way];
     const env = { ...MEMBER_ENVIRONMENT, ...process.env, STAGE_MARKS: this.#marks };
-    // A group of its own: Ctrl-C at the terminal is ours to pass on.
+    // Use a separate process group, so that Ctrl-C reaches only the benchmark, which then stops the
+    // members.
     member.child = start(process.execPath, args, { env, detached: true });
   }
 
@@ -283,7 +299,10 @@ class Rollcall {
   }
 }
 
-/** For which its event loop was held up since this was asked last; undefined when it does not answer. */
+/**
+ * Returns the member's longest event-loop stall since the previous call, or undefined if it does
+ * not respond.
+ */
 export async function takeLongestPauseMs({ http }) {
   const signal = AbortSignal.timeout(1_000);
   const answer = await fetch(`http://${http}/metrics`, { signal }).catch(() => undefined);

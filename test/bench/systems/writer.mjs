@@ -1,14 +1,20 @@
-/** How a client writes one value at a time: it keeps to the member that answered last, and tries another after any failure. */
+/**
+ * A sequential writer with failover: it stays with the member that last responded, and tries the
+ * next one after any failure.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** What an attempt may take before another member is tried. */
+/** Timeout of one attempt, after which another member is tried. */
 export const ATTEMPT_MS_MAX = 250;
-/** What a write may take in all. */
+/** Total timeout of a write, across all attempts. */
 const WRITE_MS_MAX = 5_000;
-/** Who is refused at once must not take the processor from those who elect a leader. */
+/**
+ * Delay between attempts, so that immediate rejections do not take CPU from the members that are
+ * electing a leader.
+ */
 const RETRY_MS = 5;
 
-/** `attempt(i)` writes at member `i` of `count`. */
+/** Returns a write function. `attempt(i)` sends the write to member `i` of `count`. */
 export function steadyWriter(count, attempt) {
   let at = 0;
   return async () => {

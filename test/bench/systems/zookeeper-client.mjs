@@ -1,10 +1,13 @@
-/** A node that changes, and its watchers, by an ordinary client of ZooKeeper: the same for every system that speaks its protocol. */
+/**
+ * Fan-out setup with a standard ZooKeeper client: one node that changes, and its watchers. It is
+ * the same for every system that speaks the ZooKeeper protocol.
+ */
 import { once } from 'node:events';
 import { promisify } from 'node:util';
 
 const NODE = '/bench-fanout';
 
-/** Resolves when it has a session. */
+/** Connects a ZooKeeper client, and resolves when it has a session. */
 export async function openZooKeeperClient(address) {
   const { default: zooKeeper } = await import('node-zookeeper-client');
   const client = zooKeeper.createClient(address);
@@ -13,7 +16,9 @@ export async function openZooKeeperClient(address) {
   return client;
 }
 
-/** The writer is at the leader, as in the other ways. */
+/**
+ * Creates the watched node. The writer connects to the leader, as in the other fan-out variants.
+ */
 export async function prepareZooKeeperFanout(system) {
   const addressOf = ({ zooKeeperPort }) => `127.0.0.1:${zooKeeperPort}`;
   const client = await openZooKeeperClient(addressOf(await system.leader()));

@@ -1,7 +1,8 @@
 /**
- * A writer over ZooKeeper's protocol, one value at a time: what `failover` measures with. Clients of ZooKeeper wait for
- * most of their session's timeout before they leave a member that hangs; this one leaves as soon as every other writer
- * here, so that the members are measured and not the client's patience.
+ * A sequential writer over the ZooKeeper protocol, used by the `failover` workload. Standard
+ * ZooKeeper clients wait most of their session timeout before leaving a hung member. This one fails
+ * over as quickly as the other writers here, so that the benchmark measures the members rather than
+ * the client's timeout.
  */
 import { connect } from 'node:net';
 import { VALUE } from '../settings.mjs';
@@ -24,7 +25,10 @@ const sized = (value) => Buffer.concat([int(Buffer.byteLength(value)), Buffer.fr
 const frame = (...parts) => sized(Buffer.concat(parts));
 const request = (operation, ...parts) => frame(int(1), int(operation), sized(NODE), ...parts);
 
-/** Protocol 0, no zxid seen, the timeout, no session yet, an empty password, not for reading only. */
+/**
+ * Connect request: protocol version 0, last zxid 0, the session timeout, no session ID, an empty
+ * password, and not read-only.
+ */
 const GREETING = frame(
   Buffer.alloc(12),
   int(SESSION_MS),
@@ -58,7 +62,7 @@ export async function openZooKeeperWriter(ports) {
   };
 }
 
-/** A connection with a session of its own. */
+/** Opens a connection with its own session. */
 async function openLink(port) {
   const socket = connect(port, '127.0.0.1').setNoDelay();
   const link = {
@@ -76,7 +80,7 @@ async function openLink(port) {
   }
 }
 
-/** One frame there, one back. */
+/** Sends one frame and resolves with the response frame. */
 function exchange(socket, message) {
   return new Promise((resolve, reject) => {
     let held = Buffer.alloc(0);

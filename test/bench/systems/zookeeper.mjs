@@ -1,6 +1,7 @@
 /**
- * Three ZooKeeper members on loopback, to measure beside: same disk, same fsync, same generators. From Debian's package, or
- * from a folder named by ZOOKEEPER_JARS, which holds a release with all that it needs.
+ * Runs three ZooKeeper members on loopback for comparison, with the same disk, fsync and load
+ * generators. Uses Debian's package, or the directory in ZOOKEEPER_JARS, which must hold a release
+ * with all its dependencies.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
@@ -11,15 +12,15 @@ import { startedOrStopped } from './lifetime.mjs';
 
 const { ZOOKEEPER_JARS: release } = process.env;
 const JARS = release ?? '/usr/share/java';
-/** Debian's name what they need themselves; the second one keeps quiet instead of logging. */
+/** Debian's jars list their dependencies in their manifests. slf4j-nop disables logging. */
 const DEBIAN = ['zookeeper', 'slf4j-nop'].map((name) => join(JARS, `${name}.jar`));
 const CLASS_PATH = release === undefined ? DEBIAN.join(':') : join(release, '*');
 const MAIN = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
-/** What its own start script gives it. */
+/** The heap size that ZooKeeper's own start script uses. */
 const HEAP = '-Xmx1000m';
 const ANSWER_MS_MAX = 1_000;
 
-/** Throws with what is missing. */
+/** Returns the installed ZooKeeper version. Throws an error that names what is missing. */
 export function zooKeeperVersion() {
   try {
     execFileSync('java', ['-version'], { stdio: 'ignore' });
@@ -52,7 +53,9 @@ async function planMembers(folder) {
   });
 }
 
-/** The times are those of its own sample. */
+/**
+ * Writes a member's configuration, with the timing values from ZooKeeper's sample configuration.
+ */
 function writeConfig({ folder, id, port, peers }) {
   mkdirSync(folder);
   writeFileSync(join(folder, 'myid'), String(id));
@@ -92,7 +95,7 @@ class ZooKeeper {
     await this.leader();
   }
 
-  /** Once all members follow it. */
+  /** Resolves with the leader once all members are serving. */
   async leader() {
     return until(async () => {
       const modes = await Promise.all(this.#members.map(modeOf));
@@ -122,12 +125,16 @@ class ZooKeeper {
 
   #start(member) {
     const java = ['java', HEAP, '-cp', CLASS_PATH, MAIN, member.config];
-    // It takes no notice when its standard input breaks.
+    // ZooKeeper does not exit when its stdin closes, so have the kernel kill it when the parent
+    // dies.
     member.child = start('setpriv', ['--pdeathsig', 'KILL', ...java], { detached: true });
   }
 }
 
-/** As in "Mode: follower"; undefined while it does not serve. */
+/**
+ * Returns the member's role from a line like "Mode: follower", or undefined while it is not
+ * serving.
+ */
 async function modeOf({ zooKeeperPort, child }) {
   if (child.exitCode !== null) throw new Error(`a member of ZooKeeper ended: ${child.errorText}`);
   return /^Mode: (\w+)/m.exec(await askStatus(zooKeeperPort))?.[1];

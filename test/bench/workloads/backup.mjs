@@ -1,6 +1,6 @@
 /**
- * What a backup of many nodes costs those who write meanwhile, 1000 writes a second in all, and how long it takes from the
- * file to a member that serves.
+ * Backup workload: measures how a backup of many nodes affects write latency at 1000 writes per
+ * second, and how long it takes to restore the file into a serving member.
  */
 import { rmSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -13,7 +13,7 @@ import { load } from './memory.mjs';
 const WRITES_A_SECOND = 1000;
 const TICK_MS = 5;
 const SETTLE_MS = 3_000;
-/** Of the same state, one after the other. */
+/** Number of consecutive backups of the same state. */
 const SAVES = 3;
 const MB = 1_000_000;
 const NODE = '/bench-backup';
@@ -40,7 +40,10 @@ export const backup = {
     ]),
 };
 
-/** Between two spans without a backup, so that a machine that gets busier does not count as its cost. */
+/**
+ * Compares write p99 during each backup with the baselines before and after it, so that changing
+ * machine load is not attributed to the backup.
+ */
 async function save({ system, settings, metered, progress, count }) {
   await load({ system, progress, count });
   await sleep(SETTLE_MS);
@@ -72,7 +75,10 @@ async function save({ system, settings, metered, progress, count }) {
   }
 }
 
-/** The members that were saved stand still meanwhile: where there is something to restore they are dead. */
+/**
+ * Measures a restore. The original members are paused meanwhile, because in a real restore they
+ * would be down.
+ */
 async function restore({ system, metered, progress, count }) {
   await load({ system, progress, count });
   const folder = makeFolder();
@@ -105,7 +111,7 @@ async function saveTo(file, system) {
   return { tookMs: performance.now() - startMs, bytes: (await stat(file)).size };
 }
 
-/** At their times, whether those before have an answer or not. */
+/** Starts open-loop writes: each is sent on schedule, even if earlier ones are still pending. */
 async function startPaced(client) {
   await client.create(NODE, VALUE).catch(() => {});
   const open = new Set();

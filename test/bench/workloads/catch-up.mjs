@@ -1,6 +1,7 @@
 /**
- * How long a member that was away takes until it serves again, while writes go on: by the log when it was away for a
- * moment, by a state when the log it needs is gone.
+ * Catch-up workload: measures how long a member takes to serve again after downtime, while writes
+ * continue. After a short outage it catches up from the log; once that part of the log is trimmed,
+ * from a snapshot.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -10,7 +11,7 @@ import { until } from '../processes.mjs';
 const WRITER = fileURLToPath(new URL('../generators/sdk-writer.mjs', import.meta.url));
 const WINDOW = 200;
 const BYTES = 100;
-/** Longer than any absence with its return. */
+/** Duration of the background writes, longer than any outage plus its recovery. */
 const WRITE_SECONDS = 120;
 
 const ABSENCES = [
@@ -37,7 +38,7 @@ async function run({ system, settings, metered, caseId, absence }) {
   try {
     const endpoints = [leader.address];
     await writer.ask({ step: 'open', endpoints, id: `catch-up-${caseId}`, bytes: BYTES });
-    // It ends with its process; nobody waits for its figures.
+    // The writer runs until its process is stopped, and its results are not used.
     writer.ask({ window: WINDOW, seconds: WRITE_SECONDS }).catch(() => {});
     await sleep(settings.warmUpSeconds * 1_000);
     const { appliedIndex } = await statusOf(system, victim);
@@ -59,7 +60,7 @@ async function run({ system, settings, metered, caseId, absence }) {
 
 const statusOf = ({ client }, { address }) => client.status({ endpoint: address });
 
-/** Two checkpoints on, the log before the first of them is trimmed. */
+/** Waits for two more checkpoints, after which the log before the first of them is trimmed. */
 async function untilForgotten(system, leader, index) {
   let checkpoints = 0;
   let latest = index;

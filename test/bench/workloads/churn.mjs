@@ -1,4 +1,7 @@
-/** Servers that come and go: registrations and leaves, while a caller holds a view of their service. */
+/**
+ * Churn workload: instances register and deregister continuously while a client watches their
+ * service.
+ */
 import { fileURLToPath } from 'node:url';
 import { connect } from '../../../dist/client/index.js';
 import { startGenerator } from '../generators/generator.mjs';

@@ -1,7 +1,8 @@
 /**
- * How long nothing is acknowledged when the leader is killed, or hangs. One writer, 200 writes a second,
- * one at a time; a figure is the longest pause after a blow. Beside etcd each system has its own client, beside
- * ZooKeeper both have the same. That nothing is lost meanwhile is for the tests to say.
+ * Failover workload: measures how long no write is acknowledged after the leader is killed or
+ * hangs. One sequential writer sends 200 writes per second, and the result is the longest gap after
+ * each fault. Against etcd each system uses its own client; against ZooKeeper both use the same
+ * one. The tests, not this benchmark, verify that no write is lost.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../processes.mjs';
@@ -9,7 +10,7 @@ import { openZooKeeperWriter } from '../systems/zookeeper-writer.mjs';
 import { startWrites } from '../writes.mjs';
 
 const PACE_MS = 5;
-/** Before a blow, so that everybody is in step again. */
+/** Delay before each fault, so that all members have caught up. */
 const REST_MS = 2_000;
 const AFTERMATH_MS = 2_000;
 

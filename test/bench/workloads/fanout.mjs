@@ -1,7 +1,8 @@
 /**
- * One change, and how long until each of N subscribers holds it: from before the change is asked for, with everything between.
- * Nothing is warmed up, and a change comes every second: joins are rare, and whoever measured thousands of them in a row would
- * measure code that no user ever meets. Subscribers are spread over all members and live in two processes, or one for each thousand.
+ * Fan-out workload: measures the end-to-end time from requesting one change until all N subscribers
+ * have received it. There is no warm-up and one change per second: registrations are rare, and
+ * thousands in a row would measure optimized code that no user ever runs. Subscribers are spread
+ * over all members and run in two processes, or one per thousand.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -17,10 +18,13 @@ const REST_MS = 1_000;
 const HOURS = 7;
 const HUNDREDTH = 100;
 const PROBES = new Map([[1000, { goal: 'p50 ≤ 25 ms' }]]);
-/** Beside as many subscribers, in the same round: what one may take follows from the other. */
+/**
+ * Number of HTTP event streams. Their goal is relative to the same number of gRPC subscribers in
+ * the same round.
+ */
 const EVENT_STREAMS = 1000;
 
-/** How subscribers follow, and who can be followed that way. */
+/** The ways to subscribe, and the systems that support each. */
 const WAYS = [
   { way: 'subscription', who: 'subscribers', systems: ['rollcall', 'etcd'] },
   { way: 'library', who: 'callbacks of a library', systems: ['rollcall', 'etcd'] },
@@ -95,7 +99,7 @@ async function run({ system, settings, metered, count, measure, way }) {
 
 const toText = (bytes) => Buffer.from(bytes).toString('base64');
 
-/** By all members. */
+/** Returns the total resident memory of all members. */
 const heldMb = ({ members }) => members.reduce((sum, { pid }) => sum + residentMb(pid), 0);
 
 async function measure({ all, roll, count, changes }) {
@@ -123,7 +127,10 @@ async function measureAfterMinute({ all, roll, minuteSeconds }) {
   return { value: times.at(-1), details: {}, generatorCpu: 0 };
 }
 
-/** Beside it the changes around the hundredth, each after the same short rest: only the hour makes the difference. */
+/**
+ * Measures the first change after a simulated idle hour. The baseline is the changes around the
+ * hundredth, each after the same short pause, so that only the idle hour differs.
+ */
 async function measureAfterHours({ system, all, roll }) {
   const lastOf = async (marker, restMs) => {
     await sleep(restMs);

@@ -1,6 +1,6 @@
 /**
- * What it costs a program to follow many services: memory of a client with a live view of each, every one picked from
- * once, over that of the same client before.
+ * Measures the client-side memory cost of watching many services: the growth of one client after it
+ * opens a live view of each service and picks from each once.
  */
 import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';

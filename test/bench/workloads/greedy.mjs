@@ -1,7 +1,8 @@
 /**
- * What one token that takes all it can get costs the others: the 99th percentile of their answers while it does. Members and clients share
- * the processors of one machine here, and would wait for them if the greedy one had nothing to do with their cluster. So that is what
- * they are compared with: the same token taking the same from another cluster on this machine.
+ * Noisy-neighbor workload: measures the p99 latency of well-behaved clients while one token uses
+ * all the resources it can get. Members and clients share one machine's CPUs here, so any attacker
+ * slows them down, even one that targets a different cluster. The baseline is therefore the same
+ * attack against a second cluster on this machine.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -24,10 +25,13 @@ const KINDS = [
   'sessions',
   'broken calls',
 ];
-/** What the greedy one has begun is over then, and he is at work again. */
+/**
+ * Time for the attacker to reach full load after it starts, and for its requests to drain after it
+ * stops.
+ */
 const SETTLE_MS = 2_000;
 
-/** By the system that has them. */
+/** The tokens created for each system under test. */
 const tokensOf = new WeakMap();
 
 export const greedy = {
@@ -82,7 +86,7 @@ async function run({ system, settings, metered, kind, caseId }) {
   }
 }
 
-/** While the greedy one takes what he can get from these members. */
+/** Runs `work` while the attacker loads the given cluster. */
 async function whileTaking(system, kind, work) {
   const attacker = startGenerator(GREEDY);
   try {

@@ -1,11 +1,17 @@
-/** What it costs the members to keep many sessions that do nothing but say that they live; over any protocol. */
+/**
+ * Measures what it costs the members to keep many idle sessions that only send heartbeats, for any
+ * protocol.
+ */
 const FIGURES = [
   { label: 'processor, all members', unit: '% of a core', figureOf: processorShare },
   { label: 'memory, all members', unit: 'MB', figureOf: memory },
   { label: 'until all are open', unit: 'ms', figureOf: ({ openedMs }) => openedMs },
 ];
 
-/** `hold` keeps them for a while and answers what was metered; all figures are of the same sessions. */
+/**
+ * Returns the idle-session cases. `holdSessions` keeps the sessions open for a while and returns
+ * the measurements, which all cases share.
+ */
 export function idleCases(sessions, hold) {
   const held = new WeakMap();
   const heldOnce = (context) => {

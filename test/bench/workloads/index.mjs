@@ -1,6 +1,6 @@
 /**
- * All workloads, in the order in which they run. A workload names the systems that it can measure; a case
- * of it answers one figure, how it varies, and what it cost whom.
+ * All workloads, in the order they run. Each names the systems that it can measure. Each of its
+ * cases reports one metric, its spread, and the resource usage of each process.
  */
 import { backup } from './backup.mjs';
 import { catchUp } from './catch-up.mjs';

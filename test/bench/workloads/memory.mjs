@@ -1,6 +1,6 @@
 /**
- * What it costs to hold many nodes of 100 bytes: resident memory of a member, and the time from a start,
- * after kill -9, until it serves; with its disk emptied too, until it votes again.
+ * Workloads with many 100-byte nodes: a member's resident memory, the time from a restart after
+ * kill -9 until it serves, and, with an emptied disk, the time until it votes again.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { VALUE } from '../settings.mjs';
@@ -8,7 +8,7 @@ import { residentMb } from '../usage.mjs';
 
 const CHILDREN_PER_PARENT = 1000;
 const CREATES_PER_TRANSACTION = 500;
-/** So that what loading left behind is collected, as far as it ever is. */
+/** Time for the garbage collector to free what loading left behind. */
 const SETTLE_MS = 3_000;
 
 const loaded = new WeakMap();
@@ -57,7 +57,10 @@ async function restartOne({ system }) {
   return system.restart(await followerOf(system));
 }
 
-/** Until it votes again. For five seconds of that the others wait whether the old one speaks. */
+/**
+ * Returns the time until the replaced member votes again. For five seconds of it, the others wait
+ * to see whether the old member responds.
+ */
 async function replaceOne({ system }) {
   const follower = await followerOf(system);
   const startMs = performance.now();
@@ -79,7 +82,7 @@ async function measureMemory({ system, metered, progress, count }) {
   });
 }
 
-/** Up to `count` nodes; what is there already stays. */
+/** Creates nodes until the system has `count` of them. Existing nodes are kept. */
 export async function load({ system, progress, count }) {
   for (let i = loaded.get(system) ?? 0; i < count; i += CHILDREN_PER_PARENT) {
     await fillParent(system.client, i, Math.min(CHILDREN_PER_PARENT, count - i));

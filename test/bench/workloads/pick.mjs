@@ -1,4 +1,4 @@
-/** What it costs to choose an instance: in memory, from a view of a live cluster. */
+/** Measures the cost of picking an instance in memory, from a view of a live cluster. */
 import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';
 
@@ -37,7 +37,7 @@ async function run({ system, settings, metered, instances, accounted }) {
   }
 }
 
-/** Again for the next case, which changes nothing. */
+/** Registers the static instances. Repeating it for the next case changes nothing. */
 async function registerAll(client, service, count) {
   const register = (i) =>
     client.register(

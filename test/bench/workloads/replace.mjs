@@ -1,7 +1,9 @@
 /**
- * How long nothing is acknowledged while members come, lose their disks and go: three become five, every disk is replaced
- * once, and three are left. Ten writers, 1000 writes a second; a figure is the longest pause in one change. Each newcomer is
- * killed once while it joins. That nothing is lost meanwhile is for `node test/tools/drill.mjs recovery/replaced-disks` to say.
+ * Benchmark of write stalls during membership changes: the cluster grows from three to five
+ * members, every disk is replaced once, and it shrinks back to three. Ten writers send 1000 writes
+ * per second in total, and each result is the longest gap between acknowledgements during one
+ * change. Each joining member is killed once while it joins. `node test/tools/drill.mjs
+ * recovery/replaced-disks` separately verifies that no data is lost.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startWrites } from '../writes.mjs';
@@ -13,7 +15,7 @@ const NEWCOMERS = ['new1', 'new2'];
 
 const isNew = ({ name }) => NEWCOMERS.includes(name);
 
-/** Each takes the cluster as the one before has left it. */
+/** The membership changes, in order. Each starts from the cluster that the previous one left. */
 const CHANGES = [
   {
     label: 'a member joins, 3 to 5',

@@ -1,7 +1,7 @@
 /**
- * A roll of the size that a large company has: 10 000 instances in 100 services, registered by 100
- * sessions. How long registering takes, what a member then weighs, and how long one join takes from the
- * call that registers to the callback of each of 1000 subscribers of its service.
+ * Benchmark of a catalog the size of a large company's: 10,000 instances in 100 services,
+ * registered by 100 sessions. Measures the registration time, the members' memory use, and the
+ * latency from one register call to the callback of each of the service's 1000 subscribers.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -47,7 +47,7 @@ export const roll = {
 
 const serviceNames = (count) => Array.from({ length: count }, (_, i) => `service-${i}`);
 
-/** Registered while `measure` runs, gone after it. */
+/** Registers the instances, runs `measure`, and then deregisters them. */
 async function withRoll({ system, services, metered }, measure) {
   const registrars = startGenerator(REGISTRARS);
   try {
@@ -105,7 +105,10 @@ async function joins({ system, settings, subscribers }) {
   }
 }
 
-/** From before the call that registers, which is earlier than the commit. */
+/**
+ * Registers one instance and measures the time until each subscriber sees it. Timing starts before
+ * the register call, so it includes the commit.
+ */
 async function joinOnce({ all, client, service, id }) {
   await all({ step: 'expect', id });
   const held = all({ step: 'collect' });

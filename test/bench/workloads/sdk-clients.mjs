@@ -1,6 +1,7 @@
 /**
- * What many applications get that each wait for one write before the next: a hundred clients in four processes,
- * each with a connection of its own, spread over the members; beside etcd with etcd3, its client from npm.
+ * Benchmark of write throughput for many clients that each wait for one write before they send the
+ * next: 100 clients in four processes, each with its own connection, spread over the members.
+ * Compared with etcd through etcd3, its npm client.
  */
 import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';

@@ -1,6 +1,6 @@
 /**
- * Idle sessions of the SDK, each with a connection of its own; then one member dies, and those that were there have to
- * find another before they expire.
+ * Benchmark of idle SDK sessions, each with its own connection. It then kills one member, whose
+ * sessions must reconnect to another before they expire.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -9,10 +9,12 @@ import { idleCases, lostNotes } from './idle.mjs';
 
 const IDLERS = fileURLToPath(new URL('../generators/idlers.mjs', import.meta.url));
 const TIMEOUT_MS = 10_000;
-/** Whoever is without a member for longer has lost its session. */
+/**
+ * How long to wait for the failover. A client that is disconnected for longer has lost its session.
+ */
 const FOLLOW_MS = TIMEOUT_MS + 2_000;
 const SESSIONS_PER_PROCESS = 2_500;
-/** What opening them has left behind is collected by then. */
+/** Time for the garbage from opening the sessions to be collected. */
 const SETTLE_MS = 3_000;
 
 export const sdkIdle = {

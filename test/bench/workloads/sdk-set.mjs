@@ -1,4 +1,6 @@
-/** Requests through the SDK, pipelined: what an application in this language gets. */
+/**
+ * Benchmark of pipelined requests through the SDK: the throughput that a Node.js application gets.
+ */
 import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';
 import { together } from '../generators/together.mjs';

@@ -1,6 +1,7 @@
 /**
- * Unary gRPC calls as any language makes them: durable writes and linearizable reads of one node of 100
- * bytes, at the leader, and the same load on a server that does nothing.
+ * Benchmark of unary gRPC calls, as a client in any language makes them: durable writes and
+ * linearizable reads of one 100-byte node at the leader, and the same load against a no-op server
+ * as a baseline.
  */
 import { h2load } from '../h2load.mjs';
 import { makeFolder, removeFolder } from '../processes.mjs';
@@ -13,7 +14,7 @@ const SHAPES = [
 ];
 const FIRST_REQUESTS = 1000;
 const FRAME_HEAD_BYTES = 5;
-/** Answers differ by a byte or two: revisions grow. */
+/** Tolerance for the total response size. Responses vary by a byte or two as revisions grow. */
 const REPLY_BYTES_SHARE_MIN = 0.95;
 
 const GOALS = {
@@ -65,7 +66,10 @@ async function run({ system, settings, metered, shape, kind, checked }) {
   }
 }
 
-/** Answers the rate of the last slice; the first is short, for nobody knows yet how many requests last. */
+/**
+ * Runs load in slices until the rate is steady, and returns the last rate. The first slice is
+ * short, because the rate that determines a slice's request count is not known yet.
+ */
 function warmUp(load, settings) {
   return untilSteady(settings, async (seconds, rate) => {
     const count = rate === 0 ? FIRST_REQUESTS : Math.ceil(rate * seconds);
@@ -73,12 +77,15 @@ function warmUp(load, settings) {
   });
 }
 
-/** At least one request for each stream, or there would be fewer streams. */
+/**
+ * Returns the number of requests for a run of `seconds`. It is at least one per stream, because
+ * fewer would reduce the concurrency.
+ */
 function countFor(seconds, rate, { connections, depth }) {
   return Math.max(Math.ceil(seconds * rate), connections * depth);
 }
 
-/** Every request that was counted must have written. */
+/** Runs the load and verifies that every counted request produced a write. */
 async function checkedByWrites({ system, count }, load) {
   const before = await system.writes();
   const found = await load();
@@ -87,7 +94,7 @@ async function checkedByWrites({ system, count }, load) {
   return found;
 }
 
-/** Every request that was counted must have been answered in full. */
+/** Runs the load and verifies that every counted request received a complete response. */
 async function checkedByBytes({ system, kind, address, count }, load) {
   const channel = openChannel(address);
   const reply = await channel.call(system.unary[kind].path, system.unary[kind].message);

@@ -1,6 +1,7 @@
 /**
- * What one member has acknowledged, read at another the moment the answer is there. Neither system promises that it is
- * seen; programs lean on it all the same, so it should be as rare to miss it as with ZooKeeper.
+ * Benchmark of stale reads: a write that one member has acknowledged is immediately read at
+ * another. Neither system guarantees that the read sees the write, but programs rely on it anyway,
+ * so a miss should be as rare as with ZooKeeper.
  */
 import { runNative } from '../native.mjs';
 import { prepareWarm } from '../zookeeper.mjs';

@@ -1,6 +1,7 @@
 /**
- * One write, and how long until each of N watchers holds the new data over ZooKeeper's protocol: the watch tells, a read
- * brings the data and sets the next watch. Each watcher has a session of its own; they are spread over all members.
+ * Benchmark of watch fan-out over the ZooKeeper protocol: the time from one write until each of N
+ * watchers has the new data. The watch fires, then a read fetches the data and sets the next watch.
+ * Each watcher has its own session, and the watchers are spread over all members.
  */
 import { quantile } from '../generators/generator.mjs';
 import { runNative } from '../native.mjs';

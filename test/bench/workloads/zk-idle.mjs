@@ -1,6 +1,6 @@
 /**
- * Idle sessions over ZooKeeper's protocol: each has a connection, and pings. Then one member dies, and those that were
- * there have to find another before they expire.
+ * Benchmark of idle sessions over the ZooKeeper protocol, each with its own connection and pings.
+ * It then kills one member, whose sessions must reconnect to another before they expire.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startNative } from '../native.mjs';
@@ -8,9 +8,9 @@ import { portsOf } from '../zookeeper.mjs';
 import { idleCases, lostNotes } from './idle.mjs';
 
 const TIMEOUT_MS = 10_000;
-/** Well below the files that a process may have open on most machines. */
+/** Sessions per generator process, well below the open file limit of most machines. */
 const SESSIONS_PER_PROCESS = 15_000;
-/** Whoever has not found a member by then has expired. */
+/** How long to wait for the failover. A session that has not reconnected by then has expired. */
 const FOLLOW_SECONDS = 20;
 
 export const zkIdle = {
@@ -27,7 +27,10 @@ export const zkIdle = {
   ],
 };
 
-/** Warmed up by the same, shorter: writes would leave memory behind that sessions do not take. */
+/**
+ * Measures the cost of idle sessions. The warm-up is a shorter run of the same workload, because
+ * writes would leave behind memory that sessions do not need.
+ */
 async function measure({ system, settings, metered }) {
   const { sessions, idleSeconds, warmUpSeconds } = settings;
   const ports = await portsOf(system);
@@ -52,7 +55,10 @@ async function moveHouse({ system, settings, metered }) {
   return { ...found, value: found.longestAwayMs, notes };
 }
 
-/** What all of them found after `work`, which is what is metered. */
+/**
+ * Opens the sessions, runs `work` under measurement, and returns the merged results of all
+ * generator processes.
+ */
 async function hold({ ports, settings }, work, metered = (measured) => measured()) {
   const { sessions, namespaces } = settings;
   const count = Math.ceil(sessions / SESSIONS_PER_PROCESS);

@@ -1,6 +1,7 @@
 /**
- * Load over ZooKeeper's protocol: durable writes and reads of one node of 100 bytes, and ephemeral sequential nodes.
- * Connections are spread evenly over the members; reads are those of ZooKeeper, which need not be the newest.
+ * Load benchmark over the ZooKeeper protocol: durable writes and reads of one 100-byte node, and
+ * creation of ephemeral sequential nodes. Connections are spread evenly over the members. Reads
+ * have ZooKeeper's semantics, so they may be stale.
  */
 import { load, warmUp } from '../zookeeper.mjs';
 

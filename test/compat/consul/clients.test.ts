@@ -1,6 +1,7 @@
 /**
- * Goal: programs of Consul's users follow and register here as they are, whatever becomes of servers and members. Method: one story
- * that all of them live through at once, with three real members, and 20 requests a second through Traefik.
+ * Tests that unmodified Consul clients can watch and register services in Rollcall while servers
+ * and members fail. All clients go through one scenario together, with three real members and 20
+ * requests per second through Traefik.
  */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -23,12 +24,18 @@ import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { TrafficGenerator } from '../../support/traffic.js';
 
-/** Go compiles consul-template where nobody ever did: a minute of a whole machine. */
+/**
+ * Setup timeout. With an empty Go build cache, compiling consul-template takes a minute on all
+ * cores.
+ */
 const PREPARING_MS = 600_000;
 const STORY_MS = 180_000;
-/** Longer than the checks of 3 s that stand behind the registrations. */
+/**
+ * How long each member outage is observed: longer than the 3 s checks that keep the registrations
+ * alive.
+ */
 const WITHOUT_MEMBERS_MS = 5_000;
-/** For the last callers of a server that has deregistered. */
+/** How long a deregistered server keeps running for its last callers. */
 const LINGER_MS = 2_000;
 const NAMES = ['go', 'python', 'npm', 'template', 'prometheus', 'traefik'] as const;
 
@@ -44,7 +51,9 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Answers with its port. */
+/**
+ * Starts an HTTP server that responds with its port number, and returns a function that stops it.
+ */
 async function startServer(port: number): Promise<() => void> {
   const server = createServer((_, response) => response.end(String(port)));
   await once(server.listen(port, '127.0.0.1'), 'listening');
@@ -56,7 +65,10 @@ async function startServer(port: number): Promise<() => void> {
   return stop;
 }
 
-/** All that this machine has, each at the first member. */
+/**
+ * Starts every watching client that is available on this machine, all connected to the given Consul
+ * port.
+ */
 async function startFollowers(
   door: number,
 ): Promise<Map<string, ConsulWatcher & { readonly port: number }>> {
@@ -72,7 +84,10 @@ async function startFollowers(
   return followers;
 }
 
-/** Each registers a server by the client of another language, as far as this machine has them. */
+/**
+ * Returns a function that registers a server, rotating through the client libraries (Go, Python,
+ * npm) that are available on this machine.
+ */
 function registrarsAt(address: string): (nth: number, port: number) => Promise<Program> {
   const clients = [programs.go, programs.python, programs.npm].filter(
     (found) => typeof found !== 'string',
@@ -123,7 +138,7 @@ async function tell(): Promise<typeof told> {
     unhealthy: [p3],
   });
   setTimeout(stop2, LINGER_MS);
-  // All registrars speak to this one.
+  // All registering clients are connected to r3.
   await story.expectUnchanged('a member is killed', () => cluster.kill('r3'), WITHOUT_MEMBERS_MS);
   await story.expectUnchanged('one member is left', () => cluster.kill('r2'), WITHOUT_MEMBERS_MS);
   await traffic?.end();

@@ -1,6 +1,7 @@
 /**
- * Goal: services move from a running Consul one by one, and callers here have all of them meanwhile. Method: Consul's last free
- * version, `rollcall mirror`, and a service that registers at a member instead.
+ * Tests migrating services one by one from a running Consul, while Rollcall's callers see all of
+ * them throughout. Uses the last freely licensed Consul version, `rollcall mirror`, and a service
+ * that moves its registration to a member.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -76,7 +77,7 @@ test(
     );
     expect(one).toMatchObject({ address: '10.0.0.1', weight: 100, tags: { version: '2' } });
     expect(two).toMatchObject({ address: '127.0.0.1' });
-    // Who follows by Consul's API sees them as before.
+    // Clients of Rollcall's Consul API see the mirrored instances with their original IDs and tags.
     const door = `127.0.0.1:${cluster.members[0]!.consulPort}`;
     const asked = await fetch(`http://${door}/v1/health/service/web?tag=urlprefix-/a`);
     expect(await asked.json()).toMatchObject([{ Service: { ID: 'web/1', Tags: web.Tags } }]);

@@ -1,6 +1,7 @@
 /**
- * Goal: programs that use Eureka lose no request with Rollcall in its place, while servers join, drain and leave, and members die.
- * Method: the published clients of three languages, unchanged, at 20 requests a second each, and a Prometheus that follows the same list.
+ * Tests that Eureka clients lose no request with Rollcall in place of Eureka, while servers join,
+ * drain and leave and members die. Uses the unmodified published clients of three languages, at 20
+ * requests per second each, and a Prometheus that discovers the same instances.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -24,13 +25,13 @@ import { freePorts } from '../../support/ports.js';
 
 const SERVER = fileURLToPath(new URL('../../support/programs/dns-served.mjs', import.meta.url));
 const NAMES = ['npm', 'python', 'netflix'];
-/** For what a program sees by itself, and where nobody else hurries it. */
+/** Timeout for a client to notice a change on its own polling schedule. */
 const PATIENCE_MS = 40_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'rollcall-eureka-'));
 const ending: (() => unknown)[] = [() => removeDir(folder)];
 const running = new Map<string, Program>();
-/** What each had printed when it had gone through everything but the death of a server. */
+/** Each client's output up to the point where a server is killed. */
 const heard = new Map<string, readonly string[]>();
 let clients: readonly EurekaClient[];
 let cluster: TestCluster;
@@ -48,7 +49,7 @@ async function serve(i: number): Promise<ChildProcess> {
   return child;
 }
 
-/** Every program, and Prometheus, calls these servers and no others. */
+/** Waits until every client and Prometheus use exactly these servers. */
 async function untilSeen(...servers: number[]): Promise<void> {
   const now = servers.map(host).join(' ');
   const last = ({ lines }: Program) => lines.findLast((line) => line.startsWith('sees'));
@@ -77,7 +78,8 @@ function startPrometheus(port: number, server: string): void {
     const answer = await fetch(`http://127.0.0.1:${port}/api/v1/targets`).catch(() => undefined);
     const said = (await answer?.json().catch(() => undefined)) as Targets | undefined;
     const labels = said?.data.activeTargets.map(({ discoveredLabels }) => discoveredLabels) ?? [];
-    // It has those that drain as well, as with a Eureka of Netflix.
+    // Prometheus also lists draining instances, as it does with Netflix Eureka, so filter by
+    // status.
     const mine = labels.filter(
       (one) =>
         one.__meta_eureka_app_name === 'WEB' && one.__meta_eureka_app_instance_status === 'UP',
@@ -97,7 +99,7 @@ async function startAll(): Promise<void> {
   ending.push(() => roll.close());
   const ports = await freePorts(2 + clients.length);
   serverPort = ports.pop()!;
-  // The last is the one that stays.
+  // The last member is the one that is never killed.
   const members = cluster.members.map(({ eurekaPort }) => `http://127.0.0.1:${eurekaPort}/eureka`);
   if (describeMissingPrometheus() === undefined) startPrometheus(ports.pop()!, members.at(-1)!);
   for (const { name, command, env, missing } of clients) {

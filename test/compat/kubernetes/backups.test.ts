@@ -1,6 +1,7 @@
 /**
- * Goal: members take backups by themselves where cluster/ lets them run, though they can write to hardly anything there. Method:
- * the file systems of the unit, by its own settings, around a real member; what the other files mount.
+ * Tests that members can write automatic backups in the deployments under cluster/, where almost
+ * everything is read-only. Runs a real member inside the mounts that the systemd unit's settings
+ * define, and checks the volumes of the Docker and Kubernetes files.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -18,7 +19,10 @@ import { getUnitSetting } from '../../support/units.js';
 const CLUSTER = fileURLToPath(new URL('../../../cluster/', import.meta.url));
 const read = (path: string): string => readFileSync(join(CLUSTER, path), 'utf8');
 
-/** As ProtectSystem=strict leaves it. The folders of the machine itself are hidden, not touched. */
+/**
+ * Shell script that recreates the mounts of ProtectSystem=strict. The host's own directories are
+ * hidden, not modified.
+ */
 const SCRIPT = `
 mount --make-rprivate /
 mount -t tmpfs rollcall /var/lib && mkdir /var/lib/rollcall

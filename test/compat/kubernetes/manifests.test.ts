@@ -1,6 +1,7 @@
 /**
- * Goal: the manifests of cluster/kubernetes found a cluster, and bring back whoever is lost, without a human.
- * Method: their commands, environment and probes as processes, with addresses and names as Kubernetes gives them.
+ * Tests that the manifests in cluster/kubernetes bootstrap a cluster and recover lost members
+ * without an operator. Runs their commands, environment and probes as local processes, with
+ * addresses and names like those that Kubernetes assigns.
  */
 
 import { spawnSync } from 'node:child_process';
@@ -37,7 +38,10 @@ async function startPods(): Promise<Pods> {
   return pods;
 }
 
-/** Asked at leisure: they share the machine with the probes. */
+/**
+ * Interval between readiness probes. It is long because the probes share the machine with the
+ * members.
+ */
 const PROBE_MS = 200;
 const PATIENCE_MS = 60_000;
 
@@ -57,7 +61,7 @@ const clientAt = (pods: Pods, addresses: readonly string[]) =>
     },
   );
 
-/** The ids of the members, or of those that vote, by name. */
+/** Returns the IDs of all members, or only of the voters, keyed by member name. */
 async function idsOf(pods: Pods, which: 'members' | 'voters'): Promise<Map<string, string>> {
   const client = clientAt(pods, [pods.podAddress('rollcall-0')]);
   const members = await client.members();
@@ -93,7 +97,7 @@ test('pods of one template found a cluster, replace a lost disk, and outlive a l
   for (const name of others) await pods.kill(name);
   await until(async () => !(await pods.probe(first!, 'readinessProbe')), 'no majority');
   expect(await pods.probe(first!, 'livenessProbe')).toBe(true);
-  // A caller that starts now is told the list that the survivor has.
+  // A caller that starts now receives the surviving member's instance list.
   const caller = clientAt(pods, pods.serviceEndpoints('rollcall'));
   const view = caller.discover('web');
   await until(() => view.instances.length === 1, 'the list of before', PATIENCE_MS);
@@ -119,7 +123,10 @@ const missing = (tool: string, ...args: string[]) =>
 
 const FOLDER = fileURLToPath(new URL('../../../cluster/kubernetes', import.meta.url));
 
-/** What `kubectl apply -k` would send, of the folder or of one within. */
+/**
+ * Returns the manifests that `kubectl apply -k` would send for cluster/kubernetes or for one of its
+ * subdirectories.
+ */
 function render(within = ''): readonly Manifest[] {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
@@ -155,7 +162,7 @@ test('the schema of Kubernetes accepts the manifests', (context) => {
   skipIfMissing(context, missing('kubectl', 'version', '--client'));
   skipIfMissing(context, missing('kubernetes-validate', '--version'));
   const all = [...render(), ...render('production')];
-  // Those of cert-manager have a schema of their own.
+  // Skip cert-manager resources, which have their own schema.
   const known = all.filter(({ apiVersion }) => !apiVersion.startsWith('cert-manager.io/'));
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
@@ -182,7 +189,10 @@ test('in production, members find what cert-manager issues, and it makes members
   );
 });
 
-/** As people write the address of the clients' service, and as members find each other. */
+/**
+ * Returns the host names that clients use for the Kubernetes Service and that members use to reach
+ * each other.
+ */
 const hostsIn = (namespace: string) =>
   ['', `.${namespace}`, `.${namespace}.svc`, `.${namespace}.svc.cluster.local`]
     .map((ending) => `rollcall${ending}`)

@@ -1,6 +1,7 @@
 /**
- * Goal: the pods behind a Kubernetes' Services are on the roll, whatever becomes of its API server. Method: a real one, and its etcd;
- * what the controllers of a whole Kubernetes write down is written by hand, as it was seen there.
+ * Tests that `rollcall mirror` keeps the pods behind Kubernetes Services registered, even when the
+ * API server fails. Uses a real API server and etcd. The test writes the EndpointSlices by hand, as
+ * the controllers of a full Kubernetes cluster were observed to write them.
  */
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -28,12 +29,12 @@ const TEST_MS = 180_000;
 const START_MS = 90_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'rollcall-kubernetes-'));
-/** What its service account has in a pod. */
+/** Directory with the service account files that a pod would have. */
 const account = join(folder, 'account');
 
 let etcd: CommandOrReason;
 let server: CommandOrReason;
-/** Who signs the API server's certificate. */
+/** Certificate of the CA that signs the API server's certificate. */
 let ca: string;
 beforeAll(async () => {
   etcd = await tryInstall('micromamba', () => installFromConda(folder, 'etcd', '3.4.16'));
@@ -67,7 +68,10 @@ function start(command: CommandOrReason, args: readonly string[]): Program {
   return program;
 }
 
-/** Its `run` starts the API server, again after it was killed: what it knows is in its etcd. */
+/**
+ * Starts etcd. The returned `run` starts the API server and can restart it after a kill, because
+ * its state is in etcd.
+ */
 async function startStore(): Promise<{ readonly port: number; readonly run: () => Program }> {
   const [port, store, peer] = (await freePorts(3)) as [number, number, number];
   const url = `http://127.0.0.1:${store}`;
@@ -92,7 +96,10 @@ async function startStore(): Promise<{ readonly port: number; readonly run: () =
   return { port, run };
 }
 
-/** As its administrator. */
+/**
+ * Returns a function that sends a request to the API server as its administrator and resolves with
+ * the status code.
+ */
 function asking(port: number): (method: string, path: string, body?: object) => Promise<number> {
   const secureContext = createSecureContext({ ca });
   const headers = { authorization: 'Bearer admin', 'content-type': 'application/json' };
@@ -109,7 +116,7 @@ function asking(port: number): (method: string, path: string, body?: object) => 
 const SLICES = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices';
 const RIGHTS = '/apis/rbac.authorization.k8s.io/v1/namespaces/default';
 
-/** Who mirrors may read one namespace's slices, and nothing else. */
+/** Allows the mirror's user to read the EndpointSlices of one namespace, and nothing else. */
 async function grant(ask: ReturnType<typeof asking>): Promise<void> {
   const verbs = ['get', 'list', 'watch'];
   const rules = [{ apiGroups: ['discovery.k8s.io'], resources: ['endpointslices'], verbs }];
@@ -134,7 +141,10 @@ const sliceOf = (name: string, pods: Readonly<Record<string, object>>) => ({
   })),
 });
 
-/** Mirrors into a cluster of its own; answers who is on its roll, and what the mirror says. */
+/**
+ * Mirrors into a new test cluster. Returns helpers that wait for its instance list, wait for the
+ * mirror's output, and list departures.
+ */
 async function mirror(port: number) {
   let said = '';
   for (const stream of [process.stdout, process.stderr]) {
@@ -183,7 +193,7 @@ test(
     await shows('k8s-a-one UP', 'k8s-b-one UP', 'k8s-c-one UP');
     await says('answers again');
 
-    // Whenever Kubernetes spreads pods anew among slices, some are in none for a moment.
+    // When Kubernetes redistributes pods among EndpointSlices, some pods are briefly in no slice.
     expect(await ask('PUT', `${SLICES}/x`, sliceOf('x', { a: ENDS }))).toBe(200);
     await shows('k8s-a-one DRAINING', 'k8s-b-one UP', 'k8s-c-one UP');
     expect(await ask('POST', SLICES, sliceOf('y', { b: UP }))).toBe(201);

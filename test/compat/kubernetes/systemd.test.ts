@@ -1,6 +1,7 @@
 /**
- * Goal: the unit of cluster/systemd founds a cluster, brings back a member whose disk is lost, and leaves one alone that was
- * replaced. Method: its command line and environment as processes; systemd's own judgement of the rest.
+ * Tests that the unit in cluster/systemd bootstraps a cluster, recovers a member whose disk is
+ * lost, and does not restart a member that was replaced. Runs the unit's command line and
+ * environment as local processes, and checks the rest with systemd-analyze.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -17,7 +18,10 @@ import { exitMessage, normalizeOutput } from '../../support/process-output.js';
 import { Process } from '../../support/processes.js';
 import { getUnitSetting, SimulatedMachines, UNIT_FILE } from '../../support/units.js';
 
-/** Of 100: where systemd begins to speak of exposure it says 20. */
+/**
+ * Maximum exposure score, out of 100. From 20 upward, systemd-analyze starts to rate a unit as
+ * exposed.
+ */
 const EXPOSURE_MAX = 20;
 const PATIENCE_MS = 60_000;
 
@@ -39,7 +43,8 @@ async function startMachines(): Promise<SimulatedMachines> {
   expect(made.map(({ code }) => code)).toEqual([0, 0, 0]);
   for (const name of ['ca.crt', 'r1.crt', 'r1.key', 'r2.crt', 'r2.key', 'r3.crt', 'r3.key'])
     machines.install(join(certs, name), name);
-  // Their addresses are new each time.
+  // The members get new addresses in each run, so verify their certificates against a fixed server
+  // name.
   tls = { ca: join(certs, 'ca.crt'), serverName: 'localhost' };
   return machines;
 }
@@ -47,7 +52,10 @@ async function startMachines(): Promise<SimulatedMachines> {
 const untilReady = (member: Process): Promise<string> =>
   member.until(({ lines }) => lines.find((line) => line.startsWith('ready')), PATIENCE_MS);
 
-/** Until all members know each other's builds, who is removed is forgotten. */
+/**
+ * Waits until the cluster version is raised. Until all members know each other's builds, removed
+ * members are not remembered.
+ */
 async function untilOneVersion(endpoint: string): Promise<void> {
   const client = connect(endpoint, { tls });
   onTestFinished(() => client.close());

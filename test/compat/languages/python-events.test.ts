@@ -1,6 +1,6 @@
 /**
- * Goal: Python's `requests` and sseclient-py deliver a server-sent event when it arrives, not when
- * later bytes have filled their read buffer.
+ * Tests that Python's `requests` and sseclient-py deliver a server-sent event when it arrives, not
+ * when later bytes have filled their read buffer.
  */
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
@@ -19,7 +19,10 @@ const PACKAGES = [
   'charset-normalizer==3.5.3',
   'idna==3.22',
 ];
-/** The interval of keep-alive comments: a client that needs one of them for an event is late. */
+/**
+ * Interval of the stream's keep-alive comments. A client that delivers an event only after the next
+ * keep-alive is late.
+ */
 const KEEP_ALIVE_MS = 5_000;
 const CHANGES = 5;
 

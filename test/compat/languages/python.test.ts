@@ -1,6 +1,6 @@
 /**
- * Goal: a language with gRPC and none of our code has everything: it registers with one call, reads,
- * and is told. When it dies it leaves within its grace, by the connection that it lost.
+ * Tests that a plain gRPC client in Python, with no Rollcall code, can register with one call, read
+ * and subscribe. When it dies, its closed connection gets it deregistered within its grace period.
  */
 import { expect, onTestFinished, type TestContext, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
@@ -8,7 +8,10 @@ import { TestCluster } from '../../support/cluster.js';
 import { formatSeconds, recordMeasurement } from '../../support/drill.js';
 import { findPython, type JsonLine, Python } from '../../support/python.js';
 
-/** The process stays on the roll for a minute if only its silence tells. */
+/**
+ * Session timeout of the Python client. It would stay registered this long if only missed
+ * heartbeats revealed its death.
+ */
 const SILENCE_MS = 60_000;
 
 function prepare(context: TestContext): Python {

@@ -1,4 +1,4 @@
-/** Each shell parses its completion script. Needs bash, zsh and fish. */
+/** Tests that each shell can parse its completion script. Needs bash, zsh and fish. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,10 +6,13 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { completionScript, SHELLS } from '../../../src/cli/commands/completion.js';
 
-/** Reads a script and runs nothing of it. */
+/** For each shell, the flag that checks a script's syntax without running it. */
 const CHECK = { bash: '-n', zsh: '-n', fish: '--no-execute' } as const;
 
-/** In a file: fish does not read its standard input when that is a socket, as a child of Node's is. */
+/**
+ * Writes the script to a temporary file. fish does not read standard input if it is a socket, as it
+ * is for a child process of Node.js.
+ */
 function fileOf(script: string): string {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-completion-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));

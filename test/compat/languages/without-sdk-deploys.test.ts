@@ -1,6 +1,8 @@
 /**
- * Goal: who registers without the SDK comes and goes as quietly as with it. The programs of docs/guides/without-sdk.md speak TLS and show
- * a token to members that ask for both, drain at SIGTERM, and leave by their own word; deploys of the Python server lose no request.
+ * Tests that servers registered without the SDK start and stop as cleanly as those with it. The
+ * programs of docs/guides/without-sdk.md use TLS and a token against members that require both,
+ * drain on SIGTERM, and deregister themselves. Rolling deploys of the Python server lose no
+ * request.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -33,7 +35,7 @@ let certs: string;
 let cluster: TestCluster;
 let closeCluster: () => Promise<void>;
 let client: Client;
-/** Of the programs. */
+/** Environment of the example programs. */
 let env: NodeJS.ProcessEnv;
 
 async function tokenFor(name: string, role: string): Promise<string> {
@@ -55,13 +57,14 @@ beforeAll(async () => {
   const token = await tokenFor('web', 'service');
   process.env.ROLLCALL_TOKEN = await tokenFor('root', 'admin');
   await processes.run('access', 'mode', 'enforce');
-  // Secrets of Kubernetes often end so.
+  // Kubernetes Secrets often end with a newline.
   env = { ...process.env, ROLLCALL_TOKEN: `${token}\n` };
   client = connect(cluster.endpoints);
 }, 90_000);
 
 afterAll(async () => {
-  // There is none when the cluster did not start, whose members end below all the same.
+  // The client is undefined if the cluster failed to start. The members must still be stopped
+  // below.
   await client?.close();
   delete process.env.ROLLCALL_CA;
   delete process.env.ROLLCALL_TOKEN;
@@ -86,7 +89,10 @@ function built(build: (typeof LANGUAGES)[number][2]) {
   };
 }
 
-/** The states that `service` shows after the first. */
+/**
+ * Watches `service` and records its instances' state changes after the initial snapshot in the
+ * returned array.
+ */
 async function statesOf(service: string): Promise<readonly string[]> {
   const over = new AbortController();
   onTestFinished(() => over.abort());

@@ -1,6 +1,7 @@
 /**
- * Goal: what docs/guides/without-sdk.md says is so. Its programs are generated, built and run from the document,
- * keep their place and their list when the leader is killed, and leave when they are killed themselves.
+ * Tests the examples in docs/guides/without-sdk.md. Its programs are generated, built and run from
+ * the document. They keep their registration and instance list when the leader is killed, and are
+ * deregistered when they are killed themselves.
  */
 import { beforeAll, expect, onTestFinished, type TestContext, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
@@ -38,7 +39,10 @@ function run(command: readonly string[], cwd: string, env?: NodeJS.ProcessEnv): 
   return program;
 }
 
-/** A leader dies; the instance is still the one that joined, and a newcomer is told to `seen`. */
+/**
+ * Kills the leader, then checks that instance `id` is still the same registration and that
+ * `subscriber` is notified of a new instance.
+ */
 async function survivesTheLeader(cluster: TestCluster, id: string, seen: Program): Promise<void> {
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
@@ -93,7 +97,8 @@ test('Go: a place on the roll, and everybody else on it', async (context) => {
   if (lacking !== undefined) return missing(context, `Go with gRPC: ${lacking}`);
   const { command, cwd } = buildGo(BLOCKS, folder());
 
-  // Not before: members would share the machine with the compiler.
+  // Start the cluster only after the build, so that the members do not compete with the compiler
+  // for CPU.
   const cluster = await TestCluster.start();
   const [first, second, third] = cluster.endpoints as [string, string, string];
   const app = run([...command, 'web', '8802', first, second, third], cwd);

@@ -1,7 +1,9 @@
 /**
- * Goal: each alarm of cluster/prometheus is heard when its state is true, by whom it is for, and taken back when that is over.
- * Method: real clusters, each sick in its own way, under a real Prometheus and Alertmanager. `node test/tools/drill.mjs monitoring/alarms` does
- * all of them at once, as fast as in production, in an hour; otherwise the gravest is done, faster.
+ * Tests that each alert in cluster/prometheus reaches the right receiver when its condition holds,
+ * and resolves when the condition ends. Uses real clusters, each with a different fault, under a
+ * real Prometheus and Alertmanager. `node test/tools/drill.mjs monitoring/alerts` tests all alerts
+ * at once at production speed, which takes an hour. Otherwise only the most severe alert is tested,
+ * with shorter intervals.
  */
 import { expect, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
@@ -20,7 +22,10 @@ const PATIENCE_MS = 40 * MINUTE_MS;
 
 const since = (ms: number) => `${Math.round((performance.now() - ms) / 1000)} s`;
 
-/** How long after its state began, and ended, people were told. */
+/**
+ * Starts and ends a fault, checks the alert's receiver, and reports how long the firing and
+ * resolved notifications took.
+ */
 async function follow(monitoring: Monitoring, state: AlertScenario): Promise<void> {
   const { alert, cluster } = state;
   const sinceMs = performance.now();

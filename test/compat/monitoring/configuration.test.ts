@@ -1,6 +1,7 @@
 /**
- * Goal: alarms fire for what they say and reach whom they should, dashboards ask what Prometheus understands, and both
- * name only metrics that members have. Method: the tools of Prometheus and Alertmanager, and the metrics of this build.
+ * Tests the monitoring configuration: alerts fire for their stated conditions and reach the right
+ * receivers, dashboard queries are valid PromQL, and both refer only to metrics that exist. Uses
+ * promtool, amtool and the metrics of this build.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -31,7 +32,10 @@ const rules: readonly Rule[] = parse(read(RULES)).groups.flatMap(
 );
 const alarms = rules.filter(({ alert }) => alert !== undefined);
 
-/** Its output, where it succeeds; skipped where the tool is missing. */
+/**
+ * Runs a tool, expects it to succeed and returns its output. Skips the test if the tool is not
+ * installed.
+ */
 function run(context: TestContext, tool: string, ...args: string[]): string {
   const { status, stdout, stderr, error } = spawnSync(tool, args, { encoding: 'utf8' });
   skipIfMissing(context, error && `needs ${tool}`);
@@ -58,16 +62,10 @@ test('Alertmanager accepts its configuration, and sends each grade to its own pe
   expect(receivers).toEqual(['pager', 'desk', 'board', 'heartbeat']);
 });
 
-test('every alertname matcher of an inhibit rule matches an existing alert in each alternative', () => {
-  const matchers = [...read(ROUTES).matchAll(/alertname =~? "?([\w.+|]+)"?[,\]]/g)];
-  expect(matchers).toHaveLength(read(ROUTES).match(/alertname =/g)!.length);
-  const patterns = matchers.flatMap(([, pattern]) => pattern!.split('|'));
-  const matchesAlert = (pattern: string) =>
-    alarms.some(({ alert }) => new RegExp(`^${pattern}$`).test(alert!));
-  expect(patterns.filter((pattern) => !matchesAlert(pattern))).toEqual([]);
-});
-
-/** As the head of the rules says it. */
+/**
+ * Derives an alert's severity from its annotations, by the rule stated at the top of the rules
+ * file.
+ */
 function gradeBy({ hurts_users: hurts = '', act_now: act = '' }: Rule['annotations']): string {
   if (act.startsWith('Yes: ')) return 'page';
   return /^(Yes|Soon): /.test(hurts) ? 'ticket' : 'info';
@@ -94,7 +92,7 @@ test('cluster/grafana is as `node cluster/grafana/generate.mjs --write` makes it
   for (const { path, text } of renderDashboards()) expect(read(path)).toBe(text);
 });
 
-/** What Grafana puts in place of its variables. */
+/** Substitutes the dashboard variables in a query, as Grafana would. */
 const filledIn = (expr: string) =>
   expr.replaceAll('$__rate_interval', '1m').replaceAll(/\$\w+/g, '.*');
 

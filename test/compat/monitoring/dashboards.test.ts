@@ -1,8 +1,9 @@
 /**
- * Goal: every panel of the dashboards has something to show of real members, and a loss can be seen in each that is to show it.
- * Method: a real Prometheus asks a cluster, a caller and this machine, while most of a service and the leader are lost. Then it
- * is asked every query as Grafana would. A quarter of an hour passes in fifteen seconds. One server leaves on purpose.
- * All instances of a second service time out, because suspects are served only as a last resort.
+ * Tests that every dashboard panel has data from real members, and that an outage is visible in
+ * each panel meant to show it. A real Prometheus scrapes a cluster, a caller and this host while
+ * most of a service's instances and the leader are killed. The test then runs every query as
+ * Grafana would, with 15-minute windows shortened to 15 seconds. One server deregisters
+ * deliberately, because instances that are lost in a mass failure stay listed as suspects.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -36,7 +37,7 @@ const TTL_MS = 4_000;
 const LOOK_EVERY_MS = 2_000;
 const LOOKS_MAX = 10;
 
-/** Where the loss of instances or of the leader must be seen. */
+/** Panels that must change when instances or the leader are lost. */
 const TELLING = [
   'Rollcall: daily overview: Instances missing',
   'Rollcall: daily overview: Current failure tolerance',
@@ -54,14 +55,17 @@ const TELLING = [
   'Rollcall: member details: Role',
 ];
 
-/** Empty while all is well: callers that are behind, and requests that members refused. */
+/**
+ * Panels that are empty in a healthy cluster: callers with an outdated list, and requests that
+ * members rejected.
+ */
 const QUIET = [
   'Rollcall: daily overview: 4. Callers with an outdated instance list',
   'Rollcall: on-call: Callers with an outdated instance list, by member',
   'Rollcall: member details: Failed requests',
 ];
 
-/** Answers what kills them all. */
+/** Starts a process that registers the given instances, and returns a function that kills it. */
 async function startInstances(endpoints: readonly string[], ids: readonly string[]) {
   const request = JSON.stringify({ endpoints, service: 'web', ids });
   const child = spawn(process.execPath, [PROGRAM, request], { stdio: ['ignore', 'pipe', 2] });
@@ -70,7 +74,7 @@ async function startInstances(endpoints: readonly string[], ids: readonly string
   return () => child.kill('SIGKILL');
 }
 
-/** One that can leave on purpose. */
+/** Registers an instance from this process, so that the test can deregister it deliberately. */
 async function startOne(client: Client, id: string): Promise<Registration> {
   const port = await listen(createServer((_, response) => response.end()));
   return client.register('web', { address: '127.0.0.1', port }, { id });
@@ -92,7 +96,7 @@ async function listen(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** Calls the service all the time, and lets Prometheus ask how that goes. */
+/** Calls the service continuously and exposes the client metrics for Prometheus to scrape. */
 async function startCaller(client: Client): Promise<ScrapeTarget> {
   const registry = new Registry();
   const web = await client.discover('web').ready();
@@ -108,7 +112,7 @@ async function call(web: Discovery): Promise<void> {
   await web.run(async ({ url }) => (await fetch(url)).text()).catch(() => {});
 }
 
-/** undefined: it is not installed. */
+/** Starts the node exporter. Returns undefined if it is not installed. */
 async function startExporter(): Promise<ScrapeTarget | undefined> {
   if (spawnSync(EXPORTER, ['--version']).error !== undefined) return undefined;
   const [port] = await freePorts(1);
@@ -120,7 +124,7 @@ async function startExporter(): Promise<ScrapeTarget | undefined> {
 
 interface Shown {
   readonly title: string;
-  /** Each series as text, without its times. */
+  /** The panel's series before the outage, each as text without timestamps. */
   readonly calm: readonly string[];
   readonly lost: readonly string[];
 }
@@ -138,7 +142,7 @@ async function look(monitoring: Monitoring, lostAt: number): Promise<readonly Sh
   return shown;
 }
 
-/** Panels that have shown nothing at all, and should have. */
+/** Returns the titles of panels that should have data but have none. */
 function emptyIn(shown: readonly Shown[], hasMachine: boolean): readonly string[] {
   const empty = shown.filter(({ calm, lost }) => calm.length + lost.length === 0);
   const isOfMachine = (title: string) => title.startsWith('Rollcall: host machine');
@@ -147,7 +151,7 @@ function emptyIn(shown: readonly Shown[], hasMachine: boolean): readonly string[
     .filter((title) => !QUIET.includes(title) && (hasMachine || !isOfMachine(title)));
 }
 
-/** Panels that show the same as before, and should not. */
+/** Returns the titles of panels that should reflect the outage but did not change. */
 function silentIn(shown: readonly Shown[]): readonly string[] {
   const told = shown.filter(({ calm, lost }) => lost.some((series) => !calm.includes(series)));
   const titles = new Set(told.map(({ title }) => title));
@@ -159,7 +163,8 @@ test('each panel has something to show, and a loss is seen in each that is to sh
   const cluster = await TestCluster.start();
   const leader = await cluster.untilLeader();
   const others = cluster.members.filter(({ name }) => name !== leader);
-  // What the first report tells a member Prometheus sees as no increase: the caller's member must live.
+  // Prometheus does not see a caller's first report to a member as an increase, so the caller must
+  // use a member that stays alive.
   const client = connect(
     others.map(({ clientAddress }) => clientAddress),
     { learnMembers: false },
@@ -192,9 +197,11 @@ test('each panel has something to show, and a loss is seen in each that is to sh
     i < LOOKS_MAX && [...emptyIn(shown, hasMachine), ...silentIn(shown)].length > 0;
     i++
   ) {
-    // Sessions that the former leader knew last longer: their servers are lost when the new one has waited for them.
+    // Sessions known to the former leader last longer: their instances expire only after the new
+    // leader has waited for them.
     await sleep(LOOK_EVERY_MS);
-    // A Prometheus that got no processor for as long as the panels look back has seen nobody leave: so another one does.
+    // If Prometheus was starved of CPU for a panel's whole query window, it missed the departure,
+    // so deregister another instance.
     await (await startOne(client, `another-${i}`)).close();
     await sleep(LOOK_EVERY_MS);
     shown = await look(monitoring, lostAt);

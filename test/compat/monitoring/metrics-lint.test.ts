@@ -1,6 +1,6 @@
 /**
- * Goal: what Prometheus reads of a running member is clean by Prometheus' own judge: names, help, types,
- * units. Needs `promtool` (Debian's package `prometheus`).
+ * Lints the metrics of a running member with Prometheus's own checker: names, help texts, types and
+ * units. Needs `promtool` (Debian package `prometheus`).
  */
 import { spawnSync } from 'node:child_process';
 import { expect, onTestFinished, test } from 'vitest';

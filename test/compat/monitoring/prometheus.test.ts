@@ -1,6 +1,7 @@
 /**
- * Goal: Prometheus finds the machines of all services, asks each once, and goes on asking them whatever happens to members. Method: a
- * real one with the scrape job of cluster/prometheus, and a real node exporter.
+ * Tests that Prometheus discovers the hosts of all services, scrapes each once, and keeps scraping
+ * them when members fail. Uses a real Prometheus with the scrape job of cluster/prometheus, and a
+ * real node exporter.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -18,7 +19,7 @@ import { freePorts } from '../../support/ports.js';
 
 const CONFIG = new URL('../../../cluster/prometheus/prometheus.yaml', import.meta.url);
 const TOOLS = ['prometheus', 'prometheus-node-exporter'];
-/** Several looks at the list of targets. */
+/** Long enough for several refreshes of the target list. */
 const WHILE_MS = 4_000;
 
 function run(program: string, ...args: string[]): void {
@@ -32,14 +33,17 @@ interface Answer {
   readonly data: { readonly result: readonly { readonly metric: { readonly instance: string } }[] };
 }
 
-/** The job of the machines alone, at this pace and these places. */
+/**
+ * Returns a Prometheus configuration with only the `node` job, adapted to one-second intervals and
+ * the test's addresses.
+ */
 function configFor(member: string, exporterPort: number): string {
   const { scrape_configs: jobs } = parse(readFileSync(CONFIG, 'utf8'));
   const job = jobs.find(({ job_name: name }: { readonly job_name: string }) => name === 'node');
   const [discovery] = job.http_sd_configs;
   discovery.url = discovery.url.replace('members:8657', member);
   discovery.refresh_interval = '1s';
-  // The machine below the members is the same.
+  // The members run on this same host, so point their static target at an unused port.
   job.static_configs[0].targets = ['127.0.0.1:1'];
   const config = { global: { scrape_interval: '1s' }, scrape_configs: [job] };
   return stringify(config).replaceAll(':9100', `:${exporterPort}`);
@@ -54,7 +58,7 @@ async function startPrometheus(
   const file = join(folder, 'prometheus.yaml');
   writeFileSync(file, configFor(member, exporter));
   const storage = `--storage.tsdb.path=${join(folder, 'data')}`;
-  // A scrape has one second, and the test needs only the memory.
+  // A scrape must finish within one second, and the test needs only the memory metrics.
   const memoryAlone = ['--collector.disable-defaults', '--collector.meminfo'];
   run('prometheus-node-exporter', `--web.listen-address=:${exporter}`, ...memoryAlone);
   run('prometheus', `--config.file=${file}`, storage, `--web.listen-address=127.0.0.1:${port}`);
@@ -73,7 +77,7 @@ test('a job of ours shows the machines of services, and keeps them without membe
   await client.register('api', { address: '127.0.0.2', port: 81 }, { id: 'a' });
   const { url, exporter } = await startPrometheus(cluster.member(first!).httpAddress);
 
-  /** Series of the machines, by where they are. */
+  /** Returns the sorted addresses of the hosts for which Prometheus has a series. */
   const machines = async (): Promise<string> => {
     const query = new URLSearchParams({ query: 'node_memory_MemAvailable_bytes' });
     const answer = await fetch(`${url}/api/v1/query?${query}`).catch(() => undefined);
@@ -101,7 +105,7 @@ test('a job of ours shows the machines of services, and keeps them without membe
   await sleep(WHILE_MS);
   expect(await machines(), 'without members').toBe(both);
 
-  // It has its own state, and nobody who says that this is still true.
+  // The restarted member has its stored state, but no quorum to confirm that the state is current.
   cluster.start(first!);
   const base = `http://${cluster.member(first!).httpAddress}/api/v1`;
   await until(

@@ -1,7 +1,8 @@
 /**
- * Goal: who is called by an alarm is needed: nobody is in 45 busy minutes, and somebody is as soon as a service is gone, although
- * members have just been restarted, and one is cut off and still shows the service.
- * Method: real members and servers, and what members show given to the rules, a sample for a quarter of a minute.
+ * Tests that alerts fire only when an operator is needed. None fires in 45 minutes of routine
+ * activity. One fires as soon as a service is down, even though the members have just been
+ * restarted and a partitioned member still lists the service. Uses real members and servers, and
+ * feeds the members' metrics to the alert rules, with each sample standing for 15 seconds.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -24,7 +25,10 @@ const PROGRAM = fileURLToPath(
 );
 const ROUNDS = 3;
 const QUIET_MINUTES = 12;
-/** Nobody has said how many there are to be. Each process has three of them. */
+/**
+ * The hosts of the `api` service, which has no expected instance count. Each host is a process with
+ * three instances.
+ */
 const HOSTS = ['a', 'b', 'c'];
 const WEB = 8;
 const BATCH = 6;
@@ -43,13 +47,15 @@ async function startHost(endpoints: readonly string[], host: string): Promise<Ch
   return child;
 }
 
-/** A machine that is busy for a while takes nobody off the roll. */
+/**
+ * A long session timeout, so that a temporarily busy test machine does not cause deregistrations.
+ */
 const PATIENT = { sessionTimeoutMs: 120_000 };
 
 const register = (client: Client, service: string, id: string): Promise<Registration> =>
   client.register(service, { address: '127.0.0.1', port: 80 }, { id, ...PATIENT });
 
-/** A restart costs a member one scrape. */
+/** Restarts the members one at a time. Each restart makes the member miss one scrape. */
 async function restartMembers(cluster: TestCluster, recording: MetricsRecording): Promise<void> {
   for (const { name } of cluster.members) {
     await cluster.stop(name);
@@ -60,11 +66,11 @@ async function restartMembers(cluster: TestCluster, recording: MetricsRecording)
   }
 }
 
-/** Suspects do not count. */
+/** Counts the instances that are not suspects. */
 const countPresent = (instances: readonly Instance[]): number =>
   instances.filter(({ suspect }) => suspect !== true).length;
 
-/** Everybody is replaced, two at a time. */
+/** Simulates a rolling deploy that replaces all instances, two at a time. */
 async function deploy(
   client: Client,
   web: Registration[],
@@ -77,7 +83,9 @@ async function deploy(
   }
 }
 
-/** On purpose: all of it is there only while there is work. */
+/**
+ * Simulates a batch job whose instances are all deliberately deregistered when the work is done.
+ */
 async function work(client: Client, recording: MetricsRecording): Promise<void> {
   const ids = Array.from({ length: BATCH }, (_, i) => `${i}`);
   const all = await Promise.all(ids.map((id) => register(client, 'batch', id)));
@@ -103,7 +111,7 @@ test('no alarm fires in 45 busy minutes with rolling restarts, and one does when
     await restartMembers(cluster, recording);
     await deploy(client, web, recording);
     await work(client, recording);
-    // One machine of three fails, and is back.
+    // One of the three hosts fails and comes back.
     const host = HOSTS[round % HOSTS.length]!;
     hosts.get(host)!.kill('SIGKILL');
     await until(() => countPresent(api.instances) === 6, 'three have gone', 30_000);
@@ -118,7 +126,8 @@ test('no alarm fires in 45 busy minutes with rolling restarts, and one does when
   const leader = await cluster.untilLeader();
   links.isolate(cluster.members.find(({ name }) => name !== leader)!);
   for (const host of ['a', 'b']) hosts.get(host)!.kill('SIGKILL');
-  // Of those that were connected to the member that is cut off, nobody knows before their time is up.
+  // The failure of instances connected to the partitioned member is noticed only when their
+  // sessions time out.
   const isGone = async () => countPresent((await client.instances('api')).instances) === 3;
   await until(isGone, 'six have gone', 60_000);
   await recording.recordMinutes(3);

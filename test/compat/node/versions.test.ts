@@ -1,4 +1,7 @@
-/** The tests of `npm test` on the other supported release lines of Node.js, from conda-forge. */
+/**
+ * Runs the `npm test` tiers on the other supported Node.js release lines, installed from
+ * conda-forge.
+ */
 import { expect, test } from 'vitest';
 import { hasCommand } from '../../support/languages.js';
 import { skipIfMissing } from '../../support/needs.js';

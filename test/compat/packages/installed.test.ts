@@ -1,6 +1,7 @@
 /**
- * Goal: what a release publishes can be installed into an empty folder, and the first minute goes as its README says. From the
- * packed packages and the registry that this machine has; every process is a program of somebody who has nothing else.
+ * Tests that the release packages install into an empty directory and that the README's quick start
+ * works. Installs the packed tarballs with this machine's registry. Every process sees only what a
+ * new user would have installed.
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,13 +22,13 @@ const PATIENCE = { timeout: 30_000, interval: 50 };
 const INSTALL_MS = 600_000;
 const MEMBERS_ONLY = ['level', 'classic-level', 'hono', 'pino', 'commander', 'yaml', 'jose'];
 const [MAJOR, MINOR] = process.versions.node.split('.').map(Number) as [number, number];
-/** The newest that this Node.js runs. */
+/** The newest undici version that this Node.js version supports. */
 const UNDICI = MAJOR > 22 || (MAJOR === 22 && MINOR >= 19) ? 'undici@8.14.1' : 'undici@7.30.2';
 
 let folder: string;
-/** Has `rollcall-client` alone, and undici. */
+/** Directory of a project that has only `rollcall-client` and undici. */
 let application: string;
-/** Has both packages. */
+/** Directory of a project that has both `rollcall` and `rollcall-client`. */
 let both: string;
 let endpoints: string;
 let missing: string | undefined;
@@ -62,7 +63,7 @@ function project(name: string): string {
   return path;
 }
 
-/** By the command of the installed package. */
+/** Starts a local cluster with the installed package's `rollcall dev`. */
 async function startCluster(): Promise<void> {
   const base = await freeBasePort();
   const args = ['node_modules/.bin/rollcall', 'dev', '--base-port', String(base)];
@@ -100,7 +101,7 @@ function start(cwd: string, program: string): Running {
   return { output: () => output, ended, end: (signal) => void child.kill(signal) };
 }
 
-/** What it printed, once it has ended well. */
+/** Runs a program, expects exit code 0 and returns its output. */
 async function result(cwd: string, program: string): Promise<string> {
   const running = start(cwd, program);
   const [code] = await running.ended;
@@ -189,7 +190,7 @@ test('no link in a document of either package leads nowhere', async () => {
   expect(dead).toEqual([]);
 });
 
-/** To files. */
+/** Returns the links in a Markdown text that point to local files. */
 const linksOf = (text: string): readonly string[] =>
   [...text.matchAll(/\]\(([^)\s]+)\)|\bsrc(?:set)?="([^"]+)"/g)]
     .map(([, link, source]) => (link ?? source)!.replace(/#.*/, ''))

@@ -1,6 +1,6 @@
 /**
- * Goal: the command in one file does its work where there is no Node.js. It is made as for a release, and runs from an empty
- * folder, in an environment that names no other program.
+ * Tests that the single-executable build of the CLI works without Node.js installed. It is built as
+ * for a release, and runs from an empty directory with a minimal environment.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,6 +1,7 @@
 /**
- * Goal: what docs/guides/sdk.md says is so. The packed package is installed from the registry as any other, and its
- * programs are built and run in the projects that people have. Bundles run in a folder where nothing is beside them.
+ * Tests the instructions in docs/guides/packages.md. The packed package is installed like any
+ * other, with its dependencies from the registry, and the example programs are built and run in
+ * common project setups. Bundles run in an otherwise empty directory.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -17,7 +18,7 @@ import { pack } from '../../support/packed.js';
 
 const run = promisify(execFile);
 const BLOCKS = readCodeBlocks('docs/guides/sdk.md');
-/** It comes with the test runner. */
+/** Path of the Vite CLI, which is installed as a dependency of the test runner. */
 const VITE = fileURLToPath(new URL('../../../node_modules/vite/bin/vite.js', import.meta.url));
 const PACKAGES = [
   'esbuild@0.28.2',
@@ -109,7 +110,9 @@ void main();
 beforeEach((context) => skipIfMissing(context, missing));
 vi.setConfig({ testTimeout: WITHIN_MS });
 
-/** A line of the document, with the tools of the project; answers what it printed. */
+/**
+ * Runs a shell command from the guide with the project's tools on the PATH, and returns its output.
+ */
 async function shell(line: string, cwd = project): Promise<string> {
   const env = {
     ...process.env,
@@ -165,7 +168,7 @@ test('a NestJS application is on the roll while it serves', async () => {
   const decorated = { experimentalDecorators: true, emitDecoratorMetadata: true };
   configure({ module: 'commonjs', target: 'es2022', strict: true, ...decorated }, ['nest.ts']);
   await shell('tsc -p . --outDir nest');
-  // It serves until it is told to stop, and then leaves by itself.
+  // The application serves until it receives SIGTERM, and then deregisters and exits on its own.
   const line =
     'node nest/nest.js > said & until grep -q . said; do sleep 0.1; done; kill $!; wait $!; cat said';
   expect(await shell(line)).toBe('1');

@@ -1,6 +1,7 @@
 /**
- * Goal: proxies that know nothing but DNS lose no request while servers join, drain, leave and die, and members with them.
- * Method: HAProxy and Caddy by SRV records and nginx by addresses, as docs/guides/dns.md sets them up, under 20 requests a second each.
+ * Tests that proxies that discover servers only through DNS lose no request while servers join,
+ * drain, leave and die, and while members die. HAProxy and Caddy use SRV records and nginx uses
+ * address records, configured as in docs/guides/dns.md, each under 20 requests per second.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,7 +21,10 @@ import { freePorts } from '../../support/ports.js';
 import { TrafficGenerator } from '../../support/traffic.js';
 
 const PROGRAM = fileURLToPath(new URL('../../support/programs/dns-served.mjs', import.meta.url));
-/** A TTL, and what HAProxy takes to ask again and to believe it. */
+/**
+ * Time for a change to reach the proxies: one TTL, plus the time HAProxy takes to query again and
+ * accept the result.
+ */
 const HEARD_MS = 4_000;
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));

@@ -1,6 +1,7 @@
 /**
- * Goal: callers behind nginx and HAProxy lose no request, whatever servers and members do. Method: both with the templates of
- * cluster/render and the settings of docs/guides/templates.md, 20 requests a second through each, and a server that is killed besides.
+ * Tests that callers behind nginx and HAProxy lose no request while servers and members change or
+ * fail. Both proxies use the templates in cluster/render and the settings of
+ * docs/guides/templates.md, at 20 requests per second each. One server is also killed.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,7 +22,7 @@ import { type Process, Processes } from '../../support/processes.js';
 const at = (path: string) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
 const PAGE = readFileSync(at('docs/guides/templates.md'), 'utf8');
 const PACE_MS = 50;
-/** Some dozen requests through each. */
+/** Long enough for a few dozen requests through the proxy. */
 const WHILE_MS = 2_000;
 const SERVER = `require('node:http').createServer((_, response) => response.end(process.env.PORT))
   .listen(process.env.PORT, '127.0.0.1', () => console.log('pid', process.pid));`;
@@ -29,7 +30,7 @@ const SERVER = `require('node:http').createServer((_, response) => response.end(
 interface Proxy {
   readonly name: 'nginx' | 'haproxy';
   readonly url: string;
-  /** Made by the template. */
+  /** Path of the configuration file that is rendered from the template. */
   readonly file: string;
   readonly reload: string;
   start(): void;
@@ -37,13 +38,13 @@ interface Proxy {
 
 function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-render-'));
-  // nginx' workers are nobody.
+  // nginx's workers run as an unprivileged user, which needs access to the directory.
   chmodSync(folder, 0o755);
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   return folder;
 }
 
-/** What the page tells to write, with a port that is free. */
+/** Returns the configuration block from the guide, with `port` in place of 8080. */
 function settingsOf(language: string, port: number): string {
   const [, block] = new RegExp(`\`\`\`${language}\n([\\s\\S]*?)\`\`\``).exec(PAGE)!;
   return block!.replace('8080', `${port}`);
@@ -76,7 +77,7 @@ function nginx(folder: string, port: number): Proxy {
 function haproxy(folder: string, port: number): Proxy {
   const [main, file] = [join(folder, 'haproxy.cfg'), join(folder, 'web.cfg')];
   const pid = join(folder, 'haproxy.pid');
-  // As Debian has it.
+  // These settings match Debian's default haproxy.cfg.
   const settings = `global
   stats socket ${folder}/admin.sock mode 660 level admin expose-fd listeners
 defaults
@@ -94,7 +95,10 @@ defaults
   return { name: 'haproxy', url, file, reload: `kill -USR2 $(cat ${pid})`, start };
 }
 
-/** Its text; throws when there is none, or it is an error. */
+/**
+ * Sends a GET request and returns the response body. Throws on a timeout, a connection error or a
+ * status other than 200.
+ */
 async function ask(url: string): Promise<string> {
   const request = get(url, { agent: false, timeout: 10_000 });
   request.once('timeout', () => request.destroy(new Error('timed out after 10 s')));
@@ -104,7 +108,7 @@ async function ask(url: string): Promise<string> {
   return said;
 }
 
-/** Requests at a steady pace, whatever becomes of those before. */
+/** Open-loop load generator: sends requests at a steady rate without waiting for earlier ones. */
 class Load {
   readonly failures: string[] = [];
   answered = 0;
@@ -118,7 +122,7 @@ class Load {
     onTestFinished(() => clearInterval(timer));
   }
 
-  /** Ports that answered in the last second. */
+  /** The ports of the servers that responded in the last second. */
   get servers(): string {
     const sinceMs = performance.now() - 1_000;
     const from = this.#lately.filter(({ atMs }) => atMs > sinceMs).map((each) => each.from);
@@ -140,7 +144,7 @@ class Load {
 
 interface Server {
   readonly port: string;
-  /** What keeps it on the roll while it runs. */
+  /** The `rollcall register` process that keeps the server registered while it runs. */
   readonly registrar: Process;
   readonly pid: number;
 }
@@ -198,7 +202,8 @@ test.for(['nginx', 'haproxy'] as const)(
     load.phase = 'death of a server';
     process.kill(c.pid, 'SIGKILL');
     await uses('death', a, d);
-    // The proxy avoids a dead server by itself, also before its file is written again.
+    // The proxy avoids a dead server on its own, even before its file is rendered again, so wait
+    // for the render explicitly.
     await until(() => !isIn(proxy.file, Number(c.port)), 'the dead server is struck out');
 
     load.phase = 'one member is left';

@@ -1,6 +1,7 @@
 /**
- * Goal: a version that is taken back has no users after 20 s, however they find their servers; and HAProxy keeps each of them at one
- * version. Method: the command, a real member, callers of six kinds, and HAProxy with the settings of docs/guides/traffic-splitting.md.
+ * Tests that a rolled-back version gets no traffic after 20 s, whichever protocol its callers use
+ * for discovery, and that HAProxy keeps each user on one version. Uses `rollcall split`, a real
+ * member, six kinds of callers, and HAProxy with the settings of docs/guides/traffic-splitting.md.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -28,10 +29,10 @@ const processes = new Processes();
 let cluster: TestCluster;
 let closeCluster: () => Promise<void>;
 let client: Client;
-/** Of each server. */
+/** The port that all servers listen on. */
 let port: number;
 
-/** Three servers on the roll, one of them of version 8. */
+/** Registers three servers, one of which has version 8. */
 beforeAll(async () => {
   const guests = { dns: true, consul: true, zookeeper: true };
   const onEnd = (close: () => Promise<void>) => (closeCluster = close);
@@ -55,12 +56,17 @@ async function split(weight: number): Promise<void> {
 }
 
 type Weights = Readonly<Record<string, number>>;
-/** Resolves when he has heard anything; what he knows from then on. */
+/**
+ * Waits for a caller's next update and resolves with the weights that the caller uses from then on.
+ */
 type Learn = () => Promise<Weights>;
 
 const pause = (ms: number) => sleep(ms, undefined);
 
-/** As each protocol has it: how its callers learn of changes, and which weights they heed. */
+/**
+ * Returns one caller per protocol. Each learns of changes and applies weights as that protocol's
+ * clients do.
+ */
 function callersOf(): Readonly<Record<string, Learn>> {
   const [{ httpAddress, consulPort, dnsPort, zookeeperPort }] = cluster.members as [
     TestCluster['members'][0],
@@ -101,7 +107,7 @@ function callersOf(): Readonly<Record<string, Learn>> {
       );
     },
     DNS: async () => {
-      // As long as an answer may be used again.
+      // Wait for the TTL, during which a resolver may reuse a response.
       await pause(1_000);
       const { answers } = await srv('_web._tcp.rollcall.internal', 'SRV');
       const records = answers as { data: { target: string; weight: number } }[];
@@ -120,7 +126,7 @@ function callersOf(): Readonly<Record<string, Learn>> {
   };
 }
 
-/** As Curator reads them, with a watch of each. */
+/** Reads each instance's `enabled` flag as Curator does, and sets a watch on each node. */
 async function enabledBy(talk: ZooKeeperWireClient): Promise<Weights> {
   const weights: Record<string, number> = {};
   for (const address of Object.keys(PLACES)) {
@@ -152,7 +158,8 @@ test('after the way back nobody calls the new version, whatever he speaks', asyn
   const learning = callers.map(async (caller) => {
     while (!isOver) caller.weights = await caller.learn();
   });
-  // What is under way at the end of the test fails with the member.
+  // Requests that are still in flight when the test ends fail as the member stops. Only earlier
+  // errors count.
   for (const each of learning) each.catch((error) => expect(isOver, String(error)).toBe(true));
   const calling = setInterval(() => {
     for (const caller of callers) {
@@ -178,7 +185,7 @@ test('after the way back nobody calls the new version, whatever he speaks', asyn
   }
 });
 
-/** What a page tells to write. */
+/** Returns the HAProxy configuration block from a documentation page. */
 function settingsIn(page: string): string {
   const said = readFileSync(
     fileURLToPath(new URL(`../../../docs/${page}`, import.meta.url)),
@@ -216,7 +223,8 @@ test('HAProxy keeps a user at his version, until that has no users', async (cont
   onTestFinished(async () => {
     if (haproxy.kill('SIGTERM')) await once(haproxy, 'exit');
   });
-  // Each on a connection of its own: HAProxy closes those that are idle when it reads its file again.
+  // Use a new connection for each request, because HAProxy closes idle connections when it reloads
+  // its configuration.
   const ask = async (cookie = '') => {
     const request = get(`http://127.0.0.1:${front}/`, { agent: false, headers: { cookie } });
     const [response] = (await once(request, 'response')) as [IncomingMessage];
@@ -231,7 +239,8 @@ test('HAProxy keeps a user at his version, until that has no users', async (cont
       ),
     'HAProxy answers',
   );
-  // The signal would end an HAProxy that has not started yet.
+  // Start rendering only now, because the reload signal would terminate an HAProxy that is still
+  // starting.
   processes.start('render', place, '--exec', `kill -USR2 ${haproxy.pid}`);
   // HAProxy ignores the signal while it reloads, so the next change must come after that.
   await until(() => log.split('Loading success').length > 2, 'HAProxy has reloaded');

@@ -1,4 +1,7 @@
-/** Goal: kazoo, the C client, the one of npm and zkCli.sh do against Rollcall what they do against ZooKeeper. */
+/**
+ * Tests that kazoo, the C client, node-zookeeper-client and zkCli.sh behave against Rollcall as
+ * they do against ZooKeeper.
+ */
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
@@ -14,7 +17,7 @@ import { connectString, startEnsemble } from '../../support/zookeeper/ensemble.j
 import { expectDocumented, expectSteps } from '../../support/zookeeper/table.js';
 
 const PROGRAMS = fileURLToPath(new URL('../../support/programs/zookeeper', import.meta.url));
-/** Debian's own, which has Debian's packages. */
+/** Debian's system Python, which sees the Python packages installed with apt. */
 const PYTHON = '/usr/bin/python3';
 const ZKCLI = '/usr/share/zookeeper/bin/zkCli.sh';
 const TIMEOUT_MS = 120_000;
@@ -74,7 +77,10 @@ test(
   TIMEOUT_MS,
 );
 
-/** By feature: a line, and what has to be read after it. */
+/**
+ * The zkCli.sh commands to run, grouped by feature. Each entry is a command line followed by the
+ * output patterns expected after it.
+ */
 const TYPED: Readonly<Record<string, readonly (readonly [string, ...RegExp[]])[]>> = {
   'basic operations': [
     ['create /cli hello', /^Created \/cli$/],

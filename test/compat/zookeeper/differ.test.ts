@@ -1,6 +1,6 @@
 /**
- * Drawn sequences of requests, played at a real ZooKeeper and at Rollcall's door to its clients, must be answered
- * alike. `node test/tools/zookeeper-diff.mjs` plays many more.
+ * Differential test: random request sequences must get the same responses from a real ZooKeeper and
+ * from Rollcall's ZooKeeper adapter. `node test/tools/zookeeper-diff.mjs` runs many more sequences.
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
@@ -16,7 +16,10 @@ import { stepsSaid } from './differ/recorded.js';
 import { startSystems } from './differ/systems.js';
 
 const REQUESTS = Number(process.env.ROLLCALL_DIFFER_REQUESTS ?? 4_000);
-/** A burst of the machine's other work may stop everything for a while. */
+/**
+ * Time budget per request. It is generous because other work on the machine may stall the test for
+ * a while.
+ */
 const MS_PER_REQUEST = 50;
 
 const missing = findMissingJavaTools();

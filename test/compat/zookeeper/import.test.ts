@@ -1,6 +1,7 @@
 /**
- * Goal: a tree moves from a real ZooKeeper with its data, lists, versions and the counts behind sequential names, and
- * from cluster to file and back; a ZooKeeper that is killed meanwhile costs another run and nothing else.
+ * Tests importing a tree from a real ZooKeeper with its data, ACLs, versions and sequence counters,
+ * and exporting it to a file and importing it again. If ZooKeeper is killed, the import only has to
+ * be run again.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -39,7 +40,10 @@ const create = (
 const remove = (path: string): ZkRequest => ({ op: 'delete', path, version: -1 });
 const number = (n: number): string => String(n).padStart(10, '0');
 
-/** Stays, for its ephemeral node. */
+/**
+ * Creates the test tree in ZooKeeper. The returned client stays connected, so that its ephemeral
+ * node remains.
+ */
 async function fill(port: number): Promise<RawClient> {
   const failed: unknown[] = [];
   const client = new RawClient(port, {

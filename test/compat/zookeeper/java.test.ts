@@ -1,4 +1,7 @@
-/** Goal: ZooKeeper's Java client and Curator do against Rollcall what they do against ZooKeeper, unmodified. */
+/**
+ * Tests that the unmodified ZooKeeper Java client and Curator behave against Rollcall as they do
+ * against ZooKeeper.
+ */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { until } from '../../support/drill.js';

@@ -1,6 +1,6 @@
 /**
- * Goal: a fleet of which one half registers in ZooKeeper by Curator and the other half here is one list to callers here,
- * and the end of ZooKeeper costs them nothing.
+ * Tests that Rollcall's callers see one instance list for a fleet that registers half in ZooKeeper
+ * (through Curator) and half in Rollcall, and that a ZooKeeper outage does not affect them.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
@@ -27,7 +27,10 @@ beforeAll(() => {
 }, TIMEOUT_MS);
 afterAll(() => compiled?.remove());
 
-/** A server of Curator's, which prints whom Curator's callers see. */
+/**
+ * Starts a server that registers through Curator and prints the instances that Curator's discovery
+ * sees.
+ */
 function curator(port: number, id: string, at: number): Program {
   const java = ['java', ...FAST_STARTUP_FLAGS, '-cp', classPath(compiled!.dir), 'CuratorDiscovery'];
   const program = new Program([...java, `127.0.0.1:${port}`, 'web', id, `${at}`], process.cwd());
@@ -92,7 +95,8 @@ test(
       await shows('r1,r3,zk-c1'),
     );
     await mirror.until(({ err }) => err.includes('answers again') || undefined);
-    // Curator's own callers lose sight of it, for its server writes itself anew when ZooKeeper is back.
+    // The mirror never drops c1. Curator's own callers briefly do, because the server recreates its
+    // node when ZooKeeper is back.
     expect(seen.slice(before).filter((ids) => !ids.includes('zk-c1'))).toEqual([]);
     recordMeasurement('lists that callers here were shown', seen.join(' | '));
     recordMeasurement("lists that Curator's callers were shown", one.lines.join(' | '));

@@ -1,6 +1,6 @@
 /**
- * Goal: programs that are written for ZooKeeper, as they come from Maven Central, do their work against Rollcall, and go on
- * with it when the leader is killed.
+ * Tests that unmodified ZooKeeper applications from Maven Central work against Rollcall, and keep
+ * working when the leader is killed.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { skipIfMissing } from '../../support/needs.js';
@@ -8,9 +8,9 @@ import { startEnsemble } from '../../support/zookeeper/ensemble.js';
 import { fetchProgram, findMissingMavenTools } from '../../support/zookeeper/maven.js';
 import { runSteps } from '../../support/zookeeper/steps.js';
 
-/** The first run loads some 50 MB for each. */
+/** Test timeout. The first run downloads about 50 MB for each application. */
 const TIMEOUT_MS = 600_000;
-/** For whatever must come true: they start several JVMs, on a busy machine. */
+/** Timeout for each awaited condition. The applications start several JVMs on a busy machine. */
 const PATIENCE_MS = 90_000;
 
 test.for([

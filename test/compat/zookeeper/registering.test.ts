@@ -1,4 +1,7 @@
-/** Goal: a server that may only register, by `register` of that service alone, does so with ZooKeeper's clients too. */
+/**
+ * Tests that a server whose only permission is `register` for its own service can also register
+ * through ZooKeeper clients.
+ */
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
@@ -15,14 +18,17 @@ import {
 import { recordResult } from '../../support/zookeeper/table.js';
 
 const PROGRAMS = fileURLToPath(new URL('../../support/programs/zookeeper', import.meta.url));
-/** Debian's own, which has Debian's packages. */
+/** Debian's system Python, which sees the Python packages installed with apt. */
 const PYTHON = '/usr/bin/python3';
 const TIMEOUT_MS = 120_000;
 
 interface Server {
   readonly missing: () => string | undefined;
   readonly command: (members: string) => readonly string[];
-  /** What it says when it was taken off; undefined: nothing. */
+  /**
+   * The line that the program prints when its instance is deregistered, or undefined if it prints
+   * nothing.
+   */
   readonly told: RegExp | undefined;
 }
 
@@ -102,7 +108,8 @@ test('kazoo does not see a server that timed out and is served as a suspect', {
   await server.until(/^registered$/);
   const watcher = run([PYTHON, '-B', `${PROGRAMS}/children.py`, members, '/services/web-pay']);
   await watcher.until(/^children a b$/);
-  // A closed connection would make no suspect.
+  // Suspend the server instead of killing it: only a timeout, not a closed connection, makes an
+  // instance a suspect.
   server.child.kill('SIGSTOP');
   await watcher.until(/^children b$/);
   const { instances } = await client.instances('web-pay');

@@ -1,4 +1,7 @@
-/** Goal: kazoo and ZooKeeper's own client speak TLS with a member that speaks nothing else, and are known by their certificates. */
+/**
+ * Tests that kazoo and ZooKeeper's Java client connect to a TLS-only member and are identified by
+ * their client certificates.
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,7 +18,7 @@ import {
 } from '../../support/zookeeper/java.js';
 
 const PYTHON = '/usr/bin/python3';
-/** Debian's `netty-all` is empty. */
+/** The individual Netty jars, because Debian's `netty-all` jar is empty. */
 const NETTY = ['resolver', 'transport', 'buffer', 'common', 'codec', 'handler']
   .concat('transport-native-unix-common', 'transport-native-epoll')
   .map((name) => `/usr/share/java/netty-${name}.jar`);

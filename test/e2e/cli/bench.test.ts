@@ -1,4 +1,7 @@
-/** Goal: `rollcall bench` puts a real load on a real cluster, says what came of it, and leaves nothing behind. */
+/**
+ * Tests that `rollcall bench` puts real load on a real cluster, reports the results, and cleans up
+ * after itself.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -39,7 +42,7 @@ async function expectNothingLeft(): Promise<void> {
 test('performance: every operation is done, timed and counted', async () => {
   const flags = ['--rate', '40', '--for', '2s', '-o', 'json'];
   const { code, out, err } = await processes.run('bench', 'performance', scenario, ...flags);
-  // Of the columns of the last report, the third lists the failures.
+  // The third column of the last report line lists the failures.
   expect(err.trimEnd().split('\n').at(-1)!.split('  ')[2]).toMatchInlineSnapshot(`"none failed"`);
   expect(code).toBe(0);
   const { operations, failures, rate } = JSON.parse(out);
@@ -71,7 +74,7 @@ test('load: finds where the cluster no longer follows, and says what gave in', a
   expect(normalizeOutput(summary[0], { rate: /\d+/g })).toMatchInlineSnapshot(
     `"highest  <rate> requests per second"`,
   );
-  // What limits the rate depends on the machine.
+  // The bottleneck depends on the machine, so check only the label.
   expect(/^(\S+) +\S/.exec(summary[1]!)?.[1]).toMatchInlineSnapshot(`"limit"`);
 }, 120_000);
 

@@ -1,6 +1,6 @@
 /**
- * Goal: a wrapped command and its instance live and end together, and the commands around them
- * (wait, url, call, status, members) say the truth with fitting exit codes.
+ * Tests that a wrapped command and its instance start and stop together, and that the related
+ * commands (wait, url, call, status, members) report accurately with the right exit codes.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -191,7 +191,8 @@ describe('the cluster', () => {
 
   it('says when the next member may be stopped, and that a new one has nothing to upgrade', async () => {
     await cluster.kill('r3');
-    // Where r3 led, the others would be blamed until they have elected one of them.
+    // If r3 was the leader, the other members would also be reported as unhealthy until they elect
+    // a new one.
     await cluster.untilLeader();
     for (const name of ['r1', 'r2']) await cluster.untilReady(name);
     const { code, err } = await processes.run('status', '--wait', '--timeout', '1s');

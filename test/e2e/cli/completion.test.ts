@@ -1,4 +1,7 @@
-/** Goal: Tab in bash knows the commands and what is in the cluster, and never gets in the way. Method: bash itself. */
+/**
+ * Tests, in a real bash, that tab completion offers commands and names from the cluster, and never
+ * prints errors or unsafe candidates.
+ */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,7 +11,10 @@ import { type Client, connect } from '../../../src/client/index.js';
 import { MAIN, TestCluster } from '../../support/cluster.js';
 
 const PATIENCE = { timeout: 15_000, interval: 50 };
-/** What bash itself does before it calls a completion function, then what it got. */
+/**
+ * Bash script that sets up the variables that bash provides to a completion function, calls it, and
+ * prints the candidates.
+ */
 const TAB = `
 source <(rollcall completion bash)
 COMP_LINE="$1" COMP_POINT=\${#1}
@@ -71,7 +77,10 @@ function tab(line: string, asked: readonly string[] = endpoints): Promise<Tab> {
   });
 }
 
-/** Whoever gets nothing on a busy machine presses Tab again. */
+/**
+ * Retries until the expected candidates appear, because completion can time out with no result on a
+ * busy machine.
+ */
 async function expectTab(line: string, candidates: readonly string[]): Promise<void> {
   await expect.poll(async () => (await tab(line)).candidates, PATIENCE).toEqual(candidates);
 }

@@ -1,6 +1,7 @@
 /**
- * Goal: who is woken at night finds out by the command line alone what changed, who is affected and what takes long, on
- * a real cluster that has lost a crowd of instances, and after its members were started again.
+ * Tests that an on-call operator can find out, using only the CLI, what changed, who is affected
+ * and what is slow. Uses a real cluster that has lost many instances at once, also after its
+ * members have restarted.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,6 +1,7 @@
 /**
- * Goal: what a watch does by itself happens in order, for the latest state, in spite of failures, and never on
- * the strength of a view that is in doubt. Method: real commands that note what they were told, a real receiver.
+ * Tests the hooks of `rollcall watch`. They run in order, reflect the latest state, survive
+ * failures, and never run on a stale instance list. Uses real commands that record their input, and
+ * a real webhook receiver.
  */
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -24,19 +25,22 @@ beforeEach(() => {
   onTestFinished(() => rmSync(folder, { recursive: true }));
 });
 
-/** What the runs of a command have noted so far, a line each. */
+/** Returns the lines that the hook command has recorded so far, one per run. */
 function runs(): string[] {
   const file = join(folder, 'runs');
   return existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(0, -1) : [];
 }
 
-/** Notes event, id, reason and URLs, then does what `then` says. */
+/**
+ * Returns a shell script that records the event, ID, reason and URLs, and then runs the given extra
+ * script.
+ */
 function noting(then = ''): string {
   const what = '"$ROLLCALL_EVENT $ROLLCALL_ID $ROLLCALL_REASON [$ROLLCALL_URLS]"';
   return `echo ${what} >> ${join(folder, 'runs')}; ${then}`;
 }
 
-/** Holds a run up until the test lets it go. */
+/** Returns a shell script that blocks until the test releases it. */
 const untilGo = (): string => `while [ ! -e ${join(folder, 'go')} ]; do sleep 0.02; done`;
 const go = (): void => writeFileSync(join(folder, 'go'), '');
 
@@ -76,7 +80,7 @@ describe('a command', () => {
     await setWeight(0);
     processes.start('watch', 'split', '--exec', noting());
     await expect.poll(runs, PATIENCE).toEqual([`snapshot   [${url(7)}]`]);
-    // At 5 % a list without weights stays the same, so the command does not run.
+    // At 5 % the unweighted URL list stays the same, so the command does not run.
     await setWeight(5);
     await setWeight(100);
     await expect.poll(runs, PATIENCE).toEqual([`snapshot   [${url(7)}]`, `split   [${url(8)}]`]);
@@ -86,7 +90,8 @@ describe('a command', () => {
     processes.start('watch', 'busy', '--exec', noting(untilGo()));
     await expect.poll(runs, PATIENCE).toHaveLength(1);
     await join3('busy');
-    // What the watch of another client has shown, this one has seen or will see next.
+    // Once another client's watch has seen all three instances, this watch has seen them too or is
+    // about to.
     await rig.client.discover('busy').ready({ min: 3 });
     go();
     await expect.poll(() => runs().at(-1), PATIENCE).toContain(`[${url(1)} ${url(2)} ${url(3)}]`);
@@ -134,7 +139,7 @@ describe('a command', () => {
     await expect.poll(pid, { ...PATIENCE, message: how }).toBeGreaterThan(0);
     for (const signal of signals) {
       watch.kill(signal);
-      // Two at once are one press of Ctrl-C.
+      // Space the signals apart, because two in quick succession count as one Ctrl-C.
       await sleep(600);
     }
     await watch.ended;
@@ -146,7 +151,7 @@ describe('a command', () => {
     processes.start('watch', 'kept', '--exec', noting());
     await expect.poll(runs, PATIENCE).toEqual([`snapshot   [${url(1)}]`]);
     await rig.cluster.kill('r1');
-    // Past the age at which a view turns STALE.
+    // Wait until the discovery has turned STALE.
     await new Promise((resolve) => setTimeout(resolve, 2_500));
     rig.cluster.start('r1');
     await rig.cluster.untilReady('r1');

@@ -1,6 +1,6 @@
 /**
- * Goal: mirrors come and go, killed or in order, and nobody who looks at the roll sees an instance leave: who comes next
- * takes them over where they stand.
+ * Tests that when mirrors are killed or stopped, catalog watchers never see an instance leave,
+ * because the next mirror takes over the instances in place.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
@@ -48,7 +48,7 @@ test('the next in line takes over when a mirror is killed, and no instance leave
   );
   const third = processes.start('mirror', place, '--as', 'old');
   await third.until(({ lines }) => /^old\b\D*2\b/.test(lines[0] ?? '') || undefined);
-  // Each is claimed anew, where it stands.
+  // A takeover re-registers each instance in place, which shows only as a change event.
   expect(seen.filter((event) => !event.startsWith('change '))).toEqual([
     'join old-one',
     'join old-two',

@@ -1,6 +1,6 @@
 /**
- * Goal: a command that gets no answer says so, and nothing about the world: a lock that nobody holds is not held, and a
- * service of which nothing is known is not missing. Method: one of two members is killed.
+ * Tests that a command that gets no response reports exactly that and draws no conclusions: it must
+ * not claim that a lock is held or that a service is missing. One of two members is killed.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
@@ -16,7 +16,7 @@ beforeAll(async () => {
   const cluster = await TestCluster.start({ members: 2, onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
   await cluster.kill('r2');
-  // For a moment r1 still believes in its majority.
+  // For a moment r1 still believes that it has a quorum.
   const ready = `http://${cluster.member('r1').httpAddress}/readyz`;
   await until(async () => !(await fetch(ready)).ok, 'r1 knows that it has no quorum');
 });
@@ -26,7 +26,7 @@ afterAll(async () => {
   await closeCluster();
 });
 
-// Five at a time: each waits for most of its time.
+// Run five at a time, because each command spends most of its time waiting.
 it.concurrent.for([
   ['lock', '-n', 'nightly', '--', 'echo', 'never'],
   ['lock', 'nightly', '--timeout', '1s', '--', 'echo', 'never'],
@@ -43,7 +43,7 @@ it.concurrent.for([
   ['access', 'explain', 'me', 'read', '/'],
 ])('%s %s %s', { timeout: 60_000 }, async (line, { expect }) => {
   const { code, out, err } = await processes.run(...line);
-  // The error and its hint; progress lines before them depend on timing.
+  // Compare only the error and its hint. The progress lines before them depend on timing.
   expect(normalizeOutput(err).split('\n').slice(-2).join('\n')).toMatchSnapshot(line.join(' '));
   expect([code, out]).toEqual([NO_QUORUM, '']);
 });

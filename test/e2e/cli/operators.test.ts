@@ -1,6 +1,6 @@
 /**
- * Goal: what operators ask and do, with real processes: why each instance vanished, whom an act affects
- * before and after it, and that a typo is answered with what was meant.
+ * Tests operator commands with real processes: explaining why each instance left, showing the
+ * impact of an action before and after it runs, and suggesting the intended name for a typo.
  */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -30,7 +30,7 @@ let ports: number[];
 
 const IDS = ['closed', 'killed', 'hung', 'removed', 'taken-off', 'revoked', 'replaced', 'here'];
 
-/** Short where a test waits for its end. */
+/** Short grace period and session timeout for the instances whose expiry a test waits for. */
 const LIVENESS: Readonly<Record<string, readonly string[]>> = {
   killed: ['--grace', '300ms'],
   hung: ['--session-timeout', '4s'],
@@ -40,7 +40,7 @@ beforeAll(async () => {
   const cluster = await TestCluster.start({ onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
   ports = await freePorts(IDS.length + 1);
-  // One after the other: processes that start together starve each other.
+  // Start them one at a time, because processes that start together starve each other of CPU.
   for (const [i, id] of IDS.entries()) {
     const registrar = register(id, ports[i]!, ...(LIVENESS[id] ?? []));
     registrars.set(id, registrar);
@@ -81,7 +81,7 @@ function whyOnce(id: string, isReady: (row: WhyRow) => boolean): Promise<WhyRow>
   }, `the state of ${id}`);
 }
 
-/** What `why` says once the instance is gone. */
+/** Waits until the instance is deregistered, and returns the output of `rollcall why`. */
 async function whyGone(id: string): Promise<string[]> {
   await whyOnce(id, ({ onRoll }) => !onRoll);
   return lines('why', `web/${id}`);
@@ -110,7 +110,7 @@ it('ends when it is asked once, though nobody reads the pipe that a backup goes 
   const pipe = join(folder, 'pipe');
   execFileSync('mkfifo', [pipe]);
   await using client = connect(processes.endpoints);
-  // More than a pipe holds.
+  // More data than a pipe buffer holds.
   await client.create('/large', randomBytes(500_000));
   const reader = await open(pipe, constants.O_RDWR);
   const saving = processes.start('backup', 'save', pipe);
@@ -208,7 +208,8 @@ describe('why', () => {
     register('replaced', ports[IDS.length]!, '--takeover');
     const said = await until(async () => {
       const { departures, explanation } = await whyOnce('replaced', ({ onRoll }) => onRoll);
-      // On a busy machine the first one may have registered anew itself, which replaces it too.
+      // On a busy machine the first process may have re-registered by itself, which also counts as
+      // a replacement.
       const isTakenOver = explanation[0]!.includes(`127.0.0.1:${ports[IDS.length]}`);
       return isTakenOver && departures.at(-1)?.reason === 'replaced' && explanation;
     }, 'the takeover');
@@ -328,7 +329,7 @@ describe('services and sessions', () => {
     expect(normalizeOutput((await lines(...set)).at(-1))).toMatchInlineSnapshot(
       `"web: 1 subscriber is told; version 1, revision <revision>"`,
     );
-    // What stands already is not written again: no version, no entry in the audit, nobody told.
+    // Unchanged settings are not written again: no new version, no audit entry and no notification.
     expect(await lines(...set)).toMatchInlineSnapshot(`
       [
         "web: nothing to change; still version 1",

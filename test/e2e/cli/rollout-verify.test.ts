@@ -1,4 +1,7 @@
-/** Goal: `--verify` runs at each step, decides only by its own result, and is never skipped or stored. */
+/**
+ * Tests that the `--verify` command runs at each rollout step, affects the rollout only through its
+ * own result, and is never skipped or stored.
+ */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -74,7 +77,7 @@ function lead(command: string, signal = AbortSignal.timeout(20_000)) {
   return driveRollout({ client, service, time: systemTime, onProgress: () => {}, verify }, signal);
 }
 
-/** Starts a leader whose command does not end by itself, and returns the command's pid. */
+/** Starts a rollout driver whose verify command never exits, and returns the command's PID. */
 async function leadWithHangingCommand(signal?: AbortSignal) {
   const end = lead(`echo $$ > ${file}.tmp; mv ${file}.tmp ${file}; exec sleep 60`, signal);
   await expect.poll(() => existsSync(file), WAIT).toBe(true);

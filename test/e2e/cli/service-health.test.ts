@@ -1,4 +1,7 @@
-/** Goal: the UI, the CLI and the metrics of every member agree on which services are unhealthy. */
+/**
+ * Tests that the web UI, the CLI and the metrics of every member agree on which services are
+ * unhealthy.
+ */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import type { OverviewView, ServicesView } from '../../../src/model/ui-views.js';
@@ -24,10 +27,10 @@ async function reportCalls(endpoint: string, service: string, ok: number, failed
   const caller = connect(endpoint, { tls: false, learnMembers: false });
   const discovery = await caller.discover(service).ready();
   for (let i = 0; i < ok; i++) discovery.acquire().report('ok', 1);
-  // All are acquired first, because the failures eject the instance.
+  // Acquire all calls before reporting any, because the failures eject the instance.
   const calls = Array.from({ length: failed }, () => discovery.acquire());
   for (const call of calls) call.report('error', 1);
-  // Closing sends the report.
+  // Closing the client flushes its call report.
   await caller.close();
 }
 
@@ -43,7 +46,8 @@ async function createServices({ endpoints }: TestCluster): Promise<void> {
   for (let i = 0; i < 5; i++) await register('short');
   await client.admin.setService('short', { fields: { expected: '6' } });
   await client.admin.setService('unused', { minimumHealthy: 50 });
-  // Each member alone would draw the wrong conclusion about one of the two.
+  // Split the reports so that each member, from its own reports alone, would misjudge one of the
+  // two services.
   await reportCalls(endpoints[0]!, 'failing', 70, 0);
   await reportCalls(endpoints[1]!, 'failing', 0, 30);
   await reportCalls(endpoints[1]!, 'fine', 2_000, 0);

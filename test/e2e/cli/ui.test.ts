@@ -1,4 +1,7 @@
-/** Goal: `rollcall ui` as a person meets it, through a night in which servers die and then members: it always says what is wrong. */
+/**
+ * Tests `rollcall ui` from a user's point of view through an incident in which first servers and
+ * then members fail. The web UI must always show what is wrong.
+ */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';

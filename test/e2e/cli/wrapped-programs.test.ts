@@ -1,6 +1,7 @@
 /**
- * Goal: a program that runs behind `rollcall register` notices nothing of it: it starts whether or not there is a
- * cluster, its signals are its own, and its end is ours. Method: real programs that tell what reaches them.
+ * Tests that `rollcall register` is transparent to the program that it wraps: the program starts
+ * with or without a cluster, receives its own signals, and determines the wrapper's exit status.
+ * Uses real programs that print the signals they receive.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,10 +18,16 @@ import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { type Process, Processes } from '../../support/processes.js';
 
-/** Between two questions of somebody who does not follow: much longer than others need to hear of a change. */
+/**
+ * Interval between the requests of a polling client. It is much longer than the time that watchers
+ * need to see a change.
+ */
 const POLLED_MS = 2_000;
 const PATIENCE = { timeout: 15_000, interval: 25 };
-/** What a server may make something of of its own: to reload, to open its log anew, to add a worker, to dump its threads. */
+/**
+ * Signals that a server may handle itself: to reload, reopen its log, add a worker or dump its
+ * threads.
+ */
 const OWN = ['SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGQUIT', 'SIGWINCH', 'SIGALRM', 'SIGTTIN'] as const;
 const SERVER = `
   for (const name of ${JSON.stringify(OWN)}) process.on(name, () => console.log('got', name));
@@ -57,7 +64,7 @@ const said = (process: Process, text: string): Promise<string> =>
 const stateOf = async (service: string): Promise<string | undefined> =>
   (await client.instances(service)).instances[0]?.state;
 
-/** States as they change, then why it left. */
+/** Collects the instance's state changes, followed by its leave reason. */
 async function tellingOf(service: string): Promise<readonly string[]> {
   const told: string[] = [];
   for await (const event of client.watchInstances(service)) {
@@ -69,7 +76,7 @@ async function tellingOf(service: string): Promise<readonly string[]> {
   return told;
 }
 
-/** As in /proc: T is stopped. */
+/** Returns the process state letter from /proc. T means stopped. */
 const stateOfProcess = (pid: number): string | undefined =>
   /^State:\s+(\S)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
 
@@ -139,7 +146,7 @@ describe('signals', () => {
   });
 });
 
-/** `$0` and what follows is the command line. */
+/** Launch scripts that ignore SIGHUP. `$0` and the following arguments are the command line. */
 const OUTLIVING = [
   ['nohup', 'nohup "$0" "$@"'],
   ['a script that ignores SIGHUP', 'trap "" HUP; "$0" "$@"; exit $?'],
@@ -192,7 +199,10 @@ describe('its end', () => {
 describe('as the first process of a container', () => {
   const isolated = ['--pid', '--fork', '--mount-proc'];
   const canIsolate = spawnSync('unshare', [...isolated, 'true']).status === 0;
-  /** Two whose parents end before them, then how many of all are left as zombies, then a signal of its own. */
+  /**
+   * Creates two orphaned processes, prints how many zombies remain, and then waits for SIGHUP,
+   * which it handles itself.
+   */
   const script = `(sleep 0.1 &); (sleep 0.2 &); sleep 1
     trap 'exit 5' HUP
     echo zombies $(grep -l '^State:.Z' /proc/[0-9]*/status | wc -l)

@@ -1,6 +1,7 @@
 /**
- * Goal: an open cluster is closed to plain text one member after the other, and whoever has changed to TLS meanwhile notices
- * nothing: no write fails, nobody leaves the roll. The count of those who have not changed says when it is safe.
+ * Tests migrating a plaintext cluster to TLS one member at a time. Clients that have already
+ * switched to TLS notice nothing: no write fails and no instance is deregistered. The plaintext
+ * connection count shows when it is safe to require TLS.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

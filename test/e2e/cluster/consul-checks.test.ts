@@ -1,4 +1,7 @@
-/** Goal: each server that leaves its checks to others is asked by one member, and by another one when that has died. */
+/**
+ * Tests that each Consul health check is run by exactly one member, and that another member takes
+ * it over when that member dies.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -8,7 +11,7 @@ import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { recordMeasurement, until } from '../../support/drill.js';
 
-/** So many that each of three members has some. */
+/** Enough servers that each of the three members is assigned some checks. */
 const SERVERS = 12;
 const COUNTED_MS = 5_000;
 
@@ -43,7 +46,7 @@ test('members share the checks, and take over those of a member that is killed',
   asked.clear();
   await sleep(COUNTED_MS);
   recordMeasurement('questions to each server in 5 s', [...asked.values()].join(', '));
-  // Two members would ask it ten times.
+  // If two members ran the same check, the server would get ten requests.
   expect(Math.max(...asked.values())).toBeLessThanOrEqual(7);
   await cluster.kill('r1');
   isWell = false;

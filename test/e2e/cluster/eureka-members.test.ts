@@ -1,6 +1,6 @@
 /**
- * Goal: what a client of Eureka has registered stays, and nobody is told a shorter list, whatever becomes of the members. Method: the
- * requests of its clients, to three members that are killed.
+ * Tests that Eureka registrations survive member failures and that no client ever receives an
+ * incomplete list. Sends Eureka client requests to three members while killing them.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
@@ -8,9 +8,12 @@ import { TestCluster } from '../../support/cluster.js';
 
 const HEADERS = { accept: 'application/json', 'content-type': 'application/json' };
 const IDS = Array.from({ length: 10 }, (_, i) => `orders:${8080 + i}`);
-/** Most clients give up after five seconds, and some that were refused at their start never come back. */
+/**
+ * Most Eureka clients time out after five seconds, and some never retry if they are rejected at
+ * startup.
+ */
 const PATIENCE_MS = 5_000;
-/** More than the time in which another leader is found. */
+/** Longer than a leader election takes. */
 const WITHOUT_LEADER_MS = 2_000;
 
 function ask(cluster: TestCluster, member: string, path: string, options: RequestInit = {}) {
@@ -52,7 +55,7 @@ test('ten registrations outlive the member that took them, and an election is wa
   await cluster.kill(leader);
   const [one, other] = ['r1', 'r2', 'r3'].filter((name) => name !== leader) as [string, string];
 
-  // Nobody leads now.
+  // The cluster has no leader at this point.
   expect((await register(cluster, one, 'orders:9000')).status).toBe(204);
   const all = [...IDS, 'orders:9000'];
   for (const id of all) expect((await renew(cluster, other, id)).status).toBe(200);
@@ -65,7 +68,7 @@ test('ten registrations outlive the member that took them, and an election is wa
   expect(statuses, 'heartbeats without a leader').toEqual([500, 500]);
   expect(await listedAt(cluster, one), 'the last list').toEqual(all);
 
-  // From its first moment on it says all or nothing.
+  // From the moment it starts, the restarted member returns either the complete list or an error.
   cluster.start(other);
   const heard: unknown[] = [];
   while (!Array.isArray(heard.at(-1)))

@@ -1,7 +1,7 @@
 /**
- * Goal: whoever comes back to a cluster that was replaced hears the truth of the new one. Method: all members are
- * killed, and others begin with empty folders at the same ports; once with revisions below those of the old cluster,
- * and once above, under clients that keep what they know of it.
+ * Tests that a client that returns to a replaced cluster gets the state of the new one. All members
+ * are killed and new ones start with empty data directories on the same ports, once with revisions
+ * below those of the old cluster and once above, while the clients keep their old revisions.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -51,10 +51,10 @@ interface Answer<Message> {
   readonly history: string;
 }
 
-/** One member of whatever cluster stands there now. */
+/** A plain gRPC client for one member of whichever cluster currently runs at the address. */
 class Caller {
   readonly #address: string;
-  /** What the caller knows; sent with each call. */
+  /** The cluster epoch that this client knows. It is sent with each call. */
   readonly history: string;
 
   constructor(address: string, history = '') {
@@ -62,7 +62,7 @@ class Caller {
     this.history = history;
   }
 
-  /** Throws the error of the call. */
+  /** Makes a unary call. Rejects with the decoded error if the call fails. */
   ask<Req, Res>(method: Method<Req, Res>, message: Outgoing<Req>): Promise<Answer<Res>> {
     const { path, requestSerialize, responseDeserialize } = method;
     const encoded = requestSerialize(message);
@@ -116,7 +116,7 @@ function reasonOf(error: ServiceError): unknown {
   return Buffer.isBuffer(detail) ? fromErrorDetail(codec('ErrorDetail').decode(detail), '') : error;
 }
 
-/** As many changes as it takes to pass that revision. */
+/** Writes until the cluster's revision exceeds `revision`. */
 async function grow(caller: Caller, revision: number): Promise<void> {
   const create = async () =>
     (await caller.ask(Tree.Create, { path: '/n-', sequential: true })).message;
@@ -183,14 +183,21 @@ test(
   TIMEOUT_MS,
 );
 
-/** A client that prints what it knows, and the lines in which it tells of the three clusters. */
+/**
+ * A client program that prints what it sees, and the output lines expected for each of the three
+ * clusters.
+ */
 interface Arriving {
   readonly command: (cluster: TestCluster) => readonly string[];
   readonly cwd?: string;
   readonly told: readonly [first: RegExp, below: RegExp, above: RegExp];
 }
 
-/** The second time the client is held until the new cluster has passed what it has seen. */
+/**
+ * Runs the client while the cluster is replaced twice, and returns its output. During the second
+ * replacement the client is paused until the new cluster has passed the last revision that the
+ * client saw.
+ */
 async function arrive({ command, cwd, told }: Arriving): Promise<readonly string[]> {
   const cluster = await TestCluster.start({ members: 1, zookeeper: true });
   const caller = new Caller(cluster.endpoints[0]!);

@@ -1,6 +1,6 @@
 /**
- * Goal: environments are kept apart in one cluster, whoever asks: commands, the SDK, plain gRPC and ZooKeeper's clients, at
- * real members.
+ * Tests that namespaces isolate environments within one cluster for every kind of client: the CLI,
+ * the SDK, plain gRPC and ZooKeeper clients. Uses real members.
  */
 import { credentials, Client as GrpcClient, Metadata } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -13,7 +13,7 @@ import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 import { create, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
 
-/** Several commands, one after the other. */
+/** Long enough for several CLI commands in sequence. */
 const TIMEOUT_MS = 60_000;
 const STAGING = ['--namespace', 'staging'] as const;
 

@@ -1,6 +1,7 @@
 /**
- * Goal: a cluster that runs without a join secret gets one, member after member, and nobody notices: no write fails. At the
- * end who has no secret is kept out, and only then are rules of access enforced without a further word.
+ * Tests adding a join secret to a running cluster, one member at a time, without any failed write.
+ * Afterwards peers without the secret are rejected, and only then can RBAC be enforced without an
+ * extra confirmation.
  */
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';

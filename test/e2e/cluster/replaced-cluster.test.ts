@@ -1,6 +1,7 @@
 /**
- * Goal: whoever follows a cluster follows the one that takes its place, and never takes what it knew of the former for
- * what is. Method: real members with empty disks at the addresses of those that were killed, under living clients.
+ * Tests that clients switch to the cluster that replaces theirs, and never treat data from the old
+ * cluster as current. Real members with empty disks start at the addresses of the killed ones while
+ * the clients keep running.
  */
 
 import { existsSync, readFileSync } from 'node:fs';
@@ -27,7 +28,7 @@ function client(endpoints: readonly string[], warnings: string[] = []): Client {
   return made;
 }
 
-/** How often another cluster was told of. */
+/** Counts the warnings that report a different cluster. */
 const told = (warnings: readonly string[]): number =>
   warnings.filter((text) => text.startsWith('another cluster')).length;
 
@@ -62,7 +63,7 @@ test.each([1, 3])(
       () => view.state === 'LIVE' && view.instances.length === 1,
       'the new list is there',
     );
-    // Past the revision that the former cluster had reached, nothing of it comes back.
+    // Advance past the old cluster's last revision, to check that none of its data reappears.
     for (let i = 0; i < 60; i++) await server.create(`/n${i}`);
     await server.register('web', place(6), { id: 'newer' });
     await until(() => view.instances.length === 2, 'it goes on');
@@ -76,7 +77,7 @@ test.each([1, 3])(
     expect(marked).toEqual([false, true]);
     expect(told(warnings)).toBe(1);
     await until(async () => (await caller.instances('stays')).instances.length === 1, 'it is back');
-    // Others may hear of it a moment sooner than its server.
+    // Other clients may see the registration slightly before the server itself does.
     await until(() => staying.state === 'REGISTERED', 'its server knows');
   },
   120_000,

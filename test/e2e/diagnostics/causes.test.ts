@@ -1,6 +1,7 @@
 /**
- * Goal: whoever is told that something failed is told what helps against what did. Method: each cause of the table is made
- * true, with real members, certificates and disks, and the command must give its hint. A cause without a test does not compile.
+ * Tests that each CLI error comes with the hint that matches its cause. Every entry of `CAUSES` is
+ * reproduced with real members, certificates and disks, and the command must print that entry's
+ * hint. A cause without a reproduction does not compile.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -30,9 +31,9 @@ interface Certified {
   readonly goodForMs?: number;
 }
 
-/** Without TLS, and rules that nobody enforces. */
+/** A cluster without TLS and without access enforcement. */
 let plain: TestCluster;
-/** With TLS. */
+/** A cluster with TLS. */
 let secure: TestCluster;
 let authority: CertKeyPair;
 const closing: (() => Promise<void>)[] = [];
@@ -59,7 +60,10 @@ const at = ({ endpoints }: TestCluster, ...line: string[]): Promise<ProcessResul
 const trusting = (...line: string[]): Promise<ProcessResult> =>
   at(secure, '--ca', join(files.path, 'ca.crt'), ...line);
 
-/** A member of its own, with such a certificate; asked at once, or when that is over. */
+/**
+ * Starts a separate member whose certificate has the given hosts and validity, and runs a command
+ * against it: immediately, or after the certificate has expired if a validity is given.
+ */
 async function askMemberWith({ hosts, goodForMs }: Certified): Promise<ProcessResult> {
   using folder = new CertificateDir();
   const expiresAt = Date.now() + (goodForMs ?? 0);
@@ -89,7 +93,7 @@ async function untilListening(endpoint: string): Promise<void> {
     .toBe(true);
 }
 
-/** It ended before anybody could use it. */
+/** Writes a token that expires after 1 ms, before it can be used, and returns the file's path. */
 async function endedToken(): Promise<string> {
   await using client = connect(plain.endpoints);
   const terms = { roles: ['caller'], ttlMs: 1 };
@@ -107,7 +111,7 @@ async function withOtherCa(): Promise<ProcessResult> {
   return at(secure, '--ca', other, 'services');
 }
 
-/** While rules are enforced. */
+/** Runs a command without a token while access rules are enforced. */
 async function withoutToken(): Promise<ProcessResult> {
   const made = await trusting('access', 'token', 'create', 'ann', '--role', 'admin');
   const ann = ['--token-file', files.write('ann', made.out)];
@@ -152,7 +156,7 @@ const MADE: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessResult>>> 
   readOnlyDisk: () => saveOn((disk) => disk.remount('ro')),
   fullDisk: () => saveOn((disk) => disk.fill()),
   missingFile: () => at(plain, 'backup', 'save', '/nowhere/roll.backup'),
-  // Even root may not.
+  // Not even root may create files in /sys.
   noRight: () => at(plain, 'backup', 'save', '/sys/roll.backup'),
 };
 const ON_A_DISK: readonly string[] = ['readOnlyDisk', 'fullDisk'];

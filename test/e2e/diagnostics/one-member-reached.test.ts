@@ -1,6 +1,7 @@
 /**
- * Goal: whoever reaches one member learns the truth about all, and what only he does not reach is no fault of the cluster.
- * Method: members on machines of their own, and an operator whose machine has no way to two of them.
+ * Tests that an operator who can reach one member gets the true status of all, and that members
+ * unreachable only from the operator's host are not reported as cluster faults. The members run on
+ * separate simulated hosts, and the operator's host has no route to two of them.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,7 +15,7 @@ import { MEMBER_NAME, normalizeOutput } from '../../support/process-output.js';
 const MEMBERS = { r1: '10.79.0.1', r2: '10.79.0.2', r3: '10.79.0.3' } as const;
 type Name = keyof typeof MEMBERS;
 const NAMES = Object.keys(MEMBERS) as Name[];
-/** Of commands one after the other, on a busy machine. */
+/** Test timeout, long enough for several commands in sequence on a busy machine. */
 const LIMIT = { timeout: 120_000 };
 
 const missing = describeMissingNamespaceSupport();
@@ -61,9 +62,12 @@ async function statusRows(): Promise<{ readonly leader: string; readonly members
   return JSON.parse((await run('status', '-o', 'json')).out);
 }
 
-/** The lines of `status` on the quorum and on the failures that it survives. */
+/** Returns the first two lines of `status` output, which report quorum and failure tolerance. */
 const headOf = (out: string): string => out.split('\n').slice(0, 2).join('\n');
-/** The last line of `doctor`, without the number of findings, which depends on the machine. */
+/**
+ * Returns the last line of `doctor` output without the number of findings, which depends on the
+ * machine.
+ */
 const summaryOf = (out: string): string => out.trimEnd().split('\n').at(-1)!.split(':')[0]!;
 
 test('all are well, and examined, though two are not reached from here', LIMIT, async () => {

@@ -1,6 +1,7 @@
 /**
- * Goal: a server that members refuse is told so, and so is who asks why it left: neither is sent to look for a broken network.
- * Method: a token and a certificate that end while their server is registered.
+ * Tests that a server whose credentials are rejected reports the rejection, and that `rollcall why`
+ * does too, so that neither suggests a network fault. Uses a token and a certificate that expire
+ * while their server is registered.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,7 +18,7 @@ import { Processes } from '../../support/processes.js';
 
 const TIMEOUT_MS = 60_000;
 const DAY_MS = 86_400_000;
-/** Enough for a busy machine to register a server. */
+/** Validity of the credentials: long enough for a busy machine to register a server. */
 const GOOD_MS = 12_000;
 
 const files = new CertificateDir();
@@ -61,12 +62,13 @@ async function untilRefused(id: string, credentials: readonly string[], end: () 
     30_000,
   );
   await server.until(({ err }) => (err.includes('may have left the roll') ? true : undefined));
-  // A member that has just started gives each session its whole time again.
+  // A member that has just restarted gives every session its full timeout again.
   const ask = async (...flags: string[]) =>
     (await processes.run(...trusting, 'why', `web/${id}`, ...flags)).out;
   const isRegistered = async () => JSON.parse(await ask('-o', 'json')).onRoll;
   await expect.poll(isRegistered, { timeout: 20_000 }).toBe(false);
-  // The refusal and the advice come last, after how it left and whether it is a suspect.
+  // The rejection and the hint are the last two lines, after the departure reason and the suspect
+  // status.
   const why = (await ask()).trimEnd().split('\n').slice(-2).join('\n');
   return { said: server.err, why: normalizeOutput(why) };
 }

@@ -1,7 +1,7 @@
 /**
- * G10. Goal: no secret is ever written where it does not belong. Method: members, commands, the SDK and all doors work with
- * secrets that are known here, right ones and wrong ones, at the most talkative log level; then all that was written is searched
- * for them, in plain, base64 and hexadecimal digits.
+ * G10: tests that no secret leaks. Members, CLI commands, the SDK and the protocol adapters are
+ * exercised with known secrets, both valid and invalid, at the most verbose log level. All output
+ * is then searched for the secrets in plain text, base64 and hex.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,9 +21,9 @@ const PASSWORD = 'swordfish-5d20c1f7';
 const OWNER_FILE = 'owner.token';
 
 const processes = new Processes();
-/** By what they are. */
+/** The secrets to search for, keyed by description. */
 const secrets = new Map<string, string | Uint8Array>();
-/** By where it was written. */
+/** All captured output, keyed by where it was written. */
 const written = new Map<string, string | Uint8Array>();
 let folder: string;
 let cluster: TestCluster;
@@ -31,10 +31,13 @@ let issuer: TestIssuer;
 let closeCluster: () => Promise<void>;
 
 const at = (...names: string[]) => join(folder, ...names);
-/** Most of it: who cuts off a letter has not made it harmless. */
+/**
+ * Returns most of a token's secret part rather than all of it, because a leak that lacks one
+ * character is still a leak.
+ */
 const secretOf = (token: string) => token.trim().split('.').at(-1)!.slice(0, 36);
 
-/** What it prints is kept to be searched. */
+/** Runs a CLI command and records its output for the search. */
 async function run(...args: string[]): Promise<string> {
   const { out, err } = await processes.run(...args);
   written.set(`rollcall ${args.slice(0, 3).join(' ')} (${written.size})`, out + err);
@@ -75,7 +78,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** With somebody's token. */
+/** Runs `action` with `token` set in `ROLLCALL_TOKEN`. */
 async function as(token: string, act: () => Promise<unknown>): Promise<void> {
   process.env.ROLLCALL_TOKEN = token;
   await act();
@@ -113,7 +116,7 @@ async function fail(admin: string): Promise<void> {
   const forged = await issuer.sign({ aud: 'somebody else' });
   secrets.set('a JWT check another identity', secretOf(forged));
   await as(forged, () => run('status'));
-  // Of a token with a slip of the keyboard all but a letter is right.
+  // A mistyped token is still secret, because all but one character of it is correct.
   const slips = [`${admin}x`, admin.slice(0, -1), admin.replace('root', 'toor'), `${admin} `];
   for (const slip of slips) await as(slip, () => run('status'));
   const source = `zk://ann:${PASSWORD}@127.0.0.1:${cluster.member('r1').zookeeperPort}/absent`;
@@ -172,7 +175,7 @@ test('G10: of all secrets that members, commands and clients work with none is w
   for (const name of ['r1', 'r2']) await cluster.stop(name);
   for (const path of ['log', 'backups', 'roll.backup', 'late.backup']) readAll(at(path));
   for (const { dataDir } of cluster.members) readAll(dataDir);
-  // What is no secret is found, in the state and in the log.
+  // Sanity check of the search: a non-secret string is found in the state and in the log.
   expect(findLeaks('token root', written).length).toBeGreaterThan(3);
   expect(secrets.size).toBeGreaterThan(10);
   const found = [...secrets].map(([what, secret]) => [what, findLeaks(secret, written)]);

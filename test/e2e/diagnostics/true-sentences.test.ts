@@ -1,7 +1,8 @@
 /**
- * Goal: no sentence of the command is false, however slow, cut off or lame what it sees is. Method: members and an operator on
- * machines of their own, of which r1 and the operator's have a tenth of a processor; he reaches r1 alone, through a forwarded
- * port. Each line is held against what the test has made so. ROLLCALL_ROUNDS=8 makes 200 runs.
+ * Tests that the CLI never prints a false statement, however slow, partitioned or degraded the
+ * cluster is. The members and the operator run on separate simulated hosts. r1 and the operator get
+ * a tenth of a CPU, and the operator reaches only r1, through a forwarded port. Each output line is
+ * checked against the state that the test has set up. ROLLCALL_ROUNDS=8 gives 200 runs.
  */
 import { appendFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -19,7 +20,7 @@ type Name = keyof typeof MEMBERS;
 const NAMES = Object.keys(MEMBERS) as Name[];
 const GATE = '10.80.0.5';
 const A_TENTH = 0.1;
-/** For the members to notice, also the slow one. */
+/** Time for all members, including the slow one, to notice a fault. */
 const SETTLE_MS = 15_000;
 const FORWARD = `require('net').createServer(a => { const b = require('net').connect(8655, '${MEMBERS.r1}');
   a.pipe(b).pipe(a); a.on('error', () => b.destroy()); b.on('error', () => a.destroy()); }).listen(8655, '${GATE}')`;
@@ -122,7 +123,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** On a machine that is quick, and reaches all. */
+/** Runs a CLI command on r2, a host that is not throttled and can reach all members. */
 const beside = (...line: readonly string[]) =>
   hosts.runToCompletion('r2', MAIN, '--insecure', '--endpoints', `${MEMBERS.r2}:8655`, ...line);
 

@@ -1,6 +1,7 @@
 /**
- * Goal: a member that is not what it says, or that the others cannot use, is refused or named, with what helps.
- * Method: real processes; folders that were copied, addresses that changed, builds that are too old.
+ * Tests that a member with the wrong identity, or one that the others cannot work with, is rejected
+ * or reported with a helpful hint. Uses real processes with copied data directories, changed
+ * addresses and outdated builds.
  */
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -111,7 +112,7 @@ test('a member of a build that is too old stops, says why here and there, and lo
       hint: run a newer version of Rollcall on <tmp>/r3; the directory was not modified"
   `);
   expect(log).not.toMatch(/^\s+at /m);
-  // For two seconds the others do not know.
+  // The other members take two seconds to notice.
   await expect.poll(async () => (await statusOf(cluster)).code, { timeout: 10_000 }).toBe(1);
   const { err } = await statusOf(cluster);
   expect(normalizeOutput(err, versions)).toMatchInlineSnapshot(

@@ -1,6 +1,7 @@
 /**
- * The lab in small: it runs whole, its table is complete, and what it is there to show holds: no idempotent request
- * fails when a server is killed. Its figures are not for here: the machine is shared with other tests.
+ * Runs a small version of the load-balancing benchmark (the lab). Checks that it runs to the end,
+ * that its table is complete, and that no idempotent request fails when a server is killed.
+ * Performance is not checked, because other tests share the machine.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -24,7 +25,7 @@ interface Result {
   readonly contender: string;
   readonly requests: number;
   readonly failed: number;
-  /** Of failures, by how often. */
+  /** Number of failures for each failure reason. */
   readonly reasons: Record<string, number>;
   readonly p99: number;
   readonly spread: number;

@@ -1,6 +1,8 @@
 /**
- * Goal: an address that `rollcall lock` keeps with cluster/address/hold-ip.sh is soon on another machine, whatever becomes of the one that has
- * it, and never on two. Method: network namespaces as machines, a client that asks, and the kernels' own word of who has it.
+ * Tests floating-IP failover with `rollcall lock` and cluster/address/hold-ip.sh. Whatever happens
+ * to the host that has the address, the address soon moves to another host and is never on two at
+ * once. Network namespaces simulate the hosts, a client polls the address, and the kernel reports
+ * which host has it.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -21,12 +23,21 @@ const MEMBER = '10.76.0.1';
 const PATIENCE_MS = 60_000;
 const LIMIT = { timeout: 4 * PATIENCE_MS };
 const SESSION_MS = 10_000;
-/** Besides the session the next one's look whether the address is free, and what a busy machine adds. */
+/**
+ * Longest allowed outage: the session timeout, plus the successor's check that the address is free,
+ * plus a margin for a busy machine.
+ */
 const SILENT_MS_MAX = 2 * SESSION_MS;
-/** What hold-ip.sh promises for a machine that stood still as a whole. */
+/**
+ * Lifetime of an address that is not renewed. hold-ip.sh guarantees this bound for a host that was
+ * frozen entirely.
+ */
 const LIFE_MS = 3_000;
 
-/** Each case has an address, a lock and machines of its own, so that all of them wait at the same time. */
+/**
+ * Number of hosts per case. Each case has its own address, lock and hosts, so that all cases can
+ * run concurrently.
+ */
 const MACHINES = { given: 5, killed: 2, hung: 2, frozen: 2, cut: 2 } as const;
 type Case = keyof typeof MACHINES;
 const CASES = Object.keys(MACHINES) as Case[];
@@ -71,7 +82,10 @@ afterAll(async () => {
 
 const illnessOf = (machine: string): string => join(folder, `${machine} is ill`);
 
-/** `rollcall lock` on one of the machines, whose server is well unless there is a file that says otherwise. */
+/**
+ * Starts `rollcall lock` with hold-ip.sh on a host. The host's health check passes unless its
+ * marker file exists.
+ */
 function keep(machine: string, name: Case): Program {
   const command = [HOLD_IP, `${addressOf(name)}/24`, 'eth0', 'test', '!', '-e', illnessOf(machine)];
   const cluster = ['--insecure', '--endpoints', `${MEMBER}:8655`];
@@ -83,7 +97,7 @@ interface Kept {
   readonly keepers: ReadonlyMap<string, Program>;
 }
 
-/** The first machine has the address, the others stand by. */
+/** Starts a case and waits until the first host has the address and the others are on standby. */
 async function start(name: Case): Promise<Kept> {
   const address = addressOf(name);
   const [first, ...others] = machinesOf(name) as [string, ...string[]];
@@ -99,11 +113,14 @@ async function start(name: Case): Promise<Kept> {
   return { address, keepers: new Map([[first, keeper], ...standbys]) };
 }
 
-/** When it was asked and answered. */
+/** Returns the send times of the client's requests to `address` that got a response. */
 const answersOf = (address: string): number[] =>
   client.messages.filter((said) => said.address === address).map(({ askedMs }) => Number(askedMs));
 
-/** After `strike` another machine has the address, and answers. Resolves with the longest silence meanwhile. */
+/**
+ * Injects a fault and waits until another host has the address and responds. Resolves with the
+ * longest gap between responses, in milliseconds.
+ */
 async function moved(
   { address, keepers }: Kept,
   strike: (keeper: Program, holder: string) => void,
@@ -125,7 +142,7 @@ function report(what: string, silentMs: number): void {
   recordMeasurement(`${what}: without an answer`, formatSeconds(silentMs));
 }
 
-/** What runs behind the lock. */
+/** Returns the PID of the command that `rollcall lock` runs. */
 function commandOf({ pid }: Program): number {
   return Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ')[0]);
 }
@@ -140,7 +157,7 @@ describe.concurrent('an address moves, and is never on two machines', () => {
       const isSaid = (word: string) => client.messages.some((said) => said[word] === kept.address);
       await until(() => isSaid('connected'), 'a connection is open', PATIENCE_MS);
       const givenMs = await moved(kept, (keeper) => keeper.kill('SIGTERM'));
-      // Also who sends nothing has heard that he must connect again.
+      // Even an idle connection has been notified that it must reconnect.
       expect(isSaid('disconnected')).toBe(true);
       const killedMs = await moved(kept, (keeper) => process.kill(commandOf(keeper), 'SIGKILL'));
       const hungMs = await moved(kept, (keeper) => process.kill(commandOf(keeper), 'SIGSTOP'));
@@ -149,7 +166,7 @@ describe.concurrent('an address moves, and is never on two machines', () => {
       report('script killed', killedMs);
       report('script hangs', hungMs);
       report('server ill', illMs);
-      // Nobody waited for the session.
+      // None of these failovers had to wait for the session timeout.
       expect(Math.max(givenMs, killedMs, hungMs, illMs)).toBeLessThan(SESSION_MS);
       expect(owners.sharedMs(kept.address)).toBe(0);
     },
@@ -187,7 +204,7 @@ describe.concurrent('an address moves, and is never on two machines', () => {
     await frozen.ended;
     report('all programs hang', silentMs);
     expect(silentMs).toBeLessThan(SILENT_MS_MAX);
-    // The script may have been about to renew it.
+    // The script may have been about to renew the address when it was frozen.
     expect(owners.sharedMs(kept.address)).toBeLessThan(LIFE_MS);
   });
 

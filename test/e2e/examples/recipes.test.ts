@@ -1,4 +1,7 @@
-/** The examples of what can be built on nodes, locks and watches. Each judges itself. */
+/**
+ * Runs the examples that are built on nodes, locks and watches. Each example checks its own
+ * results.
+ */
 import { expect, test, vi } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { runExample } from '../../support/example.js';
@@ -24,7 +27,7 @@ test('a worker that the cluster has given up gets in line again, and works until
   await jobs.add('before');
   await vi.waitFor(() => expect(done).toEqual(['before']), 10_000);
   const { admin } = cluster.connect();
-  // It closes one of them itself when it has lost the other.
+  // The worker closes one session itself when it loses the other, so a revocation may fail.
   await Promise.allSettled(client.describe().sessions.map(({ id }) => admin.revokeSession(id)));
   await jobs.add('after');
   await vi.waitFor(() => expect(done).toEqual(['before', 'after']), 10_000);

@@ -1,4 +1,7 @@
-/** The examples over real Redis servers, small. Both judge themselves; their figures are looked at besides. */
+/**
+ * Runs small versions of the examples that use real Redis servers. Both check their own results,
+ * and the tests also check the numbers that they print.
+ */
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { runExample } from '../../support/example.js';

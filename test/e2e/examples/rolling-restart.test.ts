@@ -1,4 +1,7 @@
-/** The examples of a rolling restart, small: real processes, each restarted under load, no request lost. */
+/**
+ * Runs small versions of the rolling-restart examples: each real server process is restarted under
+ * load, and no request may be lost.
+ */
 import { expect, test } from 'vitest';
 import { runExample } from '../../support/example.js';
 
@@ -16,7 +19,7 @@ test.each([
     expect(figure(output, /^(\d+) restarts/m)).toBeGreaterThanOrEqual(3);
     expect(figure(output, /^total: (\d+) requests/m)).toBeGreaterThan(200);
     expect(output).toMatch(/, 0 failed$/m);
-    // Nor was one saved by asking again.
+    // No request needed a retry either.
     expect(output.match(/, 0 failed, 0 retries/g)).toHaveLength(callers);
   },
   60_000,

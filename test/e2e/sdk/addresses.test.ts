@@ -1,4 +1,7 @@
-/** Which address a server gets on the roll: on machines of their own, as far as the network goes. */
+/**
+ * Tests which address a server advertises when it registers. Network namespaces simulate separate
+ * hosts.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +18,7 @@ const HOLDS = fileURLToPath(new URL('../../support/programs/holds.mjs', import.m
 const MEMBERS = { r1: '10.77.0.1', r2: '10.77.0.2', r3: '10.77.0.3' };
 const NAMES = Object.entries(MEMBERS);
 const REMOTE = `${MEMBERS.r1}:8655`;
-/** Three members and a program start meanwhile. */
+/** Wait timeout, long enough for three members and a program to start. */
 const PATIENCE_MS = 60_000;
 const LIMIT = { timeout: 2 * PATIENCE_MS };
 

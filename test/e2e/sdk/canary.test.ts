@@ -1,6 +1,7 @@
 /**
- * A new version that fails one call in twenty gets 1 or 5 % of a thousand calls a second, and is taken back before many users have
- * seen it. At full length it happens many times, and which calls fail is left to chance.
+ * Tests automatic canary rollback. A new version that fails one call in twenty receives 1 % or 5 %
+ * of 1,000 calls per second, and must be rolled back before many users see a failure. A full-length
+ * run repeats this many times and picks the failing calls at random.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { connect, type Discovery } from '../../../src/client/index.js';
@@ -23,7 +24,7 @@ const CALLS_PER_SECOND = 1_000;
 const USERS = 1_000_000;
 const TICK_MS = 20;
 const RUNS = scaled(1, 20);
-/** Calls in which it fails one. */
+/** The canary fails one out of this many calls. */
 const FAILS_ONE_OF = 20;
 
 interface Outcome {
@@ -31,7 +32,7 @@ interface Outcome {
   readonly users: number;
 }
 
-/** The calls of all callers to one service, until told to stop. */
+/** Generates the calls of all callers to one service until `stop()` is called. */
 class Traffic {
   readonly failedUsers = new Set<number>();
   readonly #discoveries: readonly Discovery[];
@@ -49,7 +50,7 @@ class Traffic {
     clearInterval(this.#timer);
   }
 
-  /** As many as are due: timers of a busy machine ring late. */
+  /** Makes all calls that are due by now, because timers fire late on a busy machine. */
   #tick(): void {
     const due = ((performance.now() - this.#sinceMs) * CALLS_PER_SECOND) / 1_000;
     for (; this.#calls < due; this.#calls++) this.#call(Math.floor(Math.random() * USERS));

@@ -1,7 +1,8 @@
 /**
- * Everyday failures, with real processes. After its grace, or twice its timeout, no protocol serves
- * a dead instance beside a healthy one, and no SDK call fails. The scenarios share one cluster.
- * `node test/tools/drill.mjs sdk/dead-instances` prints the measured times.
+ * Tests everyday instance failures with real processes. After its grace period, or twice its
+ * session timeout, no protocol serves a dead instance next to a healthy one, and no SDK call fails.
+ * The scenarios share one cluster. `node test/tools/drill.mjs sdk/dead-instances` prints the
+ * measured times.
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -34,10 +35,13 @@ import { Processes } from '../../support/processes.js';
 
 const GRACE_MS = 1_000;
 const TIMEOUT_MS = 4_000;
-/** The grace plus the time to commit the expiry and notify readers. Less than a timeout. */
+/**
+ * Recovery bound after a crash: the grace period plus the time to commit the expiry and notify
+ * readers. It is shorter than the session timeout.
+ */
 const AFTER_CRASH_MS = GRACE_MS + 1_500;
 const AFTER_SILENCE_MS = 2 * TIMEOUT_MS;
-/** How long a scenario is observed beyond its bound. */
+/** How long a scenario is still observed after its recovery bound has passed. */
 const OBSERVE_MS = 3_000;
 const READ_EVERY_MS = 250;
 const CALL_EVERY_MS = 100;
@@ -49,7 +53,10 @@ let members: Listeners[];
 let client: Client;
 let closeCluster: () => Promise<void>;
 let addresses = 0;
-/** They run until the end: killing many at once would suspend the graces of other scenarios (G3). */
+/**
+ * All started processes. They run until the last test ends, because killing many at once would
+ * suspend the grace periods of other scenarios (G3).
+ */
 const programs: Program[] = [];
 
 beforeAll(async () => {
@@ -109,7 +116,7 @@ interface Host {
 const isAt = (endpoint: Endpoint, { address, port }: FleetInstance): boolean =>
   endpoint.address === address && (endpoint.port ?? port) === port;
 
-/** One service, its hosts, and a client of every protocol. */
+/** A test scenario: one service, its hosts, and a client for every protocol. */
 class Scenario {
   readonly #context: TestContext;
   readonly #service: string;
@@ -203,7 +210,10 @@ class Scenario {
     return performance.now() - this.#failedAtMs;
   }
 
-  /** Returns the times of the last read with a dead instance, and of the last empty one. */
+  /**
+   * Polls one protocol and returns the times of the last read that contained a dead instance and of
+   * the last empty read.
+   */
   async #read(name: string, view: View, boundMs: number) {
     const isLive = (endpoint: Endpoint) => [...this.#live].some((one) => isAt(endpoint, one));
     const last = { name, deadMs: 0, emptyMs: 0 };
@@ -216,7 +226,10 @@ class Scenario {
     return last;
   }
 
-  /** Calls from the failure on, so that ejection and panic mode come into play. */
+  /**
+   * Makes SDK calls from the moment of the failure, so that ejection and panic mode take effect.
+   * Only calls after `boundMs` are counted.
+   */
   async #call(boundMs: number) {
     const post = async ({ url }: Instance, { signal }: RunContext) =>
       (await fetch(url, { method: 'POST', signal })).text();
@@ -268,7 +281,7 @@ test.concurrent('six TTL registrations expire in another namespace', async (cont
   const [, doomed] = await Promise.all([scenario.start(2), scenario.start(1)]);
   await scenario.untilServed(doomed);
   scenario.fail(doomed, 'SIGSTOP');
-  // They expire a second after the instance of this namespace.
+  // These registrations expire one second after the failed instance in the default namespace.
   const ttlMs = TIMEOUT_MS + 1_000;
   for (let port = 1; port <= 6; port++) {
     const url = `http://${members[0]!.http}/api/v1/services/namespaces/instances/${port}`;

@@ -1,6 +1,7 @@
 /**
- * Goal: no id is ever made twice. Method: a hundred makers, whose processes are killed, stand still for longer than they have time in
- * advance, and go on, while the clock of the member is set back by an hour.
+ * Tests that no ID is ever generated twice. One hundred ID generators run in processes that are
+ * killed, or suspended for longer than their reserved time range and then resumed, while the
+ * member's clock is set back by an hour.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,7 +18,9 @@ const program = (name: string) =>
   fileURLToPath(new URL(`../../support/programs/${name}.mjs`, import.meta.url));
 const PROCESSES = 4;
 const MAKERS_EACH = 25;
-/** Longer than a maker has time in advance. */
+/**
+ * How long a process is suspended: longer than the time range that a generator reserves in advance.
+ */
 const STILL_MS = 1_500;
 const TURNS_MIN = 6;
 const PATIENCE_MS = 60_000;
@@ -30,7 +33,7 @@ interface Running {
   readonly file: string;
 }
 
-/** Processes with makers in them. */
+/** Manages the child processes that run the ID generators. */
 class Makers {
   readonly #folder = mkdtempSync(join(tmpdir(), 'rollcall-ids-'));
   readonly #endpoints: string;
@@ -43,7 +46,7 @@ class Makers {
     for (let i = 0; i < PROCESSES; i++) this.#running.push(this.#start());
   }
 
-  /** One stands still, and another is killed, whose place a new one takes. The others go on. */
+  /** Suspends one process, and kills and replaces another. The remaining processes keep running. */
   async disturb(turn: number): Promise<void> {
     const [still, killed] = [turn % PROCESSES, (turn + 1) % PROCESSES];
     const { file } = this.#running[killed]!;
@@ -60,7 +63,7 @@ class Makers {
     return this.#files().reduce((sum, file) => sum + countIn(file), 0);
   }
 
-  /** Sorted. */
+  /** Returns all generated IDs, sorted. */
   all(): BigInt64Array {
     const bytes = Buffer.concat(this.#files().map((file) => readFileSync(file)));
     return new BigInt64Array(new Uint8Array(bytes).buffer).sort();
@@ -81,7 +84,9 @@ class Makers {
     return { child: spawn(process.execPath, args, { stdio: 'inherit' }), file };
   }
 
-  /** Nobody ends by himself, unless he has failed. */
+  /**
+   * Kills a process. A process exits on its own only if it has failed, so that counts as a failure.
+   */
   async #kill({ child }: Running): Promise<void> {
     const isRunning = child.exitCode === null;
     child.kill('SIGKILL');

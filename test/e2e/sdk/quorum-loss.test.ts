@@ -1,7 +1,8 @@
 /**
- * Goal: live servers stay in the list through losses of the quorum and kills of all members that
- * outlast their sessions (contract S18). Method: member processes, a subscriber, and the departures
- * on record. At full length: 60 SDK servers, the default timeout, and ten outages of 20 s each.
+ * Tests that live servers stay registered through a quorum loss, or a kill of all members, that
+ * outlasts their sessions (contract S18). Uses member processes, a subscriber and the recorded
+ * departures. A full-length run has 60 SDK servers, the default session timeout, and ten outages of
+ * 20 s each.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
@@ -20,14 +21,20 @@ import { LiveInstances } from '../../support/live-roll.js';
 const SERVERS = scaled(12, 60);
 const ROUNDS = scaled(1, 10);
 const SESSION_MS = scaled(8_000, SESSION_TIMEOUT_MS_DEFAULT);
-/** Twice the timeout: the request for the next session has waited for a whole timeout too. */
+/**
+ * Length of an outage: twice the session timeout, so that the request for a replacement session has
+ * also waited for a full timeout.
+ */
 const OUTAGE_MS = 2 * SESSION_MS;
 const TEST_MS = ROUNDS * 90_000;
 
-/** Begins an outage, and returns how to end it. */
+/** Starts an outage and returns a function that ends it. */
 type Outage = (cluster: TestCluster, round: number) => Promise<() => void>;
 
-/** By turns SIGSTOP and SIGKILL, of the leader and a follower or of both followers. */
+/**
+ * Causes a quorum loss. Successive rounds alternate between SIGSTOP and SIGKILL, and between
+ * hitting the leader plus one follower and hitting both followers.
+ */
 const loseQuorum: Outage = async (cluster, round) => {
   const leader = await cluster.untilLeader();
   const followers = cluster.members.map(({ name }) => name).filter((name) => name !== leader);
@@ -52,7 +59,10 @@ async function kill(cluster: TestCluster, names: readonly string[]): Promise<() 
   };
 }
 
-/** Waits until the sessions from before the outage have ended, with anything left in them. */
+/**
+ * Waits until all sessions from before the outage have ended, which also deletes any nodes that
+ * they still own.
+ */
 async function untilOldSessionsEnd(client: Client, old: ReadonlySet<number>): Promise<void> {
   while ((await listSessions(client)).some((id) => old.has(id))) await sleep(500);
 }
@@ -82,7 +92,8 @@ async function runDrill(name: string, outage: Outage): Promise<void> {
     const endedAtMs = performance.now();
     await until(() => servers.registered === SERVERS, 'all servers are registered again', 40_000);
     recoveries.push(performance.now() - endedAtMs);
-    // Only the last 50 departures are kept, and each takeover is one: read early, and read again.
+    // Only the last 50 departures are retained, and each takeover counts as one, so read them now
+    // and again after the old sessions have ended.
     const readDepartures = async (): Promise<void> => {
       for (const { id, revision, reason } of await client.admin.departures(servers.service))
         if (reason !== 'replaced') departures.set(`${id}@${revision}`, reason);

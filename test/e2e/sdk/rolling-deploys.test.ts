@@ -1,6 +1,6 @@
 /**
- * Rolling deploys of servers that their own authors end on SIGTERM, as frameworks do: no request is lost. At full length
- * each of three servers is restarted three times.
+ * Tests that no request is lost in rolling deploys of servers whose own code closes them on
+ * SIGTERM, as frameworks do. A full-length run restarts each of three servers three times.
  */
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
@@ -21,7 +21,8 @@ test.each([
 ])(
   '%s, %s',
   async (example, kind) => {
-    // Callers that never ask twice may hear too late on a busy machine, which makes the code 1.
+    // Accept exit code 1: on a busy machine, the example's callers that never retry may be notified
+    // too late.
     const args = [...TERMS, '--program', PROGRAM, kind];
     const output = await runExample(example, args, [0, 1]);
     const [restarts] = /^\d+(?= restarts)/m.exec(output) ?? [];

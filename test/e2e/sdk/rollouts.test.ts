@@ -1,6 +1,7 @@
 /**
- * Real rollouts over HTTP of versions that respond with 500, with 404, slowly and correctly. Each
- * is called with `run` + `fetch` and with `createFetch`: eight services at once on one cluster.
+ * Tests real rollouts of HTTP server versions that respond with 500, with 404, slowly, or
+ * correctly. Each version is called with `run` + `fetch` and with `createFetch`, so eight services
+ * roll out at once on one cluster.
  */
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
@@ -69,7 +70,7 @@ async function rollOut(
   const startMs = performance.now();
   const pending: Promise<unknown>[] = [];
   while (command.child.exitCode === null && command.child.signalCode === null) {
-    // A request that fails is in the reports, which is all that matters here.
+    // Ignore errors: a failed request is counted in the call stats, which is all that matters here.
     for (let i = 0; i < REQUESTS_PER_SECOND / 10; i++)
       pending.push(
         request()

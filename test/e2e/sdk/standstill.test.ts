@@ -1,6 +1,6 @@
 /**
- * Goal: a process that stands still does not take its member for dead when it goes on. Method: it stands still for longer than
- * most members take to answer, while it asks the member for a sign of life.
+ * Tests that a client process that stalls does not consider its member dead when it resumes. The
+ * process blocks during a keepalive ping, for longer than a member normally takes to respond.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';

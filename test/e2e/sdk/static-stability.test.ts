@@ -1,6 +1,8 @@
 /**
- * Goal: callers go on while there is no cluster, also those that start meanwhile. Method: every member is killed
- * under calls, then the caller; others start, one after the other, from what the first had saved; then the members start.
+ * Tests static stability: callers keep working while the cluster is down, including callers that
+ * start during the outage. All members are killed while calls are running, and then the caller is
+ * killed. New callers start one after another from the first caller's disk cache, and finally the
+ * members restart.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,12 +19,15 @@ import { recordMeasurement, scaled, until } from '../../support/drill.js';
 const PROGRAM = fileURLToPath(new URL('../../support/programs/caller.mjs', import.meta.url));
 const SERVERS = 5;
 const LANES = scaled(1, 20);
-/** Callers that start while there is no cluster, and how long each is there: a minute in all. */
+/**
+ * Number of callers that start during the outage. Each runs for `CALLER_LIFETIME_MS`, one minute in
+ * total at full length.
+ */
 const RESTARTS = scaled(1, 6);
 const STAY_MS = scaled(500, 10_000);
-/** Members that start on a busy machine give their clients time. */
+/** Session timeout, long enough for the members to restart on a busy machine. */
 const SESSION_MS = 30_000;
-/** The shortest that the cluster allows. */
+/** The shortest session timeout that the cluster allows. */
 const SHORT_SESSION_MS = 2_000;
 
 interface Line {
@@ -84,7 +89,8 @@ async function serve(endpoints: readonly string[]): Promise<string[]> {
     const options = { id: `s${i}`, sessionTimeoutMs: SESSION_MS, drainOnSigterm: false };
     ids.push((await client.register('web', server.listen(0, '127.0.0.1'), options)).id);
   }
-  // A caller begins with what its member knows, and a read lets a member catch up.
+  // A caller's first list comes from its member's local state, so make every member catch up with a
+  // linearizable read.
   for (const endpoint of endpoints) {
     const reader = connect(endpoint, { learnMembers: false });
     await reader.instances('web');

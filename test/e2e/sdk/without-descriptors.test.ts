@@ -1,4 +1,7 @@
-/** A caller that has reached a limit of its own says so, and blames no server for it. */
+/**
+ * Tests that a caller that runs out of file descriptors reports its own limit and does not treat
+ * servers as unhealthy.
+ */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -7,7 +10,7 @@ import { mentioning } from '../../support/errors.js';
 import { type NamedServer, startServer } from '../../support/integrations/grpc/support.js';
 import { HttpFixture } from '../../support/integrations/http/support.js';
 
-/** More than a client needs, and soon filled. */
+/** File descriptor limit of the test programs: more than a client needs, but quickly exhausted. */
 const DESCRIPTORS = 80;
 
 let world: HttpFixture;
@@ -26,7 +29,7 @@ afterAll(async () => {
   for (const server of grpcServers) server.crash();
 });
 
-/** What it printed. */
+/** Runs a program under the file descriptor limit and returns its parsed JSON output. */
 async function run(program: string, ...args: readonly string[]): Promise<unknown> {
   const path = fileURLToPath(new URL(`../../support/programs/${program}.mjs`, import.meta.url));
   const limited = `ulimit -n ${DESCRIPTORS} && exec "$0" "$@"`;

@@ -1,4 +1,7 @@
-/** Who may do what on the page: nothing is shown before a token is, and what somebody may not do is absent and refused. */
+/**
+ * Tests access control in the web UI: nothing is displayed before sign-in, and actions that the
+ * user may not perform are both hidden and rejected.
+ */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
@@ -7,7 +10,7 @@ import { useUiFixture } from '../../support/page-rig.js';
 
 const rig = useUiFixture();
 
-/** Puts the rules in force, as whoever has the member's own folder may. */
+/** Turns on access enforcement with the owner token from the member's data directory. */
 async function close(cluster: TestCluster): Promise<void> {
   const at = ['--endpoints', cluster.endpoints.join(',')];
   const owner = ['--token-file', join(cluster.member('r1').dataDir, 'owner.token')];

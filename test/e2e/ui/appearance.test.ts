@@ -1,4 +1,7 @@
-/** How each view of the page looks and reads, with sample views: in any width and colour, healthy and in trouble. */
+/**
+ * Tests the layout and accessibility of each web UI view with sample data: at wide and narrow
+ * widths, in light and dark mode, and for healthy and unhealthy clusters.
+ */
 import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
@@ -71,7 +74,7 @@ test('the first view takes three requests, few bytes, and nothing from elsewhere
   const { page, requests } = await openTab(browser!, address);
   await page.getByText('have what they need').waitFor();
   expect(requests.filter((url) => !url.startsWith(address))).toEqual([]);
-  // When it fetches the icon of a tab is the browser's own affair.
+  // Exclude the favicon, because the browser decides when to fetch it.
   const files = requests.filter((url) => !/\/views\/|\.svg$/.test(url));
   expect(files).toHaveLength(3);
   const sizes = await Promise.all(files.map(compressedBytes));
@@ -95,7 +98,7 @@ test('of five thousand services it asks for two hundred, and a few letters find 
 
 test('times of before the clocks were changed are those that the clocks showed then', async () => {
   const timeZone = 'Europe/Berlin';
-  // Fifty days before it was still summer time there.
+  // Fifty days before this date, Berlin was still on summer time.
   scene = { services: 1, isDegraded: false, time: Date.UTC(2026, 10, 10, 12) };
   const options = { timezoneId: timeZone };
   const { page } = await openTab(browser!, `${address}#values/config/limits`, options);
@@ -105,7 +108,10 @@ test('times of before the clocks were changed are those that the clocks showed t
   expect(await times.nth(1).innerText()).toBe('29 Oct 13:00');
 });
 
-/** Opens a place as on a machine that is too busy to draw: what the page puts off until after the next frame never happens. */
+/**
+ * Opens a route as if the machine were too busy to render: work that the UI defers until after the
+ * next frame never runs.
+ */
 async function withoutFrames(place: string): Promise<Page> {
   const { page } = await openTab(browser!, 'about:blank');
   await page.addInitScript('requestAnimationFrame = setTimeout = () => 0');

@@ -1,4 +1,7 @@
-/** What the page tells as it happens, and how true it is: against real members, some of which are stopped. */
+/**
+ * Tests that the web UI updates live and reports accurately how current its data is. Uses real
+ * members, some of which are suspended.
+ */
 import { expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { MAIN } from '../../support/cluster.js';
@@ -20,7 +23,8 @@ test('a fresh cluster says how to begin, and shows who does without a reload', a
   await page.getByText('The only service is healthy.').waitFor();
   started.kill('SIGTERM');
   await started.ended;
-  // Nobody is left, so nothing is green: neither here, nor in the list, nor on its own page.
+  // No instance is left, so the service must not look healthy in the overview, in the service list
+  // or in its detail view.
   const problem = page.locator('.problem', { hasText: 'hello' });
   await problem.waitFor();
   await page.getByRole('link', { name: 'Services', exact: true }).first().click();
@@ -54,7 +58,7 @@ test('who has lost a server reads it first, since when, and why', async () => {
   expect(await page.locator('tr.gone').innerText()).toContain('lost-81');
   await page.getByRole('link', { name: 'Services', exact: true }).first().click();
   await page.locator('tr.risk', { hasText: /2\D+3 UP/ }).waitFor();
-  // Whoever misses it types its name.
+  // A user who is looking for the lost instance searches for its ID.
   await page.getByLabel(/^Find a service/).fill('lost-81');
   await page.locator('.left li', { hasText: 'Its connection closed' }).waitFor();
 });
@@ -67,7 +71,7 @@ test(
     const { page } = await open('services/quiet', { at: 'r2' });
     const drain = page.getByRole('button', { name: 'Drain a' });
     await drain.waitFor();
-    // Nothing happens for longer than a silence is borne: its signs of life keep it live.
+    // Stay idle for longer than the UI's idle timeout. The member's keepalives keep the view live.
     await page.waitForTimeout(13_000);
     expect(await page.getByText('Live', { exact: false }).first().isVisible()).toBe(true);
     expect(await drain.isEnabled()).toBe(true);
@@ -75,7 +79,8 @@ test(
     const [before] = (await clock.innerText()).split(',');
     await expect.poll(() => clock.innerText()).not.toContain(before);
     cluster.signal('r2', 'SIGSTOP');
-    // What it said before has come: from here on the time that stands beside "Live" stands still, and soon the word goes.
+    // Wait for the member's last messages to arrive. From then on the time next to "Live" is
+    // frozen, and soon the label changes.
     await page.waitForTimeout(1_000);
     const stopped = await clock.innerText();
     await page.waitForTimeout(2_000);
@@ -117,7 +122,8 @@ test(
     const { httpAddress } = cluster.member('r1');
     const old = await fetch(`http://${httpAddress}/api/v1/services/held`);
     expect([old.status, Number(old.headers.get('age')) > 0]).toEqual([200, true]);
-    // What works without a leader is advised, for those that do not answer; and the worst alarm has its colour.
+    // The hint for the unreachable members suggests only steps that work without a leader, and the
+    // most severe alert keeps its color.
     const alarm = page.locator('.problem', { hasText: /r1\D+1\D+3/ });
     const filter = `getComputedStyle(document.querySelector('.problems')).filter`;
     expect(await page.evaluate(filter)).toBe('none');
@@ -138,7 +144,7 @@ test('a page that has slept shows nothing old as live, and then what happened me
   await client.register('awake', { port: 80 }, { id: 'a' });
   const { page } = await open('services');
   await page.getByRole('link', { name: 'awake' }).waitFor();
-  // A browser without a screen never does it by itself.
+  // A headless browser never freezes a tab on its own, so dispatch the events manually.
   const happens = (event: string) => page.evaluate(`document.dispatchEvent(new Event('${event}'))`);
   await happens('freeze');
   await client.register('meanwhile', { port: 80 }, { id: 'a' });
@@ -152,7 +158,8 @@ test('a page that has slept shows nothing old as live, and then what happened me
 test('how calls go is added up over callers, never averaged, and failures are exact', async () => {
   const { client, cluster, open } = rig();
   await client.register('called', { port: 80 }, { id: 'a' });
-  // Each caller tells another member. The mean of their medians would be a second, and that of their longest 1.3 s.
+  // Each caller reports to a different member. Averaging would give a median of 1 s and a maximum
+  // of 1.3 s.
   const told = { r1: [900, 4], r2: [60, 1_000], r3: [40, 2_000] } as const;
   for (const [name, [count, ms]] of Object.entries(told)) {
     const { clientAddress } = cluster.member(name);
@@ -166,7 +173,7 @@ test('how calls go is added up over callers, never averaged, and failures are ex
   const figure = async (name: string) =>
     page.locator('.numbers div', { hasText: name }).locator('dd').innerText();
   expect(await figure('failed (1.1')).toBe('11');
-  // A step of the histogram is a fourth of an octave.
+  // A histogram bucket spans a quarter of an octave (a factor of 2^0.25).
   const median = Number.parseFloat(await figure('median'));
   expect(median).toBeGreaterThanOrEqual(4);
   expect(median).toBeLessThanOrEqual(4 * 2 ** 0.25);

@@ -1,4 +1,7 @@
-/** What stands between the page and its member, and beside it: proxies, other tabs, other people's links. */
+/**
+ * Tests the web UI in its environment: behind reverse proxies, in multiple tabs, and opened from
+ * shared links.
+ */
 import { createServer, request, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
@@ -8,12 +11,13 @@ import { useUiFixture } from '../../support/page-rig.js';
 
 const rig = useUiFixture();
 
-/** nginx bears a minute. */
+/** Idle timeout of the test proxy. nginx's default is one minute. */
 const SILENCE_MS = 5_000;
 
 /**
- * As nginx with `proxy_pass`: it holds an answer back until it has all of it, unless the answer forbids that, and cuts off a member that is
- * silent for long. The prefix goes, or stays for the member to take away.
+ * Starts a reverse proxy that behaves like nginx with `proxy_pass`: it buffers a whole response
+ * unless the response disables buffering, and it closes an upstream connection that is idle for too
+ * long. It strips the path prefix, or with `keepsPrefix` leaves that to the member.
  */
 async function proxyAt(prefix: string, target: string, keepsPrefix = false): Promise<string> {
   const server: Server = createServer((asked, answer) => {
@@ -52,7 +56,7 @@ test.each([
     const { client, cluster, open } = rig();
     await client.register('web', { port: 80 }, { id });
     const address = await proxyAt('/a/b/', cluster.member('r1').httpAddress, keepsPrefix);
-    // Without the last slash as well.
+    // The URL must also work without the trailing slash.
     const { page, requests, browserErrors } = await open(`${address}ui`);
     await page.getByText('has what it needs').waitFor();
     for (const place of ['services', 'services/web', 'events', 'cluster']) {
@@ -62,7 +66,8 @@ test.each([
     }
     expect(browserErrors).toEqual([]);
     expect(requests.filter((url) => !url.startsWith(address))).toEqual([]);
-    // Who comes through a proxy is not on the member's own machine.
+    // A proxied request does not count as local to the member's host, so it gets no local
+    // privileges.
     await page.goto(`${address}ui/#services/web`);
     await page.getByRole('button', { name: id, exact: true }).waitFor();
     expect(await page.getByRole('button', { name: /^Drain/ }).count()).toBe(0);
@@ -161,6 +166,6 @@ test('a change comes through a proxy that holds answers back, also after a silen
   await page.waitForTimeout(3 * SILENCE_MS);
   await client.register('after-silence', { port: 80 }, { id: 'a' });
   await page.getByRole('link', { name: 'after-silence' }).waitFor();
-  // It came with the stream that was there: neither held back nor cut off.
+  // The update arrived on the existing stream, so the proxy neither buffered nor closed it.
   expect(views()).toBe(before);
 });

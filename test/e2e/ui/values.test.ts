@@ -1,4 +1,7 @@
-/** Values as people change them: nothing is overwritten that nobody saw, and every byte stays that nobody meant to change. */
+/**
+ * Tests editing node values in the web UI: an unseen concurrent change is never overwritten, and
+ * bytes that the user did not edit are preserved.
+ */
 import { readFile } from 'node:fs/promises';
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
@@ -26,7 +29,7 @@ test('a value is written, changed with its difference and reason, compared and r
   await page.getByRole('textbox', { name: /is to hold/ }).fill('{"rps": 100}');
   await page.getByText('Valid JSON').waitFor();
   await save(page);
-  // What stood for less is not kept.
+  // Wait, because the value history does not retain a value that was replaced sooner than this.
   await page.waitForTimeout(KEPT_MS);
   await page.getByRole('button', { name: 'Edit' }).click();
   await page.getByRole('textbox', { name: /is to hold/ }).fill('{"rps": 200');
@@ -57,7 +60,7 @@ test('whoever is outrun is told by whom, and keeps his text', async () => {
   await page.getByText('while you were writing').waitFor();
   expect(await page.getByRole('button', { name: /See the difference/ }).isDisabled()).toBe(true);
   expect(await page.getByRole('textbox', { name: /is to hold/ }).inputValue()).toBe('mine');
-  // Nor does it go with the page, unless he says so.
+  // Closing the tab does not discard the unsaved text without confirmation either.
   const asking = page.waitForEvent('dialog');
   await page.close({ runBeforeUnload: true });
   const question = await asking;
@@ -82,7 +85,7 @@ test('bytes stay as they are: line ends, blanks, and what is no text', async () 
   await client.create('/long', line.repeat(1_024).slice(0, -1));
   await page.goto(`${rig().address()}#values/long`);
   await page.getByRole('button', { name: 'Edit' }).click();
-  // It is as it was, so there is nothing to save.
+  // The value is unchanged, so there is nothing to save.
   expect(await page.getByRole('textbox', { name: /is to hold/ }).inputValue()).toHaveLength(
     2 ** 20 - 1,
   );
@@ -107,7 +110,7 @@ test('what is deleted is named, and its neighbour stays', async () => {
   expect(await client.get('/t/test2')).toBeDefined();
 });
 
-/** Whatever a button of the page saves as a file. */
+/** Clicks `button` and returns the name and contents of the file that it downloads. */
 async function savedBy(page: Page, button: string): Promise<{ name: string; text: string }> {
   const saving = page.waitForEvent('download');
   await page.getByRole('button', { name: button, exact: true }).click();
@@ -142,7 +145,7 @@ test('values go into a file and come back equal, by the page and by the command'
   await page.getByText('4 values imported.').waitFor();
   expect(String((await client.get('/moved/deep/limits'))?.data)).toBe('{"rps": 100}  \r\n');
   expect(Uint8Array.from((await client.get('/moved/bytes'))!.data)).toEqual(bytes);
-  // Whoever has all of it is asked nothing.
+  // No confirmation dialog appears if all values in the file already exist.
   await chooseFile(page, name, byCommand.out);
   await page.getByText('All 4 values of moved.jsonl are there already.').waitFor();
   await page.getByRole('button', { name: 'Undo' }).click();
@@ -189,7 +192,10 @@ test('an import shows what differs, leaves it unless told otherwise, and can be 
   expect(browserErrors.filter((text) => !text.includes('404'))).toEqual([]);
 });
 
-/** It named the export of what stands there already. */
+/**
+ * Regression test: the hint used to name the command that exports the existing values instead of
+ * the import command.
+ */
 test('an import into more than the page can compare says by which command it goes', async () => {
   const { client, open } = rig();
   await client.create('/huge', '');

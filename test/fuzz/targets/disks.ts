@@ -1,6 +1,7 @@
 /**
- * What a member finds on its disk: a segment of the log, and the whole of its files. Whatever was done to them,
- * the next start is whole, in quarantine, or refused with a reason, and holds nothing that was never stored.
+ * Fuzz targets for a member's on-disk data: a log segment, and the whole data directory. After any
+ * corruption, the next start must succeed intact, enter quarantine, or fail with a reason, and must
+ * never return data that was not stored.
  */
 
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
@@ -65,7 +66,10 @@ function operationBytes(all: Parameters<typeof writeOperation>[0][]): Uint8Array
   return writer.finish().slice();
 }
 
-/** The first byte says which of its files the rest takes the place of. */
+/**
+ * Creates a populated data directory. In the `start` target, the first input byte selects a file
+ * and the rest replaces its content.
+ */
 async function directory() {
   const disk = new MemoryDisk();
   const databases = new MemoryStateDatabases();

@@ -1,4 +1,4 @@
-/** What anybody sends who reaches the DNS door. */
+/** Fuzz target for DNS queries, which any host that reaches the DNS listener can send. */
 import { decode, encode } from 'dns-packet';
 import { writeErrorResponse } from '../../../src/protocols/dns/wire/message.js';
 import { parseQuery } from '../../../src/protocols/dns/wire/question.js';
@@ -25,7 +25,7 @@ const question: Target = {
     if ('rejection' in read) return void decode(writeErrorResponse(message, read));
     const [asked] = decode(message).questions!;
     const theirs = asked!.name === '.' ? '' : asked!.name.toLowerCase();
-    // It takes names for UTF-8.
+    // dns-packet decodes names as UTF-8, so only ASCII names are comparable.
     const isPlain = /^[\0-\x7f]*$/.test(read.name);
     if (isPlain && theirs !== read.name.replaceAll('\0', '.'))
       throw new Error('another name than dns-packet reads');

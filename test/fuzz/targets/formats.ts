@@ -1,4 +1,7 @@
-/** Our own formats in memory: commands, rows, peer messages, frames. Read from peers, from disks and from clients. */
+/**
+ * Fuzz targets for Rollcall's own binary formats: commands, rows, peer messages and frames, as
+ * received from peers, disks and clients.
+ */
 import fc from 'fast-check';
 import { ByteReader, ByteWriter } from '../../../src/codec/byte-buffer.js';
 import {
@@ -36,7 +39,7 @@ import { createMeta } from '../../support/contract/state-database.js';
 import { encodeEntry, getRequiredVersion } from '../../support/state/driver.js';
 import { roundTrip, type Target } from '../target.js';
 
-/** The same in every run. */
+/** Returns samples of an arbitrary, with a fixed seed so that every run gets the same ones. */
 export function samples<T>(arbitrary: fc.Arbitrary<T>, count = 40): T[] {
   return fc.sample(arbitrary, { seed: 1, numRuns: count });
 }
@@ -113,7 +116,7 @@ const configuration: Target = {
   run: roundTrip(decodeConfiguration, encodeConfiguration),
 };
 
-/** One input for both: a length, the key, the value. */
+/** Packs a row into one input: the key length, the key, then the value. */
 function rowBytes(row: StateRow): Uint8Array {
   const { key, value } = encodeRow(row);
   return Uint8Array.from([key.length & 0xff, ...key, ...value]);

@@ -1,4 +1,4 @@
-/** Every reader of bytes that nobody vouches for. */
+/** All fuzz targets, one for each parser of untrusted bytes. */
 import type { Target } from '../target.js';
 import { DISKS } from './disks.js';
 import { DNS } from './dns.js';

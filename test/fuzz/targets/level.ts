@@ -1,4 +1,7 @@
-/** What is read of LevelDB's files before LevelDB reads them: with right checksums, since those stop all else. */
+/**
+ * Fuzz targets for the code that validates LevelDB's files before LevelDB opens them. Inputs get
+ * valid checksums, which would otherwise reject nearly all of them.
+ */
 import { DecodeError } from '../../../src/codec/byte-buffer.js';
 import {
   FOOTER_BYTES,
@@ -12,7 +15,10 @@ import type { Target } from '../target.js';
 const RECORD_BYTES_MAX = 0xffff;
 const TABLE_BYTES = 1_000;
 
-/** One row, which points to a block; then its place, and the count of places. */
+/**
+ * A LevelDB index block with one entry that points to a data block, followed by its restart offset
+ * and the restart count.
+ */
 const INDEX = Uint8Array.of(0, 1, 3, 97, 0, 128, 8, 0, 0, 0, 0, 1, 0, 0, 0);
 
 function refusing(run: (input: Uint8Array) => void): (input: Uint8Array) => void {
@@ -58,7 +64,7 @@ export const LEVEL: readonly Target[] = [
 
 function footer(): Uint8Array {
   const bytes = Buffer.alloc(FOOTER_BYTES);
-  // Two blocks of 95 bytes, with 5 behind each, up to the footer.
+  // Handles of two 95-byte blocks, each followed by a 5-byte trailer, ending at the footer.
   bytes.set([0xa0, 0x06, 95, 0x84, 0x07, 95]);
   bytes.writeUInt32LE(0x8b80fb57, 40);
   bytes.writeUInt32LE(0xdb477524, 44);

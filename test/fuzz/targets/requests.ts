@@ -1,4 +1,7 @@
-/** What clients send: every message of the public API, and what the door makes of the requests among them. */
+/**
+ * Fuzz targets for client input: every message of the public API, and the gRPC adapter's conversion
+ * of requests.
+ */
 
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { decodeCommand, encodeCommand } from '../../../src/codec/command.js';
@@ -23,7 +26,7 @@ type Operation = Outgoing<wire.StreamOperation>;
 const SECRET = Buffer.alloc(16, 7);
 const INSTANCE = { service: 'web', id: 'a', address: '10.0.0.1', port: 80, tags: { zone: 'x' } };
 
-/** One of each kind, so that mutation has a way into every reader. */
+/** One seed per operation kind, so that mutations reach every parser. */
 const OPERATIONS: readonly Operation[] = [
   { create: { path: '/a', data: Buffer.from('x'), sequential: true } },
   { set: { path: '/a', data: Buffer.from('y'), version: 3 } },
@@ -69,7 +72,10 @@ const stream: Target = {
   },
 };
 
-/** Without an operation it must be an error, like anything else that makes no sense. */
+/**
+ * Converts a stream operation to a request. A message without an operation must yield an error,
+ * like any other invalid input.
+ */
 function asked(message: wire.StreamOperation): Request | RollcallError | undefined {
   const { id, seq, timeoutMs, operation } = message;
   if (operation === 'unwatch') return undefined;
@@ -83,7 +89,7 @@ function asked(message: wire.StreamOperation): Request | RollcallError | undefin
   );
 }
 
-/** What the door lets pass into the log, the log can read. */
+/** Checks that every write that the adapter accepts can be decoded from the log. */
 function judge(request: Request | RollcallError | undefined): void {
   if (request === undefined || request instanceof RollcallError || request.type !== 'write') return;
   const writer = new ByteWriter();
@@ -94,7 +100,7 @@ function judge(request: Request | RollcallError | undefined): void {
     throw new Error(`a ${request.kind} was let in that the log cannot read`);
 }
 
-/** The first byte says which message. */
+/** Names of all API messages. The first input byte selects one. */
 const NAMES = listMessageTypes(schema().root).map((type) => type.name as keyof Messages & string);
 
 const message: Target = {

@@ -1,4 +1,7 @@
-/** What a client finds of last known instances on its own disk, which others may have written, cut or swapped. */
+/**
+ * Fuzz targets for the client's disk cache of last known instances, whose files other processes may
+ * have modified, truncated or swapped.
+ */
 import { createHash } from 'node:crypto';
 import {
   type CachedInstanceList,

@@ -1,6 +1,7 @@
 /**
- * The state machine itself: any entry that can be read is applied, whatever it says, without an exception and
- * without a broken state; a door would have refused most of these (R25: apply is total).
+ * Fuzz target for the state machine. Every decodable entry must apply without an exception and
+ * without breaking an invariant, even those that a protocol adapter would have rejected (R25: apply
+ * never throws).
  */
 import { decodeCommand } from '../../../src/codec/command.js';
 import { asRevision, asTerm } from '../../../src/model/ids.js';
@@ -21,7 +22,9 @@ const OPEN = {
 const NODE = { kind: 'create', sequential: false, ttlMs: 0, acl: [] } as const;
 const DATA = new Uint8Array(0);
 
-/** So that what follows finds something to act on. */
+/**
+ * Entries that create a session and some nodes, so that fuzzed entries have something to act on.
+ */
 const BEFORE: readonly Uint8Array[] = [
   encodeEntry(OPEN),
   encodeEntry({ ...NODE, path: '/a', data: DATA, nodeKind: 'persistent' }),
@@ -34,7 +37,7 @@ const BEFORE: readonly Uint8Array[] = [
 
 const LENGTH_BYTES = 2;
 
-/** Entries behind each other, each after its length. */
+/** Concatenates entries, each with a two-byte length prefix. */
 function packed(entries: readonly Uint8Array[]): Uint8Array {
   const parts = entries.flatMap((entry) => [
     Uint8Array.of(entry.length >> 8, entry.length & 0xff),

@@ -1,4 +1,7 @@
-/** What people and configurations write: paths, names, addresses, durations, the configuration file. */
+/**
+ * Fuzz targets for text from users and configuration: paths, names, addresses, durations and the
+ * configuration file.
+ */
 
 import { parseSettingsFile } from '../../../src/cli/member/config/file.js';
 import { splitAddress } from '../../../src/cli/member/config/initial-members.js';
@@ -22,7 +25,10 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const texts = (...all: string[]): Uint8Array[] => all.map((text) => encoder.encode(text));
 
-/** As JavaScript has it: lone surrogates and all, two bytes each. */
+/**
+ * Decodes the input as raw UTF-16 code units, so that lone surrogates occur as they can in
+ * JavaScript strings.
+ */
 function anyText(input: Uint8Array): string {
   let text = '';
   for (let i = 0; i + 1 < input.length; i += 2)
@@ -51,7 +57,7 @@ const path: Target = {
     )
       throw new Error('a path whose parent is none');
     if (comparePaths(parent, text) >= 0) throw new Error('comes before its parent');
-    // Two paths must never be one once they are UTF-8 (R28).
+    // Two distinct paths must never have the same UTF-8 encoding (R28).
     if (decoder.decode(encoder.encode(text)) !== text) throw new Error('is another path as bytes');
     if (/(^|\/)\.{1,2}(\/|$)|\/\//.test(text)) throw new Error('a relative or empty segment');
   },

@@ -1,4 +1,7 @@
-/** What clients of the ZooKeeper door send: how the bytes are cut into frames, and what the frames say. */
+/**
+ * Fuzz targets for ZooKeeper client input: the framing of the byte stream, and the content of the
+ * frames.
+ */
 
 import { FrameDecoder } from '../../../src/protocols/zookeeper/jute/framing.js';
 import type { RequestPacket } from '../../../src/protocols/zookeeper/jute/messages.js';
@@ -36,7 +39,10 @@ const connect: Target = {
   run: roundTrip(decodeConnect, encodeConnectRequest),
 };
 
-/** The first byte says how long the pieces are in which the rest arrives. */
+/**
+ * Checks that framing does not depend on chunking. The first input byte sets the chunk size for the
+ * rest.
+ */
 const frames: Target = {
   name: 'zookeeper-frames',
   about: 'what comes over a socket of a ZooKeeper client',

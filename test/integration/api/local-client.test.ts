@@ -1,4 +1,7 @@
-/** Goal: whoever asks in the name of a session always hears, also when another one speaks for it by now. */
+/**
+ * Tests that a request made on behalf of a session always gets a response, even after another
+ * client has attached to that session.
+ */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { createFaultHandler } from '../../../src/api/fault-isolation.js';
 import { LocalClient } from '../../../src/api/local-client.js';

@@ -1,4 +1,4 @@
-/** The table of `rollcall calls`. */
+/** Tests the table that `rollcall calls` prints. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
 import { startTestCluster } from '../../../src/testing/index.js';

@@ -1,4 +1,7 @@
-/** Goal: an operator whose rollout gets no reports learns that the callers lack `report`. */
+/**
+ * Tests that when a rollout gets no call reports, the operator is told that the callers lack the
+ * `report` permission.
+ */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
 import { startRollout } from '../../../src/cli/rollout/apply-step.js';

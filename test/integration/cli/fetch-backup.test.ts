@@ -1,4 +1,4 @@
-/** `rollcall backup save` takes the backup of whichever member answers. */
+/** Tests that `rollcall backup save` fetches the backup from any member that responds. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
@@ -8,7 +8,7 @@ import { startTestCluster } from '../../../src/testing/index.js';
 test('a member that hangs is left for the next one', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
-  // The kernel takes connections for a process that hangs.
+  // Simulates a hung process, for which the kernel still accepts connections.
   const hung = createServer((socket) => void socket.on('error', () => {})).listen(0, '127.0.0.1');
   onTestFinished(() => void hung.close());
   await once(hung, 'listening');

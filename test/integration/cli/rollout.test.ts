@@ -1,4 +1,7 @@
-/** Goal: a version that fails is taken back within seconds, by whoever leads the rollout, and what people do to one holds for all. */
+/**
+ * Tests that whichever process drives a rollout rolls back a failing version within seconds, and
+ * that operator actions on a rollout apply to every process.
+ */
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { parseSplit } from '../../../src/catalog/split.js';
 import { describeUndriven } from '../../../src/cli/commands/rollout.js';
@@ -43,7 +46,7 @@ beforeEach(async () => {
 const PLAN = { version: 'version=8', steps: [5, 100], everyMs: 60_000 };
 const settings = async () => (await client.admin.service(service)).settings;
 
-/** Its calls take no time, and every second one to version 8 fails. */
+/** Generates continuous calls that complete instantly. Every second call to version 8 fails. */
 function callAllTheTime(discovery: Discovery): Disposable {
   let calls = 0;
   const timer = setInterval(() => {
@@ -108,10 +111,11 @@ test('a version whose servers are gone gets no more users, however well it did',
   await startRollout(client, service, { version: 'version=9', steps: [50, 100], everyMs: 1 });
   const caller = cluster.connect();
   const discovery = await caller.discover(service).ready({ min: 3 });
-  // The caller's member may be a follower that has not applied the split yet: calls made before then count for no version.
+  // The caller's member may be a follower that has not applied the split yet. Calls made before
+  // then are not attributed to any version.
   await vi.waitFor(() => expect(parseSplit(discovery.settings)?.weight).toBe(50), 5_000);
   for (let i = 0; i < 3_000; i++) discovery.acquire().report('ok', 1);
-  // It tells its last calls then.
+  // Closing the client flushes its remaining call stats.
   await caller.close();
   const answers = async () => (await client.calls(service)).reports[0]?.new.requests;
   await vi.waitFor(async () => expect(await answers()).toBeGreaterThan(500), 5_000);

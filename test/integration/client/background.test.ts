@@ -1,4 +1,7 @@
-/** Trouble in the background is state: no unhandled rejection, no uncaught exception, no warning. */
+/**
+ * Tests that the SDK reports background failures as state changes, never as an unhandled rejection,
+ * uncaught exception or process warning.
+ */
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { Client, ClientLogger } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
@@ -33,7 +36,10 @@ async function setUp(): Promise<{ cluster: TestCluster; log: LogEntry[]; logger:
   return { cluster, log, logger };
 }
 
-/** One of each, and nobody who waits for or listens to any of it. */
+/**
+ * Opens one of each kind of long-lived SDK object, without awaiting any of them or listening for
+ * their errors.
+ */
 async function holdEverything(client: Client) {
   await client.create('/held');
   const session = await client.session({ timeoutMs: 2_000, graceMs: 1_000 });

@@ -1,4 +1,7 @@
-/** Goal: whoever asks any member learns how all calls went, counted exactly, though each caller tells only one. */
+/**
+ * Tests that any member returns exact call stats for the whole cluster, although each caller
+ * reports to only one member.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/split.js';
 import { type Calls, type Client, connect } from '../../../src/client/index.js';
@@ -16,7 +19,10 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-/** Each of them took so many milliseconds; those of a multiple of ten failed. */
+/**
+ * Reports one call per duration (in milliseconds) through `endpoint`. Calls whose duration is a
+ * multiple of 10 are reported as failed.
+ */
 async function callFrom(endpoint: string, durations: readonly number[]): Promise<void> {
   const caller = connect(endpoint, { tls: false, learnMembers: false });
   const web = await caller.discover('web').ready({ min: 2 });

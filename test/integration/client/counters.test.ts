@@ -1,4 +1,4 @@
-/** Goal: what docs/guides/locks.md says of barriers and counters. */
+/** Tests the barrier and counter recipes described in docs/guides/locks.md. */
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 

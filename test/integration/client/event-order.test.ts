@@ -1,4 +1,7 @@
-/** No answer shows a revision before the events up to it were told, also after a move to another member. */
+/**
+ * Tests that the client never returns a response at a revision before it has delivered all watch
+ * events up to that revision, including after failover to another member.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, WatchEvent } from '../../../src/client/index.js';
@@ -58,7 +61,10 @@ describe('on the way to another member', () => {
 });
 
 describe('a watch that a member turned away, and that goes on from a revision', () => {
-  /** Told of what there was at the first member; the second one is next. */
+  /**
+   * Starts a watch that receives its snapshot from member A. The client fails over to member B
+   * next.
+   */
   async function begin(session: { isLazy: boolean }) {
     const given = setUp({ session: { timeoutMs: 10_000, graceMs: 0, ...session } });
     const { cluster, time, tree } = given;
@@ -117,7 +123,7 @@ describe('a watch that a member turned away, and that goes on from a revision', 
     }
     const sent = second.frames.flatMap(({ operations = [] }) => operations);
     expect(sent.filter(({ watch }) => watch !== undefined).length).toBeLessThan(8);
-    // The first was asked for twice, and applied once.
+    // The first write was sent twice but applied only once.
     expect(sent.filter(({ set, seq }) => set !== undefined && seq === 1)).toHaveLength(2);
     expect(cluster.applied).toEqual([
       '/s/a=1',
@@ -128,10 +134,10 @@ describe('a watch that a member turned away, and that goes on from a revision', 
 
 class Along {
   reads = 0;
-  /** What was shown before it was told. */
+  /** Revisions that a read returned before the watch had delivered their events. */
   readonly early: number[] = [];
 
-  /** Reads as fast as it can until it is over. */
+  /** Reads in a tight loop until the signal aborts. */
   async run(client: Client, told: () => number, signal: AbortSignal): Promise<void> {
     for (let i = 0; !signal.aborted; i++) {
       const consistency = i % 2 === 0 ? 'session' : 'linearizable';

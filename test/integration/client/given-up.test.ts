@@ -1,4 +1,4 @@
-/** Connections that are given up while they are being made, at whatever moment of it, leave nothing open. */
+/** Tests that a connection abandoned at any stage of its setup leaves no socket open. */
 import { createServer, type Http2Session } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,7 +9,9 @@ import { until } from '../../support/drill.js';
 
 const IGNORED = { onFrame: () => undefined, onDrain: () => undefined, onEnd: () => undefined };
 
-/** As many as it ever had, and those that are open. */
+/**
+ * Starts an HTTP/2 server that tracks its open sessions and counts all sessions it has accepted.
+ */
 async function startServer() {
   const open = new Set<Http2Session>();
   let count = 0;
@@ -28,7 +30,7 @@ async function startServer() {
   return { endpoint, open, made: () => count };
 }
 
-/** Turns of the event loop. */
+/** Waits for `count` event-loop iterations. */
 async function turns(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,4 +1,7 @@
-/** A thousand of each thing that comes and goes leave no listener, no timer and nothing that grows. */
+/**
+ * Tests that opening and closing each kind of SDK object 1,000 times leaks no listeners, timers or
+ * other resources.
+ */
 import { getEventListeners } from 'node:events';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
@@ -6,7 +9,10 @@ import { startTestCluster, type TestCluster } from '../../../src/testing/index.j
 
 const CYCLES = 1_000;
 const AT_ONCE = 50;
-/** What comes and goes by itself: the member's own timers, sockets that are being closed. */
+/**
+ * Allowed variation in the number of active resources, caused by the member's own timers and by
+ * sockets that are still closing.
+ */
 const NOISE = 20;
 
 let cluster: TestCluster;

@@ -1,11 +1,14 @@
-/** A registered server that gets SIGTERM: its callers lose nothing, and it waits for nobody who only stays. */
+/**
+ * Tests graceful shutdown of a registered server on SIGTERM: callers lose no requests, and the
+ * server does not wait for connections that are merely kept alive.
+ */
 import { once } from 'node:events';
 import { Agent, createServer, get, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 
-/** One answer over a connection that the agent keeps. */
+/** Sends one request over the agent's keep-alive connection and reads the response. */
 async function ask(agent: Agent, port: number): Promise<IncomingMessage> {
   const [response] = (await once(get({ agent, port, host: '127.0.0.1' }), 'response')) as [
     IncomingMessage,

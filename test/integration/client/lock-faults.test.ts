@@ -1,4 +1,7 @@
-/** One lock under faults of the cluster: whoever holds it, nobody else does, and the resource sees tokens rise. */
+/**
+ * Tests one lock under cluster faults. The lock never has two holders, and the protected resource
+ * sees increasing fencing tokens.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { createLock } from '../../../src/client/recipes/lock.js';
 import { startTestCluster } from '../../../src/testing/index.js';

@@ -1,4 +1,6 @@
-/** Locks on a real cluster: one holder at a time, in the order of coming, and nothing left behind. */
+/**
+ * Tests locks on a real cluster: mutual exclusion, FIFO order, and no leftover nodes or sessions.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { systemEntropy } from '../../../src/client/core/random.js';
@@ -32,7 +34,7 @@ function client(options = {}): Client {
 
 const fresh = (): string => `/locks/${paths++}`;
 
-/** A client that reaches one member through a proxy, and knows no other. */
+/** Connects a client to a single member through a proxy, with member discovery disabled. */
 async function behindProxy(name: string) {
   const { endpoint } = cluster.members.find((member) => member.name === name)!;
   const proxy = await FaultProxy.start({ target: endpoint });
@@ -370,7 +372,10 @@ describe('a holder', () => {
   });
 });
 
-/** When the loss was told. */
+/**
+ * Returns a function that gives the time at which the lock's signal aborted, or infinity if it has
+ * not.
+ */
 function momentOf({ signal }: HeldLock): () => number {
   let atMs = Number.POSITIVE_INFINITY;
   signal.addEventListener('abort', () => {

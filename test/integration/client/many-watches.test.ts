@@ -1,4 +1,7 @@
-/** Many watches of one client: they begin in as many frames as a member takes. */
+/**
+ * Tests that a client with many watches splits the watch requests across frames that fit the
+ * member's size limit.
+ */
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 

@@ -1,4 +1,7 @@
-/** Who waits for something while no member answers is told that, not that the thing is missing. */
+/**
+ * Tests that a wait that times out while no member is reachable reports the connection failure, not
+ * that the awaited resource is missing.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { errorWith } from '../../support/errors.js';

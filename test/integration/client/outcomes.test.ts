@@ -1,4 +1,7 @@
-/** `not-applied` is certain: it is said of nothing that may have been applied, or may yet be. */
+/**
+ * Tests that the `not-applied` outcome is reliable: the client never reports it for a write that
+ * may have been applied or may still be applied.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/types.js';
@@ -33,7 +36,8 @@ describe('A change that was sent to a member that hangs', () => {
   ])('ends by its deadline, unknown: %s', async (_what, act) => {
     await client.ready();
     const call = whilePaused(() => act(200));
-    // These timers are as late as the client's. After a stall the client first reads what has come, so the wait has two steps.
+    // A stall delays these timers as much as the client's. After a stall the client first reads
+    // pending responses, so wait in two steps to give it time for that.
     const tooLate = sleep(350).then(() => sleep(50));
     await expect(Promise.race([call, tooLate])).rejects.toMatchObject({ outcome: 'unknown' });
   });
@@ -41,7 +45,7 @@ describe('A change that was sent to a member that hangs', () => {
   test('stays unknown when another attempt finds nothing left to do', async () => {
     const mine = await client.register('web', PLACE, { id: 'gone' });
     const call = client.deregister('web', 'gone');
-    // Sent, and answered on a connection that nobody reads any more.
+    // Let the request be sent. Its response then goes to a connection that is no longer read.
     await new Promise((resolve) => setImmediate(resolve));
     await cluster.restart('r1');
     const ended = await call.then(

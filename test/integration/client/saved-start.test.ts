@@ -1,4 +1,7 @@
-/** A client with saved lists, from the outside: what it leaves on disk, and how the next one starts. */
+/**
+ * Black-box tests of the client's disk cache: what a client writes to disk, and how the next client
+ * starts from it.
+ */
 import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { CacheFileStore } from '../../../src/client/discovery/disk-cache.js';
@@ -8,7 +11,7 @@ import { CACHE_KEY, createCacheDir } from '../../support/client/saved-setup.js';
 import { until } from '../../support/drill.js';
 import { errorWith } from '../../support/errors.js';
 
-/** Nobody listens there. */
+/** An address where nothing listens. */
 const NOWHERE = '127.0.0.1:1';
 
 let cluster: TestCluster;
@@ -25,7 +28,7 @@ function client(endpoints: string | readonly string[], options: ClientOptions) {
   return made;
 }
 
-/** Two instances and the settings of a service, as a client that has closed left them. */
+/** Runs and closes a client, leaving two instances and the service settings in the disk cache. */
 async function leave(cacheDir: string): Promise<void> {
   const caller = client(cluster.endpoints, { cacheDir });
   const targets = [1, 2].map((port) => caller.register('s', { port }, { id: `i${port}` }));

@@ -1,4 +1,7 @@
-/** A registration that lives with no session: what of it stays when its caller was told nothing. */
+/**
+ * Tests static registrations, which have no session, and what remains of one when the caller gets
+ * no response.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { until } from '../../support/drill.js';
@@ -30,7 +33,8 @@ test('it is taken back when its caller was told that the outcome is unknown', as
   const registering = client.register('s', { port: 1 }, { ...STATIC, timeoutMs: 200 });
   await expect(registering).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
   resume();
-  // By then whatever was sent has been applied: it went before on the same stream.
+  // When this write returns, the registration has been applied too, because it was sent earlier on
+  // the same stream.
   await client.set('/warm', 'x');
   await client.close();
   expect(await idsOf(other)).toEqual([]);
@@ -58,7 +62,8 @@ test('closing it says so when it could not be removed, and can be done again', a
   const { cluster, client, other } = await setUp();
   const registration = await client.register('s', { port: 1 }, STATIC);
   const resume = pauseAll(cluster);
-  // Longer than a member may be silent, and than leaving waits for one that holds a session.
+  // The pause outlasts both the member inactivity timeout and the time that deregistration waits
+  // for a session-backed registration.
   await expect(registration.close()).rejects.toMatchObject({ retryable: true });
   expect(registration.state).toBe('REGISTERED');
   expect(registration.signal.aborted).toBe(false);

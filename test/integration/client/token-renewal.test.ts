@@ -1,6 +1,7 @@
 /**
- * A server with a token that is renewed in place, as Kubernetes does it for service accounts: its streams end with the old
- * one, and neither its session, nor its registration, nor a write notices.
+ * Tests a server whose token file is renewed in place, as Kubernetes does for service accounts. Its
+ * streams close when the old token expires, but its session, its registration and its writes are
+ * unaffected.
  */
 import { mkdir, mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -12,7 +13,7 @@ import type { Client, Session } from '../../../src/client/types.js';
 import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 
-/** What members allow for clocks that differ. */
+/** Clock skew, in seconds, that members tolerate when they check token expiry. */
 const LEEWAY_S = 30;
 
 let harness: Harness;
@@ -39,7 +40,10 @@ afterAll(async () => {
   await Promise.all([harness.stop(), issuer.stop(), rm(folder, { recursive: true })]);
 });
 
-/** As a projected volume: `token` leads through a link that is replaced. Ends so many seconds from now. */
+/**
+ * Writes a token the way a Kubernetes projected volume does: `token` resolves through a symlink
+ * that is swapped. The token expires `seconds` from now.
+ */
 async function project(version: string, seconds: number): Promise<string> {
   const exp = Math.floor(Date.now() / 1000) + seconds - LEEWAY_S;
   const token = await issuer.sign({ sub: 'system:serviceaccount:prod:web', exp });
@@ -50,7 +54,7 @@ async function project(version: string, seconds: number): Promise<string> {
   return token;
 }
 
-/** Until told to stop; answers how many. */
+/** Writes repeatedly until `stop` aborts, and returns the number of writes. */
 async function write(session: Session, path: string, stop: AbortSignal): Promise<number> {
   let count = 0;
   for (; !stop.aborted; count++) await session.set(path, String(count));

@@ -1,4 +1,7 @@
-/** Clients of a cluster that enforces its rules: with a token, without, and with one that is worth nothing any more. */
+/**
+ * Tests clients of a cluster that enforces RBAC: with a valid token, without a token, and with a
+ * token that is no longer valid.
+ */
 import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -100,7 +103,7 @@ test('a new token in the file is taken without a new client', async () => {
     await withToken({}, async (client) => {
       await client.services();
       const next = await admin.admin.access.createToken('next', { roles: ['admin'] });
-      // Half written: the former one is shown meanwhile.
+      // While the file is only partly written, the client keeps presenting the previous token.
       await writeFile(file, '');
       await client.services();
       await writeFile(`${file}.new`, `${next}\n`);
@@ -121,7 +124,8 @@ test('a server whose token has ended is back on the roll with the next one', asy
   const count = async () => (await admin.instances('web')).instances.length;
   await access.remove('token', 'server1', { allowDeregistrations: true });
   await expect.poll(count, { timeout: WAIT_TIMEOUT_MS }).toBe(0);
-  // The roll knows at once, the client once its session is over.
+  // The instance is deregistered immediately, but the client notices only when its session times
+  // out.
   await expect.poll(() => registration.state, { timeout: WAIT_TIMEOUT_MS }).toBe('REGISTERING');
   token = await access.createToken('server2', { roles: ['service'] });
   await expect.poll(count, { timeout: WAIT_TIMEOUT_MS }).toBe(1);
@@ -224,7 +228,7 @@ describe('A function that gives no token', () => {
       expect([...messages].join()).not.toContain('hidden');
       token = () => caller;
       await expect.poll(() => client.services().catch(() => undefined)).toBeDefined();
-      // A connection that lives needs no other token.
+      // An established connection does not need a new token.
       token = bad;
       await client.status();
       expect(said.flat()).toEqual(expect.arrayContaining([...messages]));

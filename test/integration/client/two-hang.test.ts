@@ -1,14 +1,19 @@
-/** Of three members one is well: whoever dials the other two first finds it within its time all the same. */
+/**
+ * Tests that when two of three members hang, a client that dials those two first still reaches the
+ * healthy member before its timeout.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 
-/** Enough for some of them to dial both others first. */
+/** Enough clients that some of them dial both hanging members first. */
 const CLIENTS = 20;
 
-/** The kernel takes connections for a process that hangs. */
+/**
+ * Simulates a hung process, for which the kernel still accepts connections. Returns its address.
+ */
 async function hung(): Promise<string> {
   const server = createServer((socket) => void socket.on('error', () => {})).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());

@@ -1,4 +1,7 @@
-/** Goal: a server is not taken for sick because whoever asks it stood still. Method: a thread that answers meanwhile. */
+/**
+ * Tests that a server is not considered unhealthy because the checking process stalled. A worker
+ * thread responds while the main thread is blocked.
+ */
 import { Worker } from 'node:worker_threads';
 import { expect, onTestFinished, test } from 'vitest';
 import { runCheckLoop } from '../../../src/lifecycle/check-loop.js';
@@ -13,7 +16,8 @@ test('an answer that came while the process stood still is no late one', async (
     new Promise<string>((resolve) => {
       server.once('message', resolve);
       server.postMessage('well');
-      // Behind the sockets and in front of the timers, as a busy process mostly is.
+      // Block after the I/O phase and before the timers phase, which is where a busy process
+      // usually stalls.
       setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000));
     });
   const over = new AbortController();

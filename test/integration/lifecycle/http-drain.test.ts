@@ -1,4 +1,7 @@
-/** An HTTP server that finishes: what is under way, what is on its way, and what only stays connected. */
+/**
+ * Tests draining an HTTP server: in-flight requests, requests still in transit, and idle
+ * connections.
+ */
 import { once } from 'node:events';
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
@@ -17,7 +20,10 @@ async function setUp(listener: RequestListener) {
   return { server, drain };
 }
 
-/** A connection, everything that came on it, and when it was closed. */
+/**
+ * Opens a connection. Returns the socket, the text received so far, and a promise that resolves
+ * with all text when the socket closes.
+ */
 async function open(server: Server) {
   const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
   await once(socket, 'connect');

@@ -1,4 +1,7 @@
-/** Goal: whoever loses a right loses what he had by it, at whatever door he came in, and has it back by himself. */
+/**
+ * Tests that a client that loses a permission also loses whatever it held through it, over any
+ * protocol, and recovers automatically when the permission is restored.
+ */
 import { createHash } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
@@ -22,7 +25,8 @@ async function setUp() {
   const user = `digest:web:${hash}`;
   await access.setRoles(user, ['web', 'caller']);
   await ann.admin.access.setMode('enforce');
-  // After a change of the rules whoever has not said who he is is sent away once.
+  // After an RBAC change, the member disconnects unauthenticated clients once. Wait for that to
+  // happen.
   const stranger = await ZooKeeperWireClient.begin(cluster.members[0]!.zookeeper);
   await ann.admin.access.setMode('enforce');
   await stranger.ended();

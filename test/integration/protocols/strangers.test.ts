@@ -1,6 +1,7 @@
 /**
- * Goal: whoever reaches a port and is nobody there takes nothing from others: no place, no memory, no time, and no names.
- * Method: real members that enforce their rules, floods of connections and calls, and rightful clients beside them.
+ * Tests that an unauthorized client that can reach a port cannot take connection slots, memory or
+ * time from other clients, and learns no names. Uses real members that enforce RBAC, with floods of
+ * connections and calls next to legitimate clients.
  */
 import { once } from 'node:events';
 import { type ClientHttp2Stream, connect as connectHttp2 } from 'node:http2';
@@ -48,7 +49,7 @@ function another(): Client {
   return client;
 }
 
-/** So many questions about the methods of the member, on a connection that reads no answer. */
+/** Sends the given number of gRPC reflection requests on a connection that reads no responses. */
 function askUnread(questions: number): ClientHttp2Stream {
   const session = connectHttp2(`http://${harness.address}`);
   onTestFinished(() => session.destroy());
@@ -103,7 +104,8 @@ describe('the port for clients', () => {
     await start();
     await enforce();
     const refused: unknown[] = [];
-    // Each connection has less than somebody known may leave unfinished.
+    // Each connection stays below the budget for incomplete requests that an authorized client
+    // would get.
     for (let i = 0; i < 2; i++) {
       const session = connectHttp2(`http://${harness.address}`, { maxSessionMemory: 1_000 });
       onTestFinished(() => session.destroy());
@@ -117,7 +119,7 @@ describe('the port for clients', () => {
         });
         call.on('error', () => {}).resume();
         call.on('response', (answer) => refused.push(answer['grpc-status']));
-        // All of a long request but its end.
+        // Send a large request except for its last bytes.
         call.write(Buffer.concat([Buffer.of(0, 0, 0x17, 0, 0), Buffer.alloc(0x160000)]));
       }
     }

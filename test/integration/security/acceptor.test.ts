@@ -1,4 +1,7 @@
-/** Goal: handshakes cost the member little, whoever begins them: one in a turn, in time, and none for those who have gone. */
+/**
+ * Tests that TLS handshakes stay cheap for the member, whichever client starts them: one per
+ * event-loop iteration, each with a timeout, and none for clients that have already given up.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -9,7 +12,7 @@ import { TestCredentialSource } from '../../support/transport/support.js';
 
 const failures: string[] = [];
 
-/** The port that it listens on. */
+/** Starts a TLS acceptor and returns its port. */
 async function open(
   terms: Partial<TlsAcceptorOptions>,
   take = (_: Socket, accept: () => void) => accept(),

@@ -1,7 +1,8 @@
 /**
- * Goal (F15): what no honest member would say moves no leader, no term and no entry: from strangers that know
- * the cluster's id, under a member's own id, and from a member that lost its mind. Method: three members on
- * real links, and a rogue on the peer port of each.
+ * Fault F15: messages that no correct member would send must not change the leader, the term or the
+ * log. They come from unknown peers that know the cluster ID, from a peer that uses the receiver's
+ * own member ID, and from a corrupted member. Uses three members on real links, with a rogue peer
+ * connecting to the peer port of each.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -51,7 +52,10 @@ const selfOf = (member: RunningMember) => member.service.status().self;
 const terms = () => members.map((member) => selfOf(member).term);
 const leaders = () => members.map((member) => member.service.status().leader);
 
-/** A change through the first member, acknowledged by a majority. */
+/**
+ * Writes through the first member. Resolves with 'outcome' once a majority acknowledges the write,
+ * or with 'failure'.
+ */
 function write(): Promise<string> {
   const create = { kind: 'create', path: '/n', nodeKind: 'persistent', sequential: true } as const;
   const body = encodeBody({ ...create, data: Buffer.alloc(1), ttlMs: 0, acl: [] });
@@ -74,7 +78,10 @@ interface Rogue {
   readonly messages: readonly PeerMessage[];
 }
 
-/** Speaks to a member's peer port and waits a little for how that ends; undefined: it was not sent away. */
+/**
+ * Sends the rogue's messages to a member's peer port and waits briefly. Returns the reason for the
+ * disconnect, or undefined if the connection stayed open.
+ */
 async function speak(address: string, rogue: Rogue): Promise<CloseReason | undefined> {
   const link = new RawLink(address);
   const history = { ...members[0]!.service.status().history, ...rogue.history };
@@ -88,7 +95,10 @@ async function speak(address: string, rogue: Rogue): Promise<CloseReason | undef
 const pause = (ms: number): Promise<undefined> =>
   new Promise((resolve) => setTimeout(() => resolve(undefined), ms));
 
-/** Everything that could move a term, a log or a session, as `from` would say it to `to`. */
+/**
+ * Builds every message that could change a term, a log or a session, with bogus values, as sent by
+ * `from` to `to`.
+ */
 function absurd(from: string, to: string, term: number): PeerMessage[] {
   const ends = { from: asMemberId(from), to: asMemberId(to), term: asTerm(term) };
   const far = asIndex(2 ** 50);

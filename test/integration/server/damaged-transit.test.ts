@@ -1,6 +1,7 @@
 /**
- * Goal: a state that is damaged on its way to a member which lags is never taken for one: the transfer fails,
- * says so, and is made again. Method: three members on real disks, bytes flipped in their connections.
+ * Tests that a lagging member never installs a snapshot that was corrupted in transit: the transfer
+ * fails, is logged and is retried. Uses three members on real disks, with bytes flipped in their
+ * connections.
  */
 import { afterEach, expect, test } from 'vitest';
 import { startMember } from '../../../src/server/main.js';
@@ -16,7 +17,10 @@ import {
 
 const NODES = 150;
 const NODE_BYTES = 8_000;
-/** Several in each transfer, and rarely any in the few bytes that begin a connection. */
+/**
+ * Interval between flipped bytes. It gives several flips per transfer, and rarely one in a
+ * connection's handshake.
+ */
 const FLIP_BYTES = 400_000;
 
 const cleanups: (() => Promise<unknown>)[] = [];

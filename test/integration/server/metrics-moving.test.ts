@@ -1,6 +1,7 @@
 /**
- * Goal: every metric of a member moves when what it speaks of moves. Method: three real members live through
- * a day in seconds; each is scraped after each part of it, and what never changed is named.
+ * Tests that every member metric changes when the quantity that it measures changes. Three real
+ * members run through a day's worth of activity in seconds and are scraped after each phase. The
+ * test lists the metrics that never changed.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -22,7 +23,7 @@ import { create, register, remove, secretHash, set } from '../../support/state/d
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
 const MIB = 1024 * 1024;
 const MAX_CONNECTIONS = 2;
-/** They say what may be, and are as they were given. */
+/** Limits and info metrics, whose values come from the configuration and never change. */
 const CONSTANT = new Set([
   'rollcall_resource_limit',
   'rollcall_build_info',
@@ -35,8 +36,9 @@ const CONSTANT = new Set([
   'rollcall_disk_total_bytes',
 ]);
 /**
- * `comparison.test.ts`, `disk-health.test.ts`, `metrics.test.ts` and the tests of a door that counts move what they
- * read; others use this disk too.
+ * Metrics that are tested in `comparison.test.ts`, `disk-health.test.ts`, `metrics.test.ts` or the
+ * tests of the protocol adapter that counts them. Free disk space is excluded because other
+ * processes use this disk too.
  */
 const ELSEWHERE = new Set([
   'rollcall_listener_connections',
@@ -59,7 +61,7 @@ afterAll(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** One connection of a client, from inside. */
+/** A client connection attached directly to a member, bypassing the network. */
 class Caller {
   readonly deliveries: Delivery[] = [];
   unsent = 0;
@@ -104,7 +106,10 @@ class Caller {
     return delivery.outcome.session;
   }
 
-  /** Its kernel takes again: it is shown what it missed. */
+  /**
+   * Simulates the send buffer draining, and waits for the resync snapshot that replaces the missed
+   * events.
+   */
   async drain(): Promise<void> {
     this.unsent = 0;
     this.#attachment.drained();
@@ -117,7 +122,7 @@ class Caller {
   }
 }
 
-/** Every series of every member, with the values it has had. */
+/** Records the values that each series has had on each member. */
 class Book {
   readonly values = new Map<string, Set<number>>();
   readonly #all: readonly RunningMember[];
@@ -137,7 +142,7 @@ class Book {
       }
   }
 
-  /** The highest value that any member has shown. */
+  /** Returns the highest value of the metric that was scraped from any member. */
   highest(name: string): number {
     const all = [...this.values].filter(([series]) => series.slice(2).startsWith(name));
     return Math.max(...all.flatMap(([, values]) => [...values]));
@@ -185,7 +190,7 @@ async function start(): Promise<RunningMember[]> {
   return members;
 }
 
-/** A client with a connection of its own. */
+/** Creates a client with its own connection. */
 function dial(member: RunningMember): Client {
   const options = { 'grpc.use_local_subchannel_pool': 1, 'grpc.enable_retries': 0 };
   const client = new Client(
@@ -207,7 +212,9 @@ function call(client: Client, metadata = new Metadata()): Promise<void> {
   );
 }
 
-/** Ends by each cause, of sessions that nobody touches. */
+/**
+ * Opens three sessions without heartbeats, which end by timeout, by grace period and by revocation.
+ */
 async function endSessions(follower: RunningMember): Promise<void> {
   await new Caller(follower).open(1);
   const dropped = new Caller(follower);
@@ -223,7 +230,7 @@ function expecting(instances: number): CommandBody {
   return { kind: 'setSettings', service: 'web', data, version: -1, actor: '', reason: '' };
 }
 
-/** How calls went, once believed and once not. */
+/** Sends two call reports: one that is accepted, and one for an unknown service that is ignored. */
 function report(caller: Caller): void {
   const times = new CallTimes();
   times.add(3, false);
@@ -233,7 +240,10 @@ function report(caller: Caller): void {
   caller.submit({ type: 'calls', services: [{ service: 'nobody', instances }] });
 }
 
-/** A live watch, and one whose connection is full while more happens than the history holds. */
+/**
+ * Starts a live watcher and a slow one, whose send buffer stays full for more writes than the event
+ * history retains. Returns the slow one.
+ */
 async function watch(member: RunningMember, writer: Caller): Promise<Caller> {
   const watcher = new Caller(member);
   const slow = new Caller(member);
@@ -273,7 +283,7 @@ test('every metric moves with what it speaks of', async () => {
   const big = { kind: 'set', path: '/a', data: new Uint8Array(MIB), version: -1 } as const;
   for (let i = 0; i < 9; i++) {
     await writer.do(big, big, big, big);
-    // Each checkpoint takes the older files of the log away.
+    // Scrape after every batch, because each checkpoint deletes the older log segments.
     await book.scrape(members);
   }
   await writer.do(...Array.from({ length: 300 }, (_, i) => set('/a', `${i}`)));
@@ -297,14 +307,14 @@ test('every metric moves with what it speaks of', async () => {
   expect(book.highest('rollcall_watches_lagging')).toBeGreaterThan(0);
   expect(book.highest('rollcall_raft_log_segments')).toBeGreaterThan(1);
 
-  // Another leads, and the one that is gone falls behind.
+  // Stop the leader, so that another member takes over and the stopped one falls behind.
   await leader.close();
   for (const text of ['without one', 'and again']) {
     await writer.do(set('/a', text));
     await book.scrape([follower!, other!]);
   }
   await other!.close();
-  // Alone, it serves nobody: what is asked of it waits.
+  // Without a quorum the remaining member cannot serve requests, so they stay pending.
   writer.write(set('/a', 'without a majority'));
   const query = { type: 'get', path: '/a' } as const;
   const reader = new Caller(follower!);

@@ -1,6 +1,7 @@
 /**
- * Goal: a member that starts at another address is found there, even where its vote is needed to decide anything.
- * Method: of three real members one is down, and one comes back on another port.
+ * Tests that the cluster finds a member that restarts at a new address, even when a quorum depends
+ * on that member's vote. Of three real members, one is down and another restarts on a different
+ * port.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { startMember } from '../../../src/server/main.js';

@@ -1,6 +1,7 @@
 /**
- * Goal: nobody makes a second cluster beside one that lives, whatever its members look like from an old disk. Method: the
- * folder of a member, and at the addresses of its voters whoever may be there on a bad night.
+ * Tests that disaster recovery never creates a second cluster next to a live one, however outdated
+ * the member list in the old data directory is. Uses one member's data directory, with different
+ * kinds of process listening at its voters' addresses.
  */
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -21,7 +22,7 @@ import { CLUSTER, MEMBER, storeMember } from '../../support/storage/stored-membe
 import { createSecretAuthenticator, silentLogger } from '../../support/transport/support.js';
 
 let folder: string;
-/** Of r1 to r5; the folder knows of three. */
+/** Peer addresses of r1 to r5. The data directory knows only the first three. */
 let addresses: string[];
 
 beforeEach(async () => {
@@ -44,7 +45,7 @@ const recover = (more: object = {}) =>
     ...more,
   });
 
-/** A member that runs at the address of that number. */
+/** Starts a member's peer transport at the address with the given 1-based number. */
 async function live(number: number, id: string, authenticator?: PeerAuthenticator): Promise<void> {
   const self = { id: asMemberId(id), name: `r${number}` };
   const listen = addresses[number - 1]!;
@@ -100,7 +101,7 @@ test('one of a minority that wants a proof is told from a living cluster by who 
   const trust = { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('s'.repeat(32))) };
   const { answering } = await recover({ trust, isDryRun: true });
   expect(answering.map(({ name }) => name)).toEqual(['r2']);
-  // It may hold more than the folders.
+  // The running member may have more data than the given data directories.
   await expect(recover({ trust })).rejects.toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: QUORUM_AT_RISK: r2 is still running: stop it and specify its data directory too, because it may have newer data]`,
   );

@@ -1,6 +1,7 @@
 /**
- * Goal: a lost majority costs what only the lost disks held, and nothing else; and nobody gets there by mistake.
- * Method: real members on real disks, stopped one after the other, and recovered from what they leave.
+ * Tests that recovering from a lost majority loses only the data that existed solely on the lost
+ * disks, and that recovery cannot be run by mistake. Real members on real disks are stopped one at
+ * a time and recovered from their data directories.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -52,7 +53,7 @@ async function stop(name: string): Promise<void> {
   cluster.running.delete(name);
 }
 
-/** Of all files but the lock's, with their names. */
+/** Returns a hash of the names and contents of all files in the directory, except lock files. */
 function fingerprint(directory: string): string {
   const hash = createHash('sha256');
   for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()) {
@@ -63,7 +64,7 @@ function fingerprint(directory: string): string {
   return hash.digest('hex');
 }
 
-/** r3 stops first and lacks the end; r1 and r2 are closed last. */
+/** Stops r3 first, so that it lacks the end of the log. The tests stop r1 and r2 later. */
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
   ends.push(async () => rmSync(folder, { recursive: true }));
@@ -138,7 +139,8 @@ test('the furthest log goes on as a cluster of one, and who comes back from befo
     true,
   ]);
 
-  // Nobody recovers a second time beside it, from what is left of the former history.
+  // A second recovery from a data directory of the previous epoch is rejected while the recovered
+  // member runs.
   await expect(recover([dataOf('r3')], 'again')).rejects.toThrow(
     errorWith('WRONG_CLUSTER', 'r1', 'generation 2'),
   );
@@ -153,7 +155,10 @@ test('the furthest log goes on as a cluster of one, and who comes back from befo
   });
 });
 
-/** A folder as a member of another cluster left it: 30 nodes, and a checkpoint of the first 20. */
+/**
+ * Creates a data directory as a member of another cluster left it: 30 nodes, with a checkpoint of
+ * the first 20.
+ */
 async function leftBehind(name: string): Promise<string> {
   const directory = join(folder, name);
   await storeMember(await openStorage(directory), { trim: false });
@@ -184,7 +189,7 @@ test('a damaged state is made again from the log, and a damaged log leaves the s
   truncateSync(file, readFileSync(file).findLastIndex((byte) => byte !== 0) + 1);
   harm(file);
 
-  // As root for a member that runs as somebody else.
+  // Covers running the recovery as root for a member that runs as another user.
   const isRoot = process.getuid?.() === 0;
   if (isRoot) chownSync(lostState, 1234, 1234);
   expect((await recover([lostState], 'from-log')).taken.last.index).toBe(30);

@@ -1,6 +1,7 @@
 /**
- * Goal: members that serve a history which has ended stop, for good, once a member of the later one has told them.
- * Method: of three members one comes back as if the cluster had been recovered from it alone.
+ * Tests that members of a superseded cluster epoch stop permanently once a member of the newer
+ * epoch contacts them. One of three members restarts as if the cluster had been recovered from it
+ * alone.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -16,7 +17,7 @@ const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
 
 type Member = Awaited<ReturnType<typeof startMember>>;
 
-/** Three founders, and how each is started. */
+/** Starts three initial members. Returns them along with helpers to configure and restart each. */
 async function found() {
   const folder = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
   onTestFinished(() => rm(folder, { recursive: true, force: true }));
@@ -55,7 +56,8 @@ test('a later generation ends the members of the earlier one, restarts included'
     expect(await member.failed).toMatchObject({ code: 'REMOVED' });
   expect(recovered.service.status()).toMatchObject({ history, isQuarantined: false });
 
-  // What it holds may be all that is left of something: it stays as it is.
+  // A superseded member's data may be the only remaining copy of some writes, so it must be left
+  // intact.
   await recovered.close();
   await first.close();
   await expect(start(config(0))).rejects.toMatchObject({ code: 'REMOVED' });

@@ -1,6 +1,7 @@
 /**
- * Goal: members that take each other's addresses find each other, as after a power cut when machines are given their addresses
- * anew. Method: real members are closed, and start again with their ports dealt out otherwise.
+ * Tests that members find each other after taking over each other's addresses, as can happen when
+ * machines get new addresses after a power outage. Real members are stopped and restarted with
+ * their ports reassigned.
  */
 import { onTestFinished, test } from 'vitest';
 import { startMember } from '../../../src/server/main.js';
@@ -38,7 +39,10 @@ test(
   PATIENCE,
 );
 
-/** `to`: for r1, r2 and r3, whose place it takes; undefined: it stays down. */
+/**
+ * `to` gives, for r1, r2 and r3, the index of the member whose address it takes. Undefined means
+ * that the member stays down.
+ */
 test.each([
   { what: 'two swap', to: [1, 0, 2] },
   { what: 'two swap while the third is down', to: [1, 0, undefined] },
@@ -71,7 +75,8 @@ test.each([
       ),
     );
     await write(started[0]!, '/after');
-    // The cluster knows it from then on, so that whoever starts later finds them.
+    // The new addresses are stored in the cluster configuration, so that members that start later
+    // can find them.
     const wanted = new Map(to.map((place, i) => [`r${i + 1}`, places[place ?? i]!]));
     await until(() =>
       started.every((member) =>

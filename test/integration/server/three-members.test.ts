@@ -1,6 +1,7 @@
 /**
- * Goal: three members on real disks and real links found a cluster, elect a leader and apply what enters at
- * any of them; one may stop and come back. Method: three `startMember` in this process, without doors.
+ * Tests that three members with real disks and real peer links bootstrap a cluster, elect a leader
+ * and apply writes submitted to any of them, and that one can stop and rejoin. Calls `startMember`
+ * three times in this process, without client listeners.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -45,7 +46,8 @@ test('more than one frame of changes that arrive at a follower at once', async (
   await write(members[0]!, '/before');
   const follower = members.find(({ service }) => service.status().self.role !== 'leader')!;
   const paths = ['/a', '/b', '/c', '/d', '/e', '/f'];
-  // Each comes from another address: the large changes of one holder go to the leader one after the other.
+  // Each write comes from a different address, because large writes with the same quota key are
+  // forwarded one at a time.
   const outcomes = await Promise.all(
     paths.map((path, i) => write(follower, path, 1024 * 1024, [`ip:10.0.0.${i + 1}`])),
   );

@@ -1,6 +1,7 @@
 /**
- * Goal: a member whose disk was damaged comes back by itself, and what it has forgotten never counts.
- * Method: whole clusters in virtual time, with bits flipped in the logs and states of members that are down.
+ * Tests that a member with a damaged disk recovers by itself, and that data it has lost is never
+ * counted towards a quorum. Runs whole clusters in virtual time, flipping bits in the logs and
+ * states of stopped members.
  */
 import { expect, test } from 'vitest';
 import {
@@ -16,7 +17,9 @@ import { SeededRandom } from '../../sim/world.js';
 import { redact } from '../../support/redact.js';
 
 const SEEDS = Number(process.env.SIM_DAMAGE_SEEDS ?? 6);
-/** Checkpoints often, so that the leader's log does not reach back. */
+/**
+ * Checkpoints frequently, so that the leader's log is compacted past a lagging member's position.
+ */
 const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
 
 const roleOf = (sim: SimMember) => sim.member?.core.status().role;
@@ -35,7 +38,10 @@ async function damagedFollower(
   return { cluster, sim };
 }
 
-/** It must vote: the other follower is down, and the leader goes. */
+/**
+ * Forces an election that needs the vote of `sim`: the other follower restarts and the leader
+ * stops.
+ */
 async function leadsOrVotes(cluster: DamagedCluster, sim: SimMember): Promise<void> {
   const leader = cluster.leader!;
   const other = cluster.members.find((one) => one !== leader && one !== sim)!;

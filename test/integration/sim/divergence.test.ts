@@ -1,7 +1,8 @@
 /**
- * Goal: a member whose state is wrong though every checksum fits is found by the others' digests, soon, whatever
- * part it plays, and refilled; and while nobody can say who is right nothing is served. Method: whole
- * clusters in virtual time, one row of a stored state changed together with its digest.
+ * Tests that a member whose state has diverged despite valid checksums is soon detected by digest
+ * comparison and resynced, whatever its Raft role. While no majority can decide which state is
+ * correct, nothing is served. Runs whole clusters in virtual time, changing one row of a stored
+ * state along with its digest.
  */
 import { expect, test } from 'vitest';
 import { DamagedCluster, filesOf } from '../../sim/damage.js';
@@ -10,7 +11,7 @@ import { SeededRandom } from '../../sim/world.js';
 
 const SEEDS = Number(process.env.SIM_DIVERGENCE_SEEDS ?? 8);
 const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
-/** From its start to its end as one that is wrong. */
+/** Maximum time from the start of a diverged member until it is fenced. */
 const FOUND_WITHIN_MS = 3_000;
 
 async function founded(seed: number): Promise<DamagedCluster> {
@@ -83,7 +84,8 @@ test('two that differ hand their states to nobody, until an operator takes the w
     const isSplit = (sim: SimMember) => sim.member?.core.parts.integrity.divergence !== undefined;
     await cluster.until('both know', () => isSplit(wrong) && isSplit(right));
     await cluster.pass(10_000);
-    // Its log was cut off, and nobody gives it the rest.
+    // The log entries that the lagging member needs were compacted, and neither member sends it a
+    // snapshot.
     expect(behind.member!.core.tree.revision).toBeLessThan(right.member!.core.tree.revision - 50);
     for (const one of [wrong, right]) one.stop('kill');
     right.start();

@@ -1,4 +1,7 @@
-/** Goal: what once broke a promise stays mended. Method: the seeds of `seeds.txt`, as in `sim.test.ts`. */
+/**
+ * Regression test: replays the seeds in `seeds.txt`, each of which once violated a guarantee, in
+ * the same way as `sim.test.ts`.
+ */
 import { testSeeds } from '../../sim/range.js';
 import { knownSeeds } from '../../sim/seeds.js';
 

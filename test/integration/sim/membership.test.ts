@@ -1,6 +1,7 @@
 /**
- * Goal: members come and go while others fail, and nothing that was acknowledged is lost: one leader a term, equal states,
- * three voters in the end. Method: whole members in virtual time, whose disks are lost one after the other.
+ * Tests membership changes under concurrent failures. No acknowledged write is lost, each term has
+ * one leader, the states stay equal, and three voters remain at the end. Runs whole members in
+ * virtual time and loses their disks one at a time.
  */
 import { describe, expect, test } from 'vitest';
 import type { MembershipRequest, MembershipResponse } from '../../../src/model/membership.js';
@@ -17,7 +18,10 @@ function ask(
   at.member?.changeMembers(request, 2_000, told);
 }
 
-/** As a newcomer's process does: of anybody, again and again. Answers whether it is settled. */
+/**
+ * Sends join requests to random members repeatedly, as a joining member's process does. Returns a
+ * function that reports whether the join is complete.
+ */
 function join(cluster: DamagedCluster, { id, name }: SimMember): () => boolean {
   let isSettled = false;
   const member = { id, name, peerAddress: `${name}:1` };
@@ -36,7 +40,7 @@ function join(cluster: DamagedCluster, { id, name }: SimMember): () => boolean {
   return () => isSettled;
 }
 
-/** An operator's, until it is done. */
+/** Retries an operator's membership request at the leader until it succeeds. */
 async function act(
   cluster: DamagedCluster,
   action: 'promote' | 'remove' | 'transfer-leader',
@@ -59,7 +63,10 @@ function votersOf(cluster: DamagedCluster): string[] {
   return voters.map(({ name, id }) => `${name} ${id}`).sort();
 }
 
-/** One more trouble while a newcomer learns. The third is cut off from both: nobody leads for a while. */
+/**
+ * Crashes or partitions one more member while a joining member catches up. Partitioning one of the
+ * two remaining voters leaves the cluster without a leader for a while.
+ */
 function disturb(cluster: DamagedCluster, newcomer: SimMember): void {
   const { world, network } = cluster;
   const random = world.random;
@@ -122,7 +129,8 @@ test('a voter that was away when a member joined follows it, and votes for it (R
   await cluster.write(20);
   await act(cluster, 'transfer-leader', 'r1');
   await cluster.until('r1 leads', () => cluster.leader === r1);
-  // Three of the four must agree, and r4 alone may lead: nobody else is up to date and well.
+  // An election needs three of the four votes, and only r4 can win: no other member is both up to
+  // date and healthy.
   r1.stop('kill');
   r2.member!.core.parts.leadership.setDiskHealth('sick');
   away.start();

@@ -1,7 +1,8 @@
 /**
- * Goal: a live server stays registered through a loss of the quorum, however long (contract S18).
- * Method: the shipped SDK and the production gRPC handlers in virtual time. There are fewer servers
- * than it takes to cancel all graces (contract G3), which would hide a grace that began by mistake.
+ * Tests that a live server stays registered through a loss of quorum of any length (contract S18).
+ * Runs the production SDK and gRPC handlers in virtual time. The number of servers stays below the
+ * mass-disconnect threshold that cancels all grace periods (contract G3), because that would hide a
+ * grace period started by mistake.
  */
 import { expect, test } from 'vitest';
 import { MASS_DISCONNECT_SESSIONS_MIN } from '../../../src/model/limits.js';
@@ -22,7 +23,10 @@ const CALM = {
   linksDiffer: false,
 };
 const SERVERS = MASS_DISCONNECT_SESSIONS_MIN - 8;
-/** As on a busy machine: what a client does when the quorum returns reaches a confirmed member. */
+/**
+ * Simulates a busy machine, so that a client's requests after the outage reach a member that has
+ * already confirmed its quorum.
+ */
 const CLIENT_DELAY_MS_MAX = 150;
 
 interface Outage {

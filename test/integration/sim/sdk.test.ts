@@ -1,7 +1,8 @@
 /**
- * Goal: programs that use the SDK as it is shipped, over the production gRPC door, work in virtual time: quickly
- * while all is well, and on through the death of a leader. Method: two of each kind over a cluster without other
- * faults, judged by the checkers; and twice the same seed.
+ * Tests that programs using the production SDK and gRPC adapter work in virtual time: with low
+ * latency while the cluster is healthy, and through the death of a leader. Runs two programs of
+ * each kind against a cluster with no other faults, validates the run with the checkers, and runs
+ * one seed twice to check determinism.
  */
 import { expect, test } from 'vitest';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
@@ -63,7 +64,7 @@ class CalmRun {
     for (const program of this.programs) program.start();
   }
 
-  /** Answers all that must not be. */
+  /** Drains the programs, runs the final checks and returns all violations. */
   async end(): Promise<readonly string[]> {
     for (const program of this.programs) program.drain();
     await this.pass(1_500);
@@ -77,7 +78,7 @@ class CalmRun {
     ];
   }
 
-  /** Calls that ended otherwise than well, and the longest that one took. */
+  /** The number of calls, the number that failed, and the duration of the slowest call. */
   get calls() {
     const { operations } = this.cluster.recorder.history(this.truth());
     const failed = operations.filter(({ result }) => result?.type === 'failure');

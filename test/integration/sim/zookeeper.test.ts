@@ -1,6 +1,7 @@
 /**
- * Goal: clients that speak ZooKeeper's protocol have their part in simulated clusters, from the bytes of their
- * requests to the tree and back. Method: the first seeds that draw them, and how much they were answered.
+ * Tests that simulated clusters exercise ZooKeeper clients end to end, from request bytes to the
+ * tree and back. Runs the first seeds that include such clients and checks how many responses they
+ * got.
  */
 import { expect, test } from 'vitest';
 import { RUN, runSeed } from '../../sim/run.js';
@@ -8,7 +9,10 @@ import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
 
 const SEEDS = 3;
-/** Of a run in which faults leave little room. */
+/**
+ * Minimum number of responses per run. It is low enough for runs in which faults leave little time
+ * to serve requests.
+ */
 const ANSWERS_MIN = 20;
 
 function* seedsWithThem(): Iterable<number> {

@@ -1,7 +1,7 @@
 /** A port looks free until its owner listens, so it must not be handed out again in the meantime. */
 import { expect, test, vi } from 'vitest';
 
-/** A fresh instance of the module, as another worker or another test run has. */
+/** Loads a fresh instance of the module, as another worker or test run would have. */
 function loadPorts() {
   vi.resetModules();
   return import('../../support/ports.js');

@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { createSeededRandom, FaultProxy } from '../../support/proxy.js';
 
-/** An echo behind a proxy, and a way to connect to it. */
+/** Starts an echo server behind a `LinkProxy` and returns the proxy. */
 async function startEcho(seed = 1) {
   const server = createServer((socket) => {
     socket.on('error', () => {});

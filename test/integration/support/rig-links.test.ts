@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { RigLinks } from '../../support/rig-links.js';
 import { holdsPort } from '../../support/socket-owner.js';
 
-/** An echo named "b", reached through the rig by "a". */
+/** Starts an echo server named "b", which "a" reaches through the fault rig's links. */
 async function startEcho() {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     socket.on('error', () => {});
@@ -15,7 +15,8 @@ async function startEcho() {
   await once(server, 'listening');
   const target = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const links = new RigLinks(1);
-  // Others on this machine may still look for whoever had the port before.
+  // Other processes on this machine may still connect to the port's previous owner, so attribute
+  // only this process's connections to "a".
   const identifyPort = (port: number) => (holdsPort(process.pid, port) ? 'a' : undefined);
   const place = await links.listen({ target, to: 'b', identifyPort });
   onTestFinished(async () => {
@@ -80,7 +81,7 @@ test('what is held back does not tell that the other side has gone', async () =>
   ] as const;
   const undo = links.addRule(both, { isHeld: true });
   socket.destroy();
-  // Its own side has gone; the other is told later.
+  // The client's side closes immediately. The server's side closes only after the rule is removed.
   while (links.connections > 1) await sleep(5);
   await sleep(100);
   expect(links.connections).toBe(1);

@@ -1,6 +1,6 @@
 /**
- * What applications want to see happen: each act of a cluster for tests, as a test of an application would
- * use it. Everything is seen from outside, through the SDK or through plain gRPC.
+ * Tests each fault that the test cluster can inject, used as an application's test would use it.
+ * All effects are observed from outside, through the SDK or plain gRPC.
  */
 import { credentials, Client as GrpcClient, Metadata } from '@grpc/grpc-js';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
@@ -17,7 +17,9 @@ beforeEach(async () => {
   return () => cluster.close();
 });
 
-/** A client that knows one member only, as one behind a bad network would. */
+/**
+ * Creates a client that can reach only the named member, like one behind a partial network failure.
+ */
 function clientOf(name: string): Client {
   const { endpoint } = memberOf(name);
   const client = connect(endpoint, { learnMembers: false });
@@ -40,7 +42,7 @@ async function untilState(view: Discovery, state: string): Promise<void> {
   throw new Error(`the view ended before it was ${state}`);
 }
 
-/** As any language would ask: one unary call of plain gRPC. */
+/** Makes one unary call with plain gRPC, as a client in any language would. */
 function ask(endpoint: string, timeoutMs: number): Promise<{ readonly name: string }> {
   const { path, requestSerialize, responseDeserialize } = services.Cluster.Status;
   const client = new GrpcClient(endpoint, credentials.createInsecure());

@@ -1,4 +1,7 @@
-/** How a cluster for tests starts, how fast, that it works beside others, and that nothing of it stays. */
+/**
+ * Tests that a test cluster starts quickly, runs alongside other clusters, and leaks nothing after
+ * it closes.
+ */
 import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -8,10 +11,10 @@ import { createSeededRandom } from '../../../src/testing/cluster.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorWith, mentioning } from '../../support/errors.js';
 
-/** What it is for: an application starts one a test. */
+/** Startup must be fast enough for an application to start one cluster per test. */
 const START_MS_MAX = 1_000;
 const CLOSING_MS_MAX = 500;
-/** A client that asks in vain takes longer to leave. */
+/** Closing takes longer without a quorum, because the client first tries in vain to deregister. */
 const FAREWELL_MS_MAX = 1_500;
 
 beforeAll(async () => {
@@ -29,7 +32,10 @@ function resources(): string[] {
   return process.getActiveResourcesInfo().filter((name) => name !== 'Immediate');
 }
 
-/** Sockets that were destroyed close over some turns of the event loop. */
+/**
+ * Returns the active resources that were not in `before`. Polls, because destroyed sockets take
+ * several event-loop iterations to close.
+ */
 async function added(before: readonly string[]): Promise<string[]> {
   const deadlineMs = performance.now() + CLOSING_MS_MAX;
   for (;;) {
@@ -41,7 +47,7 @@ async function added(before: readonly string[]): Promise<string[]> {
 }
 
 test('three members start in under a second', async () => {
-  // The best of three: other work shares the processor with the tests.
+  // Take the best of three runs, because other work shares the CPU with the tests.
   const times: number[] = [];
   for (let i = 0; i < 3; i++) {
     const startedMs = performance.now();
@@ -128,7 +134,7 @@ test('it closes although a client has closed its connection by half, and never t
   const half = connectTcp({ host, port: Number(port), allowHalfOpen: true });
   onTestFinished(() => void half.destroy());
   half.on('error', () => {}).resume();
-  // No gRPC: the member closes its side, and this one goes on.
+  // This is not gRPC, so the member closes its side, while the client's side stays open.
   half.write('GET / HTTP/1.0\r\n\r\n');
   await once(half, 'end');
   const startMs = performance.now();

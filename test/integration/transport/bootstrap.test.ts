@@ -1,4 +1,7 @@
-/** The founding meeting over real sockets: who founds, who adopts, who must not start. */
+/**
+ * Tests cluster bootstrap over real sockets: which members create a cluster, which adopt an
+ * existing one, and which must refuse to start.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { asMemberId } from '../../../src/model/ids.js';
@@ -16,7 +19,7 @@ import { mentioning } from '../../support/errors.js';
 import { FaultProxy } from '../../support/proxy.js';
 import { silentLogger } from '../../support/transport/support.js';
 
-/** Three of these make an answer. */
+/** One-way network delay. A response takes three such delays. */
 const ONE_WAY_MS = 450;
 
 const opened: SocketTransport[] = [];

@@ -1,4 +1,7 @@
-/** Both transports sit the same exam, and the one of real members sits it again where they prove themselves. */
+/**
+ * Runs the same contract tests against the socket and in-memory transports. The socket transport
+ * also runs them with each kind of peer authentication.
+ */
 
 import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
 import type { PeerAuthenticator } from '../../../src/transport/peer-auth.js';

@@ -1,6 +1,7 @@
 /**
- * Goal: whoever reaches the peer port may open connections without end, and a member keeps its descriptors for its
- * log and its members. They stay linked, and one that comes anew gets in.
+ * Tests that a flood of connections to the peer port cannot use up the file descriptors that a
+ * member needs for its log and its peers. Existing peer links stay up, and a new peer can still
+ * connect.
  */
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect } from 'node:http2';
@@ -30,7 +31,9 @@ async function open(name: string): Promise<{ transport: SocketTransport; recorde
   return { transport, recorder };
 }
 
-/** They speak HTTP/2 and answer its pings: nothing is wrong with them but their number. */
+/**
+ * Opens HTTP/2 sessions that behave correctly and respond to pings. Only their number is harmful.
+ */
 async function crowd(address: string, count: number): Promise<{ readonly size: number }> {
   const sessions = new Set<ClientHttp2Session>();
   for (let i = 0; i < count; i++) {

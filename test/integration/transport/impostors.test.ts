@@ -1,6 +1,7 @@
 /**
- * Goal: who has proven something has proven no more than that, and what a stranger may say costs little. Method: transports
- * of real sockets, and whoever speaks to them by hand.
+ * Tests that an authenticated peer cannot claim more than its credential proves, and that input
+ * from unauthenticated peers is cheap to handle. Uses real socket transports and hand-written
+ * peers.
  */
 import { connect, createServer, type Socket } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -29,7 +30,7 @@ import {
 
 describe('a member whose certificate is good for its name alone', () => {
   const cluster = new TlsCluster();
-  /** Its certificate says b, and its id is that of the other. */
+  /** Creates an authenticator with the certificate of b and the member ID of `name`. */
   const impostorOf = async (name: string): Promise<PeerAuthenticator> =>
     new PeerAuthenticator({
       self: { id: memberId(name), name: 'b' },
@@ -60,7 +61,8 @@ describe('a member whose certificate is good for its name alone', () => {
   );
 
   it('does not answer with the id of another at its address', async () => {
-    // What a member of ours would not do: it speaks with whoever wants another.
+    // Completes the handshake with a peer that dialed a different member, which a real member would
+    // never do.
     const answerAs = async (connection: Socket): Promise<void> => {
       const talk = new PeerHandshake(connection, WAIT_TIMEOUT_MS);
       await talk.receive();

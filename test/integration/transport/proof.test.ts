@@ -1,6 +1,7 @@
 /**
- * Goal: nobody speaks to a member who has not proven to be one, both ends say why, and members do not notice. Method:
- * transports of real sockets that were given different secrets, names, or none.
+ * Tests peer authentication: a member accepts messages only from authenticated peers, both sides
+ * report why a connection was rejected, and legitimate members are unaffected. Uses real socket
+ * transports configured with different secrets, different names, or no credentials.
  */
 import { connect, createServer } from 'node:net';
 import fc from 'fast-check';
@@ -200,7 +201,9 @@ describe('a port with TLS', () => {
   const cluster = new TlsCluster();
   const strangers = new TlsCluster();
 
-  /** Dials with that prover and snapshots the reason that each side reports. */
+  /**
+   * Dials with the given authenticator and snapshots the rejection reason that each side reports.
+   */
   async function isRefused(
     prover: PeerAuthenticator | undefined,
     variable: Record<string, RegExp> = {},
@@ -293,7 +296,7 @@ describe('a port with TLS', () => {
       const socket = connect(Number(port), host);
       socket.on('error', () => {});
       socket.write(Buffer.of(0x16, 3, 1));
-      // It notices the end.
+      // Read from the socket so that it detects when the member closes it.
       return socket.resume();
     });
     onTestFinished(() => {

@@ -1,6 +1,6 @@
 /**
- * A peer that stops reading, over a real connection: what waits stays in this member's queue, where a heartbeat
- * goes first, instead of in the connection's buffers.
+ * Tests a peer that stops reading, over a real connection. The backlog must stay in this member's
+ * send queue, where a heartbeat can overtake it, and not in the socket buffers.
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
@@ -26,7 +26,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** Greets as member b and reads nothing more until told to. */
+/** Starts a peer that sends its hello as member b and then reads nothing until it is resumed. */
 async function startStallingPeer(): Promise<{ port: number; link: () => RawLink }> {
   let link: RawLink | undefined;
   const server = createServer((socket) => {
@@ -60,14 +60,15 @@ it('sends a heartbeat ahead of megabytes that wait for a slow peer', async () =>
   transport.start(recorder);
   await until(() => expect(recorder.connects).toEqual([B]));
   for (let i = 1; i <= 10; i++) transport.send(B, [forward(i, 1_000_000)]);
-  // Long enough for the connection to take all that it is going to take.
+  // Wait long enough for the socket to accept all the data that it can.
   for (let turn = 0; turn < 500; turn++) await new Promise(setImmediate);
   transport.send(B, [heartbeat(A, B)]);
   const link = peer.link();
   link.resume();
-  // Slow, not dead: it says nothing of how much it has read, so no more than one window comes.
+  // The peer is slow but alive. It never acknowledges what it has read, so at most one flow-control
+  // window arrives.
   await until(() => expect(link.receivedKinds).toContain('messages'));
-  // The only whole frame among the pieces is the heartbeat's.
+  // The heartbeat is the only unchunked frame among the chunks.
   expect(link.receivedKinds.indexOf('messages')).toBeLessThanOrEqual(
     PEER_WINDOW_BYTES / PEER_CHUNK_BYTES + 1,
   );

@@ -1,6 +1,7 @@
 /**
- * Whoever reaches the peer port without being a peer: wrong cluster, wrong version, this very member, or bytes of
- * any kind. Each link ends with a word that says why, and nothing is delivered.
+ * Tests connections to the peer port from anything that is not a valid peer: the wrong cluster, the
+ * wrong protocol version, the member's own ID, or arbitrary bytes. Each link is closed with a
+ * reason, and no message is delivered.
  */
 
 import { type ServiceError, status } from '@grpc/grpc-js';
@@ -44,7 +45,9 @@ const hello = (change: Partial<PeerHello>): Buffer =>
 
 const messages = (): Buffer => messageFrames([forward(1)])[0]!;
 
-/** Sends the frames on a new link, says nothing more, and resolves with how it ends. */
+/**
+ * Sends the frames on a new link, sends nothing further, and resolves with the link's close reason.
+ */
 function converse(frames: readonly Uint8Array[]): Promise<CloseReason> {
   const link = new RawLink(transport.address, false);
   link.send(...frames);

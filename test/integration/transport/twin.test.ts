@@ -1,7 +1,8 @@
 /**
- * Goal: one process speaks for a member. A second one under its id is refused while the first answers, and takes
- * over at once from one that does not: a power loss leaves streams that look open. Whoever answers at the member's
- * address is that member, whatever others say: a pause of its process let them in.
+ * Tests that only one process can act as a given member. A second process with the same ID is
+ * rejected while the first one responds, and takes over immediately if it does not, because a power
+ * loss leaves streams that look open. The process that responds at the member's address always
+ * wins, even if a pause of that process let another one connect in its place.
  */
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
@@ -35,7 +36,7 @@ afterEach(async () => {
   await transport.close();
 });
 
-/** A process that runs as b; `answers`: it is alive. */
+/** Opens a link as member b. The argument sets whether the simulated process responds to pings. */
 function speak(answers: boolean): RawLink {
   const link = new RawLink(transport.address, answers);
   links.push(link);

@@ -1,4 +1,7 @@
-/** Goal: whoever asks for a service again and again is told the truth of one revision each time, and misses nothing between two answers. */
+/**
+ * Tests the catalog cache: a client that polls a service gets a consistent view at one revision
+ * each time, and misses no change between two responses.
+ */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { CatalogCache } from '../../../src/api/cache/catalog-cache.js';
 import { createFaultHandler } from '../../../src/api/fault-isolation.js';
@@ -179,7 +182,10 @@ test('all services are shown at one revision, and whoever waits is told of any c
   await server.close();
 });
 
-/** Two who ask every ten seconds, in turn, looked like one who asks every five: a server left before the second had heard. */
+/**
+ * Regression test: two clients that alternately polled every ten seconds looked like one client
+ * that polls every five, so a server shut down before the second client had seen it deregister.
+ */
 test('each reader who polls is taken to be as slow as he is, though others ask in between', async () => {
   const { service } = harness.member;
   const heard: number[] = [];
@@ -205,7 +211,8 @@ test('each reader who polls is taken to be as slow as he is, though others ask i
     nowMs += 5_000;
   }
   expect(heard).toEqual([10_000, 10_000]);
-  // Each heartbeat at Consul's door made all servers drain for as long as those are apart.
+  // The member's own reads must not count. Otherwise, each heartbeat through the Consul API would
+  // make all servers drain for the interval between those heartbeats.
   for (let turn = 0; turn < 3; turn++) {
     await own.readAll({ identities: [LOCAL_MEMBER_IDENTITY] });
     nowMs += 5_000;
@@ -226,7 +233,10 @@ test('what an access list hides from a reader is in no list of all services eith
   expect(await seenBy('digest:ann:x')).toEqual(['open', 'hidden', 'later']);
 });
 
-/** A balancer spreads the questions of one caller over all members: with an index of each member's own he would never have waited. */
+/**
+ * A load balancer spreads one client's queries over all members. If each member had its own index,
+ * that client's blocking queries would never block.
+ */
 test('the index of all services is the same for whoever begins to read', async () => {
   const given = {
     service: harness.member.service,
@@ -282,7 +292,8 @@ test('reads of unknown names keep a bounded number of watches, and evict no bloc
   for (let i = 0; i < 2 * CATALOG_CACHE_EMPTY_SERVICES_MAX; i++)
     await own.read(await own.resolveServiceName(`unknown-${i}`, READER), READER);
   await new Promise(setImmediate);
-  // Besides the empty sets: the blocking query's, and that of all services.
+  // Two watches exist besides those of the empty services: one for the blocking query and one for
+  // the list of all services.
   expect(opened - closed).toBeLessThanOrEqual(CATALOG_CACHE_EMPTY_SERVICES_MAX + 2);
   await roll.register('future', { port: 1, address: '10.0.0.1' }, { id: 'a' });
   expect(idsOf(await blocking)).toEqual(['a']);

@@ -1,4 +1,7 @@
-/** Members and instances are asked past any proxy of the environment, as `fetch` asks otherwise. */
+/**
+ * Tests `fetchDirectly`, which behaves like `fetch` but bypasses any proxy from the environment
+ * when it calls members and instances.
+ */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';

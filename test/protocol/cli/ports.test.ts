@@ -1,4 +1,7 @@
-/** Goal: a listener is noticed, its absence too. Method: loopback sockets on ports the system picks. */
+/**
+ * Tests the port helpers, which detect whether a port has a listener. Uses loopback sockets on
+ * ports that the OS assigns.
+ */
 import { createServer, type Server } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import {

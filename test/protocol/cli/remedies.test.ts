@@ -1,4 +1,4 @@
-/** The CLI selects a hint from the error that a member returns. */
+/** Tests that the CLI selects its hint from the error that a member returns. */
 import { describe, expect, it } from 'vitest';
 import { CAUSES, describeFailure } from '../../../src/cli/errors.js';
 import { startTestCluster } from '../../../src/testing/index.js';

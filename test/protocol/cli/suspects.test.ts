@@ -1,4 +1,7 @@
-/** The commands that show, use and end suspects, against one member whose clock the test advances. */
+/**
+ * Tests the CLI commands that show, use and remove suspects, against one member whose clock the
+ * test advances.
+ */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.js';
 import { createProgram } from '../../../src/cli/program.js';
@@ -18,7 +21,7 @@ beforeEach(async () => {
 });
 afterEach(() => harness.stop());
 
-/** Returns standard output and standard error together. */
+/** Runs a CLI command line and returns its stdout and stderr combined. */
 async function rollcall(line: string): Promise<string> {
   let printed = '';
   const spies = [process.stdout, process.stderr].map((stream) =>

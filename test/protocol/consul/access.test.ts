@@ -1,4 +1,7 @@
-/** Under `enforce`, the Consul and Eureka APIs reveal and change nothing without a permission. */
+/**
+ * Tests that in `enforce` mode, the Consul and Eureka APIs reveal and change nothing without the
+ * required permission.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { agentRoutes } from '../../../src/protocols/consul/agent.js';
 import { CATALOG_ROUTES } from '../../../src/protocols/consul/catalog.js';
@@ -25,7 +28,7 @@ let harness: Harness;
 let admin: ReturnType<typeof connect>;
 const tokens: Record<string, string> = {};
 
-/** Sends a request such as "GET /v1/agent/self", with the token of that name. */
+/** Sends a request such as "GET /v1/agent/self", authenticated with the token named `token`. */
 function send(request: string, token?: string, body?: object) {
   const [method = '', path = ''] = request.split(' ');
   const { address } = harness.member.protocolServers[path.startsWith('/eureka') ? 2 : 1]!;

@@ -1,9 +1,15 @@
-/** Goal: programs that register at Consul's agent are on the roll for as long as they say that they live. Method: their recorded requests. */
+/**
+ * Tests that programs that register through the Consul agent API stay in the catalog as long as
+ * they pass their TTL checks. Replays requests recorded from such programs.
+ */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { mentioning } from '../../support/errors.js';
 import { ConsulHarness } from '../../support/protocols/consul/asking.js';
 
-/** Members keep servers that fall silent together with others: only the one that a test is about may. */
+/**
+ * A TTL that outlasts the tests. Members keep serving instances that time out together as suspects,
+ * so only the instance under test may time out.
+ */
 const LASTING = '600s';
 
 let consul: ConsulHarness;

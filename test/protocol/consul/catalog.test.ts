@@ -1,4 +1,7 @@
-/** Goal: programs that follow services by Consul's API follow this roll, and miss nothing. Method: their recorded questions to a real member. */
+/**
+ * Tests that programs that watch services through the Consul API see Rollcall's catalog and miss no
+ * change. Replays their recorded requests against a real member.
+ */
 import { once } from 'node:events';
 import { get } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -60,7 +63,8 @@ test('a question with an index waits for the next change of that service alone',
   const leaving = consul.request(`/v1/health/service/waits?index=${joined.index}&wait=60s`);
   await a.close();
   expect(idsOf(await leaving)).toEqual(['b']);
-  // One of a cluster that is gone, for one: Consul would let him wait.
+  // An index from the future, such as one from a replaced cluster, returns immediately. Consul
+  // itself would block.
   const ahead = await consul.request('/v1/health/service/waits?index=99999999&wait=60s');
   expect(idsOf(ahead)).toEqual(['b']);
 });

@@ -1,4 +1,7 @@
-/** Goal: members look after servers that leave it to Consul's agent, where an operator lets them, and nobody turns that against others. */
+/**
+ * Tests the HTTP and TCP health checks that members run on behalf of the Consul agent. They run
+ * only where an operator allows them, and cannot be abused for server-side request forgery.
+ */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { CheckAllowlist } from '../../../src/protocols/consul/check-allowlist.js';
 import { connect } from '../../support/client.js';
@@ -38,7 +41,7 @@ test.each([
   ['gets no response makes a suspect', 'silent', { state: 'UP', suspect: true }],
   ['is refused makes no suspect', 'refusing', { state: 'DOWN', suspect: undefined }],
 ])('an HTTP check that %s', async (_, Name, expected) => {
-  // Below the protection threshold a single suspect is listed.
+  // Below the `minimumHealthy` threshold, even a single suspect is listed.
   await consul.client.admin.setService(Name, { minimumHealthy: 50 });
   let isResponding = true;
   const { server, port } = await serve((_, response) => isResponding && response.end());
@@ -53,7 +56,7 @@ test.each([
     return { state: instance?.state, suspect: instance?.suspect };
   };
   await expect.poll(read, { interval: 50 }).toEqual(expected);
-  // The result is stable: a suspect would have been listed by now.
+  // Read again to verify that the result is stable: a suspect would have been listed by now.
   expect(await read()).toEqual(expected);
 });
 

@@ -1,4 +1,4 @@
-/** An instance with several checks is passing only while all of them pass. */
+/** Tests that an instance with several Consul checks is passing only while all of them pass. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { ConsulHarness } from '../../support/protocols/consul/asking.js';

@@ -1,4 +1,4 @@
-/** TTL checks and blocking queries, in virtual time. */
+/** Tests Consul TTL checks and blocking query timeouts, in virtual time. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { ConsulHarness } from '../../support/protocols/consul/asking.js';

@@ -1,4 +1,7 @@
-/** Routing and reserved tags in the Consul, Eureka, DNS, REST and Prometheus adapters. */
+/**
+ * Tests how the Consul, Eureka, DNS, REST and Prometheus adapters apply routing (weights, traffic
+ * splits, suspects) and reject reserved tags.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/split.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
@@ -34,7 +37,10 @@ afterAll(async () => {
   await harness.stop();
 });
 
-/** Writes the nodes directly. Instance N has the id N and the address 10.0.0.N. */
+/**
+ * Creates the instance nodes directly in the tree. Instance N has the ID N and the address
+ * 10.0.0.N.
+ */
 async function create(service: string, instances: Record<number, object>): Promise<void> {
   for (const [id, fields] of Object.entries(instances)) {
     const data = JSON.stringify({ address: `10.0.0.${id}`, port: 80, state: 'UP', ...fields });

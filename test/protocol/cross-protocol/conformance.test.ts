@@ -1,6 +1,7 @@
 /**
- * The conformance matrix: in every situation, every protocol sends traffic to the same instances in
- * the same shares. Each situation is a service of its own. CONTRIBUTING.md says how to add a column.
+ * Conformance matrix: in every situation, every protocol must send traffic to the same instances in
+ * the same proportions. Each situation uses its own service. CONTRIBUTING.md describes how to add a
+ * column.
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -42,12 +43,15 @@ const ADAPTERS = {
 };
 const SILENT_TTL_MS = 4_000;
 const SAMPLES = 50;
-/** In percentage points: some protocols round weights to 256 steps. */
+/**
+ * Allowed error in a traffic share, in percentage points. Some protocols round weights to 256
+ * steps.
+ */
 const ROUNDING = 0.5;
 const POLL = { interval: 5, timeout: WAIT_TIMEOUT_MS };
 
 const serviceOf = (situation: Situation): string => `s${SITUATIONS.indexOf(situation)}`;
-/** Every instance has an address of its own, which identifies it in every protocol. */
+/** Returns the instance's unique address, which identifies it in every protocol. */
 const addressOf = (situation: Situation, id: string): string =>
   `10.0.${SITUATIONS.indexOf(situation)}.${id.charCodeAt(0)}`;
 const idAt = (address: string): string => String.fromCharCode(Number(address.split('.')[3]));
@@ -65,7 +69,10 @@ async function cleanUp(): Promise<void> {
   earlyViews.clear();
 }
 
-/** Starts members on one clock. `at` has the listeners of the first. */
+/**
+ * Starts members that share one fake clock. `at` in the result has the listener addresses of the
+ * first member.
+ */
 async function startCluster(name: string, size = 1) {
   const time = new FastForwardClock();
   const initialMembers = (await freePorts(size)).map((port, i) => ({
@@ -109,7 +116,7 @@ async function registerAll(at: Listeners, situations: readonly Situation[]): Pro
   await Promise.all(situations.flatMap((row) => row.instances.map((id) => register(at, row, id))));
 }
 
-/** Makes the changes that lead from healthy instances to the situations. */
+/** Applies the changes that turn healthy instances into the state that each situation describes. */
 async function applyAll(at: Listeners, situations: readonly Situation[]): Promise<void> {
   await using client = connect(at.grpc);
   const apply = async (situation: Situation): Promise<void> => {
@@ -130,7 +137,7 @@ async function applyAll(at: Listeners, situations: readonly Situation[]): Promis
   await Promise.all(situations.map(apply));
 }
 
-/** The views that were opened before their situation arose. */
+/** Streaming views that were opened before the changes of their situation were applied. */
 const earlyViews = new Map<string, View>();
 
 async function openStreams(at: Listeners, situations: readonly Situation[]): Promise<void> {
@@ -154,7 +161,8 @@ const CLUSTERS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', Ar
     await registerAll(at, situations);
     await openStreams(at, situations);
     await applyAll(at, situations);
-    // A suspect may stay listed for a second timeout.
+    // Wait for two TTLs, because an instance that timed out may stay listed as a suspect for one
+    // more.
     await time.advance(2 * SILENT_TTL_MS + 1_000);
     return { at, time };
   },
@@ -185,7 +193,9 @@ const CLUSTERS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', Ar
   },
 };
 
-/** The row of the table, reduced to what the protocol can express. */
+/**
+ * Returns the situation's expected shares and suspects, reduced to what the protocol can express.
+ */
 function expectedOf(situation: Situation, reader: Pick<Reader, 'weights' | 'suspects'>) {
   const { shares, suspects = [], unweighted = Object.keys(shares) } = situation;
   const ids = reader.weights === 'none' ? unweighted : Object.keys(shares);
@@ -202,7 +212,8 @@ async function expectCell(view: View, situation: Situation, reader: Reader): Pro
   const expected = expectedOf(situation, reader);
   const summarize = (endpoints: readonly Endpoint[]) => {
     const total = endpoints.reduce((sum, { weight = 1 }) => sum + weight, 0);
-    // For picks, two standard deviations. A sample that misses is drawn again.
+    // For sampled picks, the tolerance is two standard deviations. A sample outside it is drawn
+    // again.
     const tolerance = reader.weights === 'sampled' ? 100 / Math.sqrt(total) : ROUNDING;
     const shares: Record<string, number> = {};
     for (const { address, weight = 1 } of endpoints)
@@ -215,7 +226,7 @@ async function expectCell(view: View, situation: Situation, reader: Reader): Pro
   await vi.waitFor(async () => expect(summarize(await view.read(SAMPLES))).toEqual(expected), POLL);
 }
 
-/** Runs `rollcall url` in this process. Returns the id of the instance that it prints, if any. */
+/** Runs `rollcall url` in this process. Returns the ID of the instance that it prints, if any. */
 async function runUrl(at: Listeners, service: string): Promise<string | undefined> {
   const args = ['--endpoints', at.grpc, 'url', service];
   using stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
@@ -252,7 +263,8 @@ describe.each(Object.entries(CLUSTERS))('%s cluster', (kind, arrange) => {
           expectCell(earlyViews.get(`${reader.name} ${situation.name}`)!, situation, reader));
     }
 
-    // One pick for each run shows no shares, only whether the instance may receive traffic.
+    // The command picks one instance per run, so this checks only that the instance is eligible for
+    // traffic, not the shares.
     test('rollcall url', async () => {
       const { shares, suspects = [] } = situation;
       const healthy = Object.keys(shares).filter((id) => !suspects.includes(id));

@@ -1,4 +1,7 @@
-/** How soon instances leave after their registrant has lost access, for every way to register. */
+/**
+ * Tests how quickly instances are deregistered after the client that registered them loses access,
+ * for every registration method.
+ */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { request } from 'node:http';
@@ -19,7 +22,7 @@ import { auth, create, ZooKeeperWireClient } from '../../support/protocols/zooke
 
 const { Catalog } = services;
 const GOAL_MS = 5_000;
-/** Far above the goal, so that no instance leaves by a timeout. */
+/** TTL far above `MAX_REMOVAL_MS`, so that no instance is removed because it timed out. */
 const TTL_MS = 600_000;
 const service = 'web';
 const WEB = { service, id: 'a', address: '10.0.0.1', port: 80 };
@@ -70,7 +73,10 @@ function consul({ listeners, token }: Context, Check?: object) {
   return send(`${listeners.consul}/v1/agent/service/register`, { method: 'PUT', headers, body });
 }
 
-/** The check starts as critical, so the member has written the instance once it is UP. */
+/**
+ * Registers through Consul with an HTTP or TCP check. The check starts as critical, so an instance
+ * that is UP has been rewritten by the member.
+ */
 function consulChecked(kind: 'HTTP' | 'TCP'): Register {
   return async (context) => {
     const { port } = await serve((_, response) => response.end());
@@ -156,7 +162,8 @@ async function mirror({ listeners, token }: Context): Promise<void> {
 }
 
 async function zookeeper({ listeners, time }: Context): Promise<void> {
-  // The first tick after a change of rules closes connections that have not authenticated yet.
+  // Let the first tick after the rule change pass: it closes connections that have not
+  // authenticated yet.
   await time.advance(1_000);
   const talk = await ZooKeeperWireClient.begin(listeners.zookeeper);
   onTestFinished(() => talk.close());
@@ -297,7 +304,7 @@ test('a checked instance stays exactly until its token expires, after the clock 
   const context = await setUp();
   const { admin, access, time, instances } = context;
   const token = await access.createToken('web', { roles: ['registrar'], ttlMs: 30_000 });
-  // The timestamps of the log never go back, so they stay ahead after the clock is corrected.
+  // Log timestamps never decrease, so they stay in the future after the clock is corrected.
   const wrongClock = vi.spyOn(time, 'wallMs').mockReturnValue(time.wallMs() + 2 * HOUR_MS);
   await admin.put('/written', 'x');
   await time.advance(500);

@@ -1,8 +1,10 @@
 /**
- * Everybody tries everything, through both doors of a member that enforces its rules.
+ * Permission matrix: tries every operation with every grant, through gRPC and ZooKeeper, on a
+ * member that enforces access control.
  *
- * Goal: what docs/operations/access-control.md says of roles and grants is so, cell by cell (`rights/table.ts`).
- * Method: one member, a token and a ZooKeeper user for each grant, and one attempt of each kind by each of them.
+ * Verifies the roles and grants in docs/operations/access-control.md cell by cell
+ * (`rights/table.ts`). Uses one member, and one token and one ZooKeeper user per grant. Each of
+ * them attempts each operation once.
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -42,7 +44,8 @@ beforeAll(async () => {
 afterAll(() => cluster.close());
 
 async function clientWith(grant: Grant, { admin: { access } }: Client): Promise<Client> {
-  // Sent away each time, he would wait longer and longer before he comes again.
+  // The unauthorized client is disconnected repeatedly. Use a fixed retry delay so that its backoff
+  // does not grow.
   if (grant === 'stranger')
     return cluster.connect({ retry: { initialMs: 5, maxMs: 5 }, timeoutMs: WAIT_TIMEOUT_MS });
   const name = nameOf(grant);
@@ -80,7 +83,10 @@ const rows = EXPECTED_PERMISSIONS.trim()
   .map((line) => line.split('|').slice(1, -1))
   .map(([what = '', ...cells]) => [what.trim(), cells.map((cell) => cell.trim())] as const);
 
-/** As in the table. */
+/**
+ * Attempts the operation with the grant and returns the result in the notation of the expected
+ * table.
+ */
 async function cellOf(what: string, grant: Grant): Promise<string> {
   const attempt = SDK_OPERATIONS[what];
   if (attempt === undefined) return byZooKeeper(what, grant);
@@ -95,7 +101,10 @@ async function cellOf(what: string, grant: Grant): Promise<string> {
 
 let calm: Promise<void> | undefined;
 
-/** After a change of the rules whoever has not said who he is is sent away once. He may come again. */
+/**
+ * After a rule change, the member disconnects unauthenticated clients once; they may then
+ * reconnect. Waits until that has happened.
+ */
 async function becomeCalm(): Promise<void> {
   const stranger = await ZooKeeperWireClient.begin(cluster.members[0]!.zookeeper);
   await other.admin.access.setMode('enforce');

@@ -1,4 +1,7 @@
-/** What the role `service:web` allows and denies, through every protocol that can authenticate. */
+/**
+ * Tests what the role `service:web` allows and denies, through every protocol that supports
+ * authentication.
+ */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
@@ -43,7 +46,7 @@ afterAll(async () => {
   await harness.stop();
 });
 
-/** A namespace that has no nodes yet, with a token for `web`. */
+/** Creates an empty namespace and a service token for `web` in it. */
 async function createNamespace(name: string) {
   await clientOf(adminToken).admin.createNamespace(name);
   const admin = clientOf(adminToken, name);

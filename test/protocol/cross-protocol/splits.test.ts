@@ -1,6 +1,6 @@
 /**
- * Goal: while two versions share the users, or an operator drains an instance, no door sends callers elsewhere than the others. Method:
- * one member with all doors.
+ * Tests that all protocols route callers to the same instances during a traffic split and while an
+ * operator drains an instance. Uses one member with all protocol adapters.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { isAssignedToNewVersion, toSplitFields } from '../../../src/catalog/split.js';
@@ -63,7 +63,7 @@ async function json(door: number, path: string): Promise<any> {
 async function split(weight: number | undefined): Promise<void> {
   const fields = weight === undefined ? {} : toSplitFields({ ...SPLIT, weight });
   const { revision } = await roll.admin.setService('web', { fields });
-  // Doors are told behind the member's own callers, by a moment.
+  // Protocol adapters receive the change slightly later than the member's own clients.
   await until(async () => (await json(1, '/api/v1/services/web')).changed >= revision, 'it knows');
 }
 
@@ -71,7 +71,7 @@ type Shown = Record<string, number>;
 const shares = (weights: Shown): number =>
   (weights[NEW] ?? 0) / Object.values(weights).reduce((sum, weight) => sum + weight, 0);
 
-/** Doors whose callers heed weights. */
+/** Readers for the protocols whose clients honor weights. */
 const WEIGHTED: Readonly<Record<string, () => Promise<Shown>>> = {
   http: async () => {
     const { instances } = await json(1, '/api/v1/services/web');
@@ -99,7 +99,7 @@ const WEIGHTED: Readonly<Record<string, () => Promise<Shown>>> = {
   },
 };
 
-/** Doors whose callers do not. */
+/** Readers for the protocols whose clients ignore weights. */
 const UNWEIGHTED: Readonly<Record<string, () => Promise<string[]>>> = {
   'A of DNS': async () => {
     const { answers } = await createDnsClient(at(4))('web.rollcall.internal', 'A');
@@ -267,14 +267,16 @@ test("ZooKeeper's callers are told when an operator drains an instance and lifts
     seen.push(await look());
   };
   await turn('drain');
-  // It says something new meanwhile, which is newer than the operator's word.
+  // The server updates its node while drained, so the node's revision is newer than the operator's
+  // override.
   const server = await begin();
   await server.do(...set(path, JSON.stringify({ address: NEW, port: 80, enabled: true })));
   for (const each of [talk, cache]) expect(await each.event()).toBe(`dataChanged ${path}`);
   seen.push(await look());
   await turn('undrain');
   expect(seen.map(({ enabled }) => enabled)).toEqual([true, false, false, true]);
-  // Caches such as Curator's take a node that shows the same zxid for the same.
+  // Caches such as Curator's treat a node with the same zxid as unchanged, so every state needs its
+  // own zxid.
   expect(new Set(seen.map(({ zxid }) => zxid)).size).toBe(4);
   for (const each of [talk, cache, server]) each.close();
 });

@@ -1,6 +1,8 @@
 /**
- * Goal: one port for clients with TLS and without, until plain text is closed; who a certificate names is known to access
- * lists, and whoever is not believed hears why. Method: a real member, its doors opened again with certificates.
+ * Tests TLS on client listeners. One port serves TLS and plaintext clients until plaintext is
+ * disabled, ACLs can refer to the identity in a certificate, and a client with an untrusted
+ * certificate is given the reason. Uses a real member, with additional listeners that have
+ * certificates.
  */
 
 import { X509Certificate } from 'node:crypto';
@@ -69,7 +71,7 @@ function client(endpoint: string, tls: TlsOptions | false) {
 
 const validTo = ({ cert }: CertKeyPair): string => new X509Certificate(cert).validTo;
 
-/** The reason in the first `client.refused` log entry. */
+/** Returns the reason in the first `client.refused` log entry. */
 const loggedRefusal = (): string => logged.find(({ event }) => event === 'client.refused')!.reason!;
 
 const shown = ({ cert, key }: CertKeyPair): TlsOptions => ({ ca: ca.cert, certificate: cert, key });

@@ -1,4 +1,7 @@
-/** Only the holder of a TTL registration renews, changes or removes it, in every protocol. */
+/**
+ * Tests that only the owner of a TTL registration can renew, change or remove it, in every
+ * protocol.
+ */
 import { describe, expect, test } from 'vitest';
 import { toStateEnum } from '../../../src/rpc/convert.js';
 import { services } from '../../../src/rpc/definitions.js';
@@ -53,7 +56,7 @@ const EUREKA: Protocol = {
   leave: (at, from) => send(`${eurekaUrl(at)}/a`, { method: 'DELETE', from }),
 };
 
-/** Three members. Successive calls of `next` return different ones. */
+/** Starts three members. Successive calls of `nextMember` return their listeners round-robin. */
 async function setUp() {
   const cluster = await startMembers(3);
   let turn = 0;
@@ -64,7 +67,7 @@ async function setUp() {
     (await instances())
       .filter(({ suspect, state }) => !suspect && state === toStateEnum('UP'))
       .map(({ address, port }) => `${address}:${port}`);
-  /** Runs `act` every five seconds until just after a TTL. */
+  /** Runs `action` every five seconds until slightly more than one TTL has passed. */
   const forOneTtl = async (act: () => Promise<unknown>) => {
     for (let ms = 0; ms <= TTL_MS; ms += 5_000) {
       await act();
@@ -141,7 +144,7 @@ test('a former Eureka holder neither renews its successor nor changes its status
   expect(await healthy()).toEqual([`${SECOND}:80`]);
   await forOneTtl(() => put('/a'));
   expect(await healthy()).toEqual([]);
-  // The client responds to 404 by registering again.
+  // A Eureka client registers again when it receives 404.
   expect(await put('/a')).toBe(404);
 });
 

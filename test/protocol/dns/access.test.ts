@@ -1,4 +1,7 @@
-/** Goal: whoever may not read a service learns nothing of it by its name, and a network that was given the role goes on. */
+/**
+ * Tests access control for DNS. A client that may not read a service learns nothing about it from a
+ * query, and a network that has the role can still resolve it.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { connect } from '../../support/client.js';

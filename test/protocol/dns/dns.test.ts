@@ -1,4 +1,7 @@
-/** Goal: whoever asks a member for the name of a service is told who is there now, over UDP and TCP alike. */
+/**
+ * Tests that a DNS query for a service name returns the currently registered instances, over both
+ * UDP and TCP.
+ */
 import { once } from 'node:events';
 import { connect as dial } from 'node:net';
 import { type Answer, type Packet, type RecordType, streamDecode, streamEncode } from 'dns-packet';
@@ -84,7 +87,8 @@ test('what is too long for a packet says so, and comes whole over a connection t
   );
   const bytes = Buffer.concat(asked);
   socket.write(bytes.subarray(0, 50));
-  // The first response shows that the member has read the chunk, which ends in the second query.
+  // The first response proves that the member has read the first chunk, which ends in the middle of
+  // the second query.
   await once(socket, 'readable');
   socket.end(bytes.subarray(50));
   let rest = Buffer.concat((await socket.toArray()) as Buffer[]);

@@ -1,4 +1,6 @@
-/** A UDP reply is complete up to exactly the payload size that the query advertises. */
+/**
+ * Tests that a UDP reply is complete up to exactly the EDNS payload size that the query advertises.
+ */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { decode, encode, type OptAnswer } from 'dns-packet';
@@ -36,7 +38,8 @@ async function resolve(service: string, udpPayloadSize: number) {
   return { bytes: message.length, isTruncated, answers: answers.length };
 }
 
-// Besides its records, a reply has 47 bytes and the service name: header, question and OPT record.
+// In addition to its records, a reply takes 47 bytes (header, question and OPT record) plus the
+// length of the service name.
 test('a reply of exactly the EDNS size is complete, and truncated at one byte less', async () => {
   await register('web', 40);
   const bytes = 47 + 'web'.length + 40 * A_RECORD_BYTES;

@@ -1,4 +1,7 @@
-/** Goal: clients of Eureka register, renew and follow the roll as they are. Method: their recorded requests to a real member. */
+/**
+ * Tests that unmodified Eureka clients can register, renew and fetch the registry. Sends their
+ * recorded requests to a real member.
+ */
 import { SaxesParser } from 'saxes';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
@@ -35,7 +38,7 @@ async function listed(path = '/apps/') {
   return applications;
 }
 
-/** What the Java clients of today send, some of it null. */
+/** A registration as current Java clients send it, including null fields. */
 const SPRING = {
   instance: {
     instanceId: 'h1:orders:8080',
@@ -112,7 +115,7 @@ describe('heartbeats', () => {
   });
 });
 
-/** The least that a client sends. */
+/** The fewest fields that a client sends in a registration. */
 const LEAST = { instanceId: 'i', hostName: '10.0.0.1', port: 80 };
 
 describe('a registration is taken', () => {
@@ -221,7 +224,8 @@ test('two that took the place of two are told, and the count gives away who has 
   for (const id of ['c', 'd']) await join(id);
   const told = await names();
   expect(told.hash).toBe(known.hash);
-  // A client adds what it is told to what it has. It sees another count, and asks for the whole list.
+  // A Eureka client merges the delta into its local copy. Its count then differs from the hash
+  // code, so it fetches the full registry.
   const merged = new Set([...known.all, ...told.all]);
   expect(merged.size).toBe(told.all.length + before.length);
 });

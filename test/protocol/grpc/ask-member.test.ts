@@ -1,4 +1,7 @@
-/** Goal: a question that a member passes on is answered as if its client had asked the other one himself, and never instead of it. */
+/**
+ * Tests `Cluster.ForwardToMember`. A forwarded request gets the same response as if the client had
+ * called the target member directly, and the forwarding member never responds in its place.
+ */
 import { credentials, Client as GrpcClient } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
@@ -30,7 +33,7 @@ test('what the other one answers is its own: refusals too, and what it does not 
   await expect(client.status({ member: 'r9' })).rejects.toThrow(
     errorWith('INVALID_ARGUMENT', 'r9'),
   );
-  // Members in memory examine no machine.
+  // In-memory members do not implement machine diagnostics.
   await expect(client.admin.diagnosis.diagnose({ member: 'r2' })).rejects.toMatchObject({
     code: 'UNIMPLEMENTED',
   });

@@ -1,7 +1,7 @@
 /**
- * Goal: whatever a client says in well-formed messages, by mistake or by malice, it gets the error that says
- * what was wrong, nothing is stored that was not meant, and the member serves on. Rows are named as in the
- * fault table.
+ * Tests well-formed messages with invalid values, whether sent by mistake or maliciously. The
+ * client must get an error that describes what was wrong, nothing unintended may be stored, and the
+ * member must keep serving. Test codes refer to the rows of the fault table.
  */
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,7 @@
-/** An operation is one, whoever carries it: a unary call and a session stream answer the same, errors included. */
+/**
+ * Tests that an operation returns the same response, including errors, as a unary call and on a
+ * session stream.
+ */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { OperationResponse, StreamOperation } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
@@ -59,9 +62,9 @@ it.each(cases)('%s', async (_, method, name, message) => {
 
 const errorOf = ({ detail }: CallFailure): unknown => plain(detail!);
 
-/** Every field, those with their defaults too. */
+/** Converts a message to a plain object with every field, including those with default values. */
 function plain(message: object): unknown {
   const shown = (message as { toJSON(): Record<string, unknown> }).toJSON();
-  // Each is a read of its own moment.
+  // Ignore the revision, because the two reads happen at different times.
   return { ...shown, revision: 0 };
 }

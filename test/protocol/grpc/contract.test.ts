@@ -1,4 +1,4 @@
-/** Every call of the full contract over gRPC, on a real member. */
+/** Tests every call of the gRPC API contract against a real member. */
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';

@@ -1,4 +1,7 @@
-/** Subscribe, Instances and server-sent events return the effective instances of a service. */
+/**
+ * Tests that Subscribe, Instances and server-sent events return the effective instances of a
+ * service, with traffic splits and weight rules applied.
+ */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/split.js';
 import { markAsSuspect } from '../../../src/codec/instance.js';
@@ -16,7 +19,7 @@ beforeAll(async () => {
 afterAll(() => http.stop());
 
 let lastPort = 0;
-/** Ids that start with "new" are of the new version. */
+/** Registers a static instance. An ID that starts with "new" gets the new version. */
 function register(service: string, id: string, weight = 100) {
   const tags = { version: id.startsWith('new') ? '8' : '7' };
   const message = { service, id, port: ++lastPort, static: true, takeover: true, tags, weight };
@@ -49,7 +52,7 @@ const changeText = (type: string, { id, weight }: Weighted, reason: string) =>
   `${type} ${id} ${reason || weight}`;
 
 interface Subscriber {
-  /** The next snapshot or list of changes. */
+  /** Returns the next snapshot or list of changes. */
   next(): Promise<unknown>;
   /** Opens another stream that resumes after the last message that was read. */
   resume(): Promise<Subscriber>;

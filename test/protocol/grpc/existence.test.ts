@@ -1,7 +1,8 @@
 /**
- * G6. Goal: whoever lacks a grant learns nothing of what is there, by whatever he calls. Method: each call of the API, once for a
- * thing that exists and once for one that does not, by a stranger and by somebody with grants elsewhere: the answers must be the
- * same to the byte, but for the name that was asked for.
+ * G6: a client without a grant cannot learn whether a resource exists, through any call. Makes each
+ * API call once for a resource that exists and once for one that does not, both as an
+ * unauthenticated client and as a client with unrelated grants. The two responses must be
+ * byte-identical except for the requested name.
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -10,7 +11,10 @@ import { services } from '../../../src/rpc/definitions.js';
 import type { Method } from '../../../src/rpc/message-types.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 
-/** Of the same length, and no others begin so. */
+/**
+ * Names of an existing and a missing resource. Both have the same length, and no other name starts
+ * with either.
+ */
 const THERE = 'vault';
 const ABSENT = 'wault';
 const SECRET = 's'.repeat(43);
@@ -18,7 +22,7 @@ const hash = createHash('sha256').update(SECRET).digest('hex');
 const bearing = (name: string) => ({ authorization: `Bearer ${formatToken(name, SECRET)}` });
 
 let harness: Harness;
-/** One that is open, and one that never was. */
+/** Session IDs by resource name: one session that is open, and one that never existed. */
 let session: Readonly<Record<string, number>>;
 
 const setRule = (rule: object, headers = {}) =>

@@ -1,4 +1,7 @@
-/** Goal: a view with a filter costs what its own instances cost, and misses none of them. */
+/**
+ * Tests filtered watches: a client receives events only for the instances that match its filter,
+ * and misses none of them.
+ */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { StreamItem } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';

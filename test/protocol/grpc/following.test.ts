@@ -1,3 +1,6 @@
+/**
+ * Tests the server-streaming calls `Tree.Watch`, `Catalog.Subscribe` and `Catalog.RegisterStream`.
+ */
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ChangeType, RegistrationStatus, type SubscribeResponse } from '../../../src/gen/index.js';

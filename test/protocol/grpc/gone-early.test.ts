@@ -1,6 +1,6 @@
 /**
- * Calls that are over before they begin: whatever of them still arrives starts nothing, because nobody would
- * ever end it.
+ * Tests calls that time out or are cancelled before their handler starts. A request that still
+ * arrives for such a call must not start a watch or a session, because nothing would ever close it.
  */
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
@@ -53,7 +53,10 @@ const standing = () => {
   return { watches, sessions };
 };
 
-/** A write on the same connection is applied after whatever the earlier calls have started. */
+/**
+ * Waits for earlier calls by sending a barrier write on the same connection, which is applied after
+ * anything that they started.
+ */
 async function settled(): Promise<void> {
   const write = begin('/rollcall.v1.Tree/Create');
   write.end(framed(codec('CreateRequest').encode({ path: '/barrier-', sequential: true })));
@@ -72,7 +75,7 @@ test.each(CALLS)('%s whose deadline is over before its request is whole', async 
 });
 
 test.each(CALLS)('%s that is reset with its request', async (path, body) => {
-  // Fewer than make a mass disconnect, which would keep their sessions for longer.
+  // Stay below the threshold for a mass disconnect, which would keep the sessions alive for longer.
   for (let i = 0; i < 10; i++) {
     const call = begin(path);
     call.end(body);

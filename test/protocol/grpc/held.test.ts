@@ -1,4 +1,7 @@
-/** A registration that lives with a call: what it can say of itself, how it leaves, and what it hears at its end. */
+/**
+ * Tests stream-bound registrations, which last as long as their gRPC call: how they change state,
+ * how they are deregistered, and the status with which the call ends.
+ */
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { connect as openSocket } from 'node:net';
@@ -11,7 +14,7 @@ const { Catalog, Sessions } = services;
 const DRAINING = 3;
 const REPLACED = 2;
 const PLACE = { address: '10.0.0.1', port: 1 };
-/** Nobody leaves by silence here. */
+/** Timeouts long enough that no instance in these tests expires from missed heartbeats. */
 const LASTING = { sessionTimeoutMs: 600_000, graceMs: 600_000 };
 
 let harness: Harness;
@@ -40,7 +43,10 @@ test('leaves the roll with its call when that is cancelled', async () => {
   expect(await departure('cancelled')).toMatchObject({ reason: 'closed' });
 });
 
-/** A client of which nothing but its connection is known. */
+/**
+ * Registers over a raw HTTP/2 connection and returns the socket, so that a test can cut the
+ * connection without cancelling the call.
+ */
 async function holdRaw(service: string, headers: object = {}) {
   const [host, port] = harness.address.split(':');
   const socket = openSocket({ host: host!, port: Number(port) });

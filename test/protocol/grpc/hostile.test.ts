@@ -1,3 +1,4 @@
+/** Tests that the gRPC listener withstands malformed and abusive HTTP/2 traffic. */
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { status } from '@grpc/grpc-js';

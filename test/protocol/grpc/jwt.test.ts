@@ -1,4 +1,7 @@
-/** Callers with JWTs at the gRPC door: who they are is found out before their calls begin, and nothing that they sent is lost. */
+/**
+ * Tests JWT authentication on the gRPC listener: a call is authenticated before it starts, and no
+ * message sent in the meantime is lost.
+ */
 
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -32,7 +35,10 @@ const trust = () =>
   setRule({ kind: 'issuer', name: 'corp', issuer: issuer.url, audience: AUDIENCE });
 
 let subjects = 0;
-/** Of somebody who was not here before: to find out who he is takes a while. */
+/**
+ * Returns headers with a JWT for a new subject. The member has not cached it, so verifying it takes
+ * some time.
+ */
 const stranger = async () => bearing(await issuer.sign({ sub: `caller-${subjects++}` }));
 
 test('a call waits until it is known who makes it', async () => {

@@ -1,4 +1,7 @@
-/** Registrations that live by being repeated: through any member, and without a write while nothing differs. */
+/**
+ * Tests TTL registrations, which stay alive by being renewed: any member accepts a renewal, and
+ * nothing is written while the registration is unchanged.
+ */
 import { Client, credentials } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
@@ -80,7 +83,8 @@ test.each([
   { ...WEB, service: 'a/b' },
   { ...WEB, label: 'x'.repeat(300) },
 ])('what can never be registered is refused before anything is written: %j', async (said) => {
-  // A member alone writes nothing of its own accord; the leader of several marks a digest now and then.
+  // Use a single member, which writes nothing on its own. The leader of a larger cluster
+  // periodically appends digest markers, which would change the revision.
   const alone = await startTestCluster({ members: 1 });
   onTestFinished(() => alone.close());
   const caller = new Client(alone.endpoints[0]!, credentials.createInsecure());

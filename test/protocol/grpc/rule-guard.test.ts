@@ -1,4 +1,8 @@
-/** Goal: nobody closes a cluster to himself, believes it closed while it is not, or empties a service by it, whatever asks for the change. */
+/**
+ * Tests the safeguards on access rule changes, which the member enforces for every client: an
+ * operator cannot lock themselves out, enforce rules while anyone can still join as a peer, or
+ * empty a service by accident.
+ */
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';

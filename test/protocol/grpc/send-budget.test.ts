@@ -1,6 +1,7 @@
 /**
- * Goal: a client that opens many streams on one connection and reads none of them costs a member one bound,
- * not one for each stream; and once it reads, every stream goes on.
+ * Tests the send budget. A client that opens many streams on one connection and reads none of them
+ * uses one connection's buffer limit, not one limit per stream. Once it reads again, every stream
+ * resumes.
  */
 import { EventEmitter } from 'node:events';
 import { expect, test } from 'vitest';
@@ -37,7 +38,10 @@ class HeldCall extends EventEmitter {
 
 const PIECE = Buffer.alloc(ATTACHMENT_UNSENT_BYTES_MAX / 4);
 
-/** Writes as much as it may, and again whenever it is told. */
+/**
+ * Creates a stream that writes until it hits backpressure, and resumes whenever buffer space
+ * becomes available.
+ */
 function writer(session: object) {
   const call = new HeldCall(session);
   const write = () => {
@@ -81,7 +85,7 @@ test('many connections that nobody reads get little each, and whoever reads stil
   };
   const unread = Array.from({ length: 200 }, connect);
   for (const { write } of unread) write();
-  // Whoever has nothing always gets one.
+  // A connection with an empty buffer may always write one chunk, even beyond the limit.
   expect(all.used).toBeLessThanOrEqual(all.limit + unread.length * PIECE.length);
   const { call, write } = connect();
   write();
@@ -100,7 +104,7 @@ test('many connections of one holder leave others their room, whatever they do n
   };
   const greedy = Array.from({ length: 20 }, () => connect('token:greedy'));
   for (let round = 0; round < 20; round++) for (const { write } of greedy) write();
-  // A connection that is owed nothing always gets one.
+  // A connection with an empty buffer may always write one chunk, even beyond the limit.
   expect(all.used).toBeLessThanOrEqual(0.8 * all.limit + greedy.length * PIECE.length);
   const { call, write } = connect('token:ann');
   write();

@@ -1,3 +1,4 @@
+/** Tests the bidirectional gRPC session stream against a real member. */
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { codec, services } from '../../../src/rpc/definitions.js';

@@ -1,3 +1,4 @@
+/** Tests the unary gRPC methods against a real member. */
 import { connect, constants } from 'node:http2';
 import { gzipSync } from 'node:zlib';
 import { status } from '@grpc/grpc-js';

@@ -1,4 +1,7 @@
-/** Goal: a program that speaks nothing but HTTP registers, sees who is there, and hears of the next change. */
+/**
+ * Tests that a program with only an HTTP client can register, list instances, and wait for the next
+ * change.
+ */
 import { once } from 'node:events';
 import { get } from 'node:http';
 import { connect } from 'node:net';
@@ -136,7 +139,7 @@ describe('while access rules are not enforced', () => {
   });
 });
 
-/** From that address of this machine. */
+/** Sends a GET request from the given local source address and returns the response body. */
 async function askFrom(localAddress: string, path: string): Promise<string> {
   const asked = get(`${base}/api/v1${path}`, { localAddress, agent: false });
   const [response] = await once(asked, 'response');

@@ -1,4 +1,7 @@
-/** Goal: event streams are chunked over HTTP/1.1 and plain over HTTP/1.0. Method: the raw bytes. */
+/**
+ * Tests that event streams use chunked encoding over HTTP/1.1 but not over HTTP/1.0, by inspecting
+ * the raw bytes.
+ */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { HttpHarness } from '../../support/protocols/http/asking.js';
@@ -9,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => http.stop());
 
-/** Longer in bytes than in characters. */
+/** Text that is longer in bytes than in characters. */
 const WIDE = 'größer 👋';
 const CHUNKED = /^transfer-encoding: chunked$/im;
 
@@ -17,7 +20,10 @@ function request(path: string, version = '1.1', headers = ''): string {
   return `GET ${path} HTTP/${version}\r\nhost: localhost\r\naccept: text/event-stream\r\n${headers}\r\n`;
 }
 
-/** Sends `requests`. The result reads until the event stream has the event with `text`. */
+/**
+ * Sends the raw `requests`. Returns a function that reads until the event stream contains a
+ * complete event with `text`.
+ */
 function open(requests: string) {
   const socket = connect(Number(new URL(http.base).port), '127.0.0.1');
   onTestFinished(() => void socket.destroy());
@@ -37,7 +43,10 @@ function open(requests: string) {
   };
 }
 
-/** The data of all chunks. Fails on a wrong size, and on the empty chunk that ends a response. */
+/**
+ * Decodes a chunked body. Fails on a wrong chunk size, and on the empty chunk that would end the
+ * response.
+ */
 function decodeChunks(body: Buffer): string {
   let text = '';
   for (let at = 0; at < body.length; ) {
@@ -94,7 +103,7 @@ test('a stream behind a pipelined request is chunked only once', async () => {
   const path = '/api/v1/services/piped';
   const longPoll = `GET ${path}?after=${revision}&wait=60s HTTP/1.1\r\nhost: localhost\r\n\r\n`;
   const read = open(longPoll + request(path));
-  // Once a later request has been served, the member has read both of these.
+  // Once a later request has been served, the member must have read both pipelined requests.
   await open(request(path))('event: settings');
   await register('piped', 'b');
   await read('event: settings');

@@ -1,4 +1,7 @@
-/** The HTTP, Consul and Eureka listeners refuse a foreign Host where the address is the only credential. */
+/**
+ * Tests the protection against DNS rebinding: the HTTP, Consul and Eureka listeners reject an
+ * unknown Host header when the source address is the client's only credential.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';

@@ -1,6 +1,7 @@
 /**
- * Goal: over HTTP/2 a member answers as it does over HTTP/1.1, at the same port and by the same rules, and nobody has more of it by
- * having all on one connection. Method: a real member whose HTTP door has certificates, and the client of the platform.
+ * Tests that a member responds over HTTP/2 as it does over HTTP/1.1, on the same port and under the
+ * same rules, and that multiplexing gives a client no extra resources. Uses a real member whose
+ * HTTP listener has TLS, and Node's HTTP/2 client.
  */
 import { once } from 'node:events';
 import {
@@ -71,7 +72,7 @@ async function answerOf(stream: ClientHttp2Stream, body?: string) {
   return { status: headers[':status'], text };
 }
 
-/** A stream of events: what has come of it so far. */
+/** Opens an event stream and accumulates the text received so far. */
 function follow(session: ClientHttp2Session, path: string) {
   const stream = ask(session, `/api/v1${path}?watch=true`);
   const events = { stream, text: '' };
@@ -163,7 +164,10 @@ test('a connection has so many requests open, and no more', async () => {
   expect(session.remoteSettings.maxConcurrentStreams).toBe(HTTP_STREAMS_MAX);
 });
 
-/** By hand: the platform's client does not send what it takes back at once. */
+/**
+ * Sends `count` requests and resets each one immediately. The frames are built by hand, because
+ * Node's client does not send a request that is cancelled right away.
+ */
 async function takeBack(count: number): Promise<Socket> {
   const [host, port] = address.split(':');
   const socket = connectTls({ host, port: Number(port), ca: ca.cert, ALPNProtocols: ['h2'] });

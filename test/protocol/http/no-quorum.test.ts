@@ -1,4 +1,4 @@
-/** The HTTP status with which each HTTP-based adapter reports NO_QUORUM. */
+/** Tests the HTTP status with which each HTTP-based protocol adapter reports NO_QUORUM. */
 import { expect, onTestFinished, test } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { RollcallError } from '../../../src/model/errors.js';
@@ -9,7 +9,7 @@ import { startHttpServer } from '../../../src/protocols/http/server.js';
 import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
 import { createFakeMemberContext } from '../../support/protocols/member.js';
 
-/** Injected into the error, to tell it from any other with the same status. */
+/** Text injected into the error, to distinguish it from other errors with the same status. */
 const MARKER = 'injected-failure';
 
 /** Returns the base URL of an adapter whose member fails every request with NO_QUORUM. */

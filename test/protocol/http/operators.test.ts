@@ -1,4 +1,7 @@
-/** Goal: whoever operates the cluster does so over HTTP as well: drains, ends sessions, and sees who is there. */
+/**
+ * Tests the operator actions of the REST API, such as draining instances, revoking sessions and
+ * listing what is registered.
+ */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../support/client.js';

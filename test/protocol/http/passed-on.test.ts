@@ -1,4 +1,7 @@
-/** Goal: until rules are enforced, nobody reads or changes values from elsewhere, whatever stands between him and the member. */
+/**
+ * Tests that until access rules are enforced, a remote client cannot reach node data, even through
+ * a proxy on the member's machine.
+ */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -13,7 +16,7 @@ beforeAll(async () => {
 });
 afterAll(() => http.stop());
 
-/** As it stands on the wire. */
+/** Sends a request exactly as given and returns the raw response. */
 async function raw(first: string, headers: readonly string[]): Promise<string> {
   const [name, port] = host.split(':');
   const socket = connect(Number(port), name).setEncoding('utf8');

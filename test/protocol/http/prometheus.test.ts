@@ -1,4 +1,7 @@
-/** Goal: Prometheus takes every answer, finds everybody that is registered, and holds up nobody who leaves. */
+/**
+ * Tests Prometheus HTTP service discovery: every response is valid for Prometheus, every registered
+ * instance is a target, and scrapes do not delay a draining instance.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { HttpHarness } from '../../support/protocols/http/asking.js';
 

@@ -1,4 +1,6 @@
-/** Goal: over HTTP everybody may do what docs/operations/access-control.md gives him, and nothing else. */
+/**
+ * Tests that over HTTP each role may do exactly what docs/operations/access-control.md grants it.
+ */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { formatToken } from '../../../src/codec/token.js';
@@ -42,7 +44,10 @@ afterAll(() => http.stop());
 const drain = JSON.stringify({ action: 'drain', reason: 'test' });
 const OVERRIDE = '/services/web/instances/none/override';
 
-/** By hand from docs/operations/access-control.md: who may. Whoever sits at the member's own machine has no more than others. */
+/**
+ * The allowed roles are copied by hand from docs/operations/access-control.md. A client on the
+ * member's own host gets no extra permissions.
+ */
 test.each<[string, string, readonly Who[], string?]>([
   ['GET', '/services/web', ['admin', 'reader']],
   ['GET', '/services/web/pick', ['admin', 'reader']],

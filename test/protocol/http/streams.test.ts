@@ -1,4 +1,7 @@
-/** Goal: whoever follows a service or a value over HTTP hears of every change, also after he was away. */
+/**
+ * Tests that a client watching a service or a node over HTTP receives every change, including those
+ * it missed while disconnected.
+ */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { asRevision } from '../../../src/model/ids.js';
 import type { Instance } from '../../../src/model/instance.js';

@@ -1,4 +1,4 @@
-/** An event stream must not outlive the token that opened it. */
+/** Tests that an event stream does not outlive the token that opened it. */
 import { createHash } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
 import { formatToken } from '../../../src/codec/token.js';
@@ -34,7 +34,7 @@ async function startWithTokens(time: FastForwardClock): Promise<HttpHarness> {
   return http;
 }
 
-/** The next change or problem; undefined at the end of the stream. */
+/** Returns the next change or error event, or undefined at the end of the stream. */
 async function nextChange(stream: EventStream) {
   for (;;) {
     const event = await stream.next();

@@ -1,4 +1,7 @@
-/** Goal: whoever has nothing but HTTP keeps values, never writes over what he has not seen, and finds out what was there. */
+/**
+ * Tests the REST API for nodes: a plain HTTP client can store values, make conditional writes so
+ * that it never overwrites an unseen change, and read the value history.
+ */
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -146,7 +149,7 @@ test('an address never leads to what is above it', async () => {
   await http.put('/nodes/above/below?parents=true', 'kept');
   const { hostname, port } = new URL(http.base);
   for (const name of ['..', '%2e%2e', '.%2E']) {
-    // `fetch` would follow them itself.
+    // Use node:http, because `fetch` would resolve the dot segments itself.
     const path = `/api/v1/nodes/above/other/${name}/below`;
     const asked = request({ hostname, port, path, method: 'DELETE' }).end();
     const [{ statusCode }] = await once(asked, 'response');

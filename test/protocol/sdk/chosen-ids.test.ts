@@ -1,4 +1,7 @@
-/** Ids that nobody has named. Machines share hostnames: nobody is kept from the roll, or pushed off it, for a name of our choice. */
+/**
+ * Tests instance ids that the SDK generates. Machines can share a host name, so a generated id must
+ * neither prevent a server from registering nor displace another.
+ */
 import { hostname } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
 import { until } from '../../support/drill.js';

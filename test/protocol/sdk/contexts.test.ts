@@ -1,4 +1,7 @@
-/** Code of the application runs in the context in which it was handed over, whoever's request is under way when there is news. */
+/**
+ * Tests that an application's callbacks run in the async context in which they were registered, not
+ * in the context of whichever request is active when an event arrives.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client, ClientLogger } from '../../../src/client/index.js';
@@ -10,7 +13,7 @@ const PLACE = { address: '10.0.0.1', port: 80 };
 let cluster: TestCluster;
 let client: Client;
 let other: Client;
-/** By what was called: in whose context. */
+/** The async contexts in which each named callback has run. */
 const seen = new Map<string, Set<string | undefined>>();
 const note = (what: string) => (): void => {
   const contexts = seen.get(what) ?? new Set();
@@ -30,7 +33,7 @@ test('each listener runs in the context in which it was registered', async () =>
     ['debug', 'info', 'warn', 'error'].map((level) => [level, note('log')]),
   ) as unknown as ClientLogger;
   client = request.run('start', () => cluster.connect({ logger, learnMembers: false }));
-  // This request opens the connection that all others use.
+  // This request opens the connection that all later requests share.
   await request.run('first', () => client.get('/n'));
   const inSecond = request.run('second', async () => {
     client.watch('/n').subscribe(note('watch'), note('end of a watch'));

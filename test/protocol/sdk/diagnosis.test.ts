@@ -1,4 +1,7 @@
-/** Goal: what members tell of the past and of other callers is for operators, and each member answers for itself. */
+/**
+ * Tests that a member's diagnostics, such as recent events and its callers, are available only to
+ * operators, and that each member reports on itself.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { errorWith } from '../../support/errors.js';

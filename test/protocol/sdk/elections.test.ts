@@ -1,4 +1,7 @@
-/** Elections on a real cluster: who leads, who sees it, and what is seen when it changes. */
+/**
+ * Tests the leader election recipe on a real cluster: which candidate leads, and what observers see
+ * when leadership changes.
+ */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Client, Leader } from '../../../src/client/index.js';
 import { waitForWaiterCount } from '../../support/client/recipes-setup.js';
@@ -63,7 +66,7 @@ test('an observer that is slow is shown the latest', async () => {
   const [one, watching] = [client(), client()];
   const path = fresh();
   await using leadership = await one.election(path).campaign('0');
-  // A watch begins with what its member knows, and this read lets that member catch up.
+  // A watch starts from its member's current state. This read makes that member catch up first.
   await watching.election(path).leader();
   const reader = watching.election(path).observe()[Symbol.asyncIterator]();
   expect(shown((await reader.next()).value)).toBe('0');

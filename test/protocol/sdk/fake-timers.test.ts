@@ -1,4 +1,7 @@
-/** A test that puts its own clock in place of the machine's, as most frameworks offer, goes on talking to the cluster. */
+/**
+ * Tests that the SDK keeps working with the cluster when a test installs fake timers, as most test
+ * frameworks allow.
+ */
 import { createServer } from 'node:http';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/index.js';

@@ -1,6 +1,7 @@
 /**
- * Half an emoji has no bytes in UTF-8: it is refused before anything is sent, wherever it stands, and whoever
- * finds one on the roll (JSON can hold it) goes on reading.
+ * Tests lone surrogates (such as half an emoji), which cannot be encoded in UTF-8. The SDK rejects
+ * one in any field before it sends anything. A client that finds one in the catalog, where JSON can
+ * store it, continues to read normally.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/types.js';

@@ -1,6 +1,7 @@
 /**
- * A restored backup lacks the latest reservations, while their holders go on generating ids.
- * Generators that start afterwards get the same generator numbers and must not repeat those ids.
+ * Tests ID generation after a restore. A restored backup lacks the latest reservations, while the
+ * generators that hold them keep running. Generators that start afterwards get the same generator
+ * numbers and must not repeat those IDs.
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -37,7 +38,8 @@ async function start(dataDir: string, time: FastForwardClock) {
   const client = connect(member.protocolServers[0]!.address);
   const stop = async () => {
     await client.close();
-    // A lone leader waits for a second to hand over; that wait need not take real time.
+    // A single leader waits one second for a leadership transfer when it closes. Skip that wait in
+    // virtual time.
     const closed = member.close();
     await time.advance(1_100);
     await closed;
@@ -46,14 +48,18 @@ async function start(dataDir: string, time: FastForwardClock) {
   return { member, client, stop };
 }
 
-/** A generator that never renews its reservation, and whose clock moves only with `next`. */
+/**
+ * Starts a generator that never renews its reservation, and whose clock advances only on `next`.
+ */
 async function startGenerator(client: Client) {
   let nowMs = 0;
   const time = { ...systemTime, nowMs: () => nowMs, after: () => () => {} };
   const host = { client, time, log: NOOP_LOGGER, owner: 'test', leaseMs: RESERVED_MS, epochMs: 0 };
   const ids = await createIdGenerator(host, 'orders');
   return {
-    /** The first id of the next millisecond. */
+    /**
+     * Returns the first ID of the current millisecond, then advances the clock by one millisecond.
+     */
     next: () => {
       const id = ids.next();
       nowMs++;

@@ -1,4 +1,7 @@
-/** Goal: no id comes twice, whatever clocks, pauses and restarts do, and ids sort by time. Method: a real cluster, time by hand. */
+/**
+ * Tests the ID generator: no ID repeats despite clock changes, pauses and restarts, and IDs sort by
+ * time. Uses a real cluster and a manually advanced clock.
+ */
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { type Client, ids } from '../../../src/client/index.js';
 import { createIdGenerator, type IdGeneratorDeps } from '../../../src/client/recipes/ids.js';
@@ -16,7 +19,7 @@ afterAll(() => cluster.close());
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
-/** A process whose time passes when the test says so. */
+/** Simulates a process whose clock advances only when the test advances it. */
 function processAt(startMs = 0) {
   let nowMs = startMs;
   const due = new Set<{ atMs: number; run: () => void }>();
@@ -31,7 +34,7 @@ function processAt(startMs = 0) {
   const host: IdGeneratorDeps = { client, time, log, owner: 'test', leaseMs: 60_000, epochMs: 0 };
   return {
     host,
-    /** Without its timers: it stands still. */
+    /** Advances the clock without firing timers, as if the process were paused. */
     stall: (ms: number) => {
       nowMs += ms;
     },
@@ -55,7 +58,7 @@ test('ids of several processes are unique and rise, also from a process that beg
   expect(b > a && a > 0n).toBe(true);
   await first.close();
   expect(() => first.next()).toThrow(errorWith('CLOSED'));
-  // It gets the number that has just become free.
+  // The new generator gets the generator number that was just released.
   const again = await ids(client, 'orders');
   expect(again.next() > b).toBe(true);
   const texts = Array.from({ length: 50 }, () => again.text());
@@ -103,7 +106,10 @@ test('a number that somebody wrote by hand is left alone, and a wrong name or op
   );
 });
 
-/** A number that began late, as after a restored backup, had its promise cut at the first renewal: ids made until then could come again. */
+/**
+ * Regression test: a generator that started at a later time, as after a restore, had its
+ * reservation shortened at the first renewal, so IDs generated until then could repeat.
+ */
 test('time that was taken in advance is never given back by taking more', async () => {
   const late = processAt();
   await client.put('/ids/late', 'of another cluster');
@@ -121,14 +127,19 @@ test('time that was taken in advance is never given back by taking more', async 
   await maker.close();
 });
 
-/** All tried the same number again and again: of a hundred a fifth gave up. */
+/**
+ * Regression test: all generators kept competing for the same number, and a fifth of 100 gave up.
+ */
 test('a whole fleet that starts at once has a number for each', async () => {
   const makers = await Promise.all(Array.from({ length: 100 }, () => ids(client, 'fleet')));
   expect(new Set(makers.map((maker) => maker.next())).size).toBe(100);
   await Promise.all(makers.map((maker) => maker.close()));
 });
 
-/** No number was ever free again: after 1024 starts of processes nobody could make ids any more. */
+/**
+ * Regression test: generator numbers were never reused, so after 1024 process starts no new
+ * generator could be created.
+ */
 test('the one number that has become free is found among all', async () => {
   const untilMs = 2 ** 52;
   const say = (maker: number) =>

@@ -1,4 +1,7 @@
-/** A view for each request is a leak that nobody sees: who makes them is told, once. */
+/**
+ * Tests the warning about leaked discovery views. Opening a view for each request without closing
+ * it is otherwise invisible, so the SDK warns once.
+ */
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { mentioning } from '../../support/errors.js';

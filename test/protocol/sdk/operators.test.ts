@@ -1,4 +1,4 @@
-/** What operators ask and do through the SDK, against members in this process. */
+/** Tests the SDK's admin API against in-process members. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { errorWith } from '../../support/errors.js';

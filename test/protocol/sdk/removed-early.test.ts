@@ -1,4 +1,7 @@
-/** What others decide about an instance before its own client looks at it is final all the same. */
+/**
+ * Tests that a deregistration by another client is final, even if it happens before the registering
+ * client has started to watch its instance.
+ */
 import { expect, test } from 'vitest';
 import { isRollcallError } from '../../../src/model/errors.js';
 import { until } from '../../support/drill.js';

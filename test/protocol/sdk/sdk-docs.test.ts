@@ -1,4 +1,4 @@
-/** The programs of `docs/guides/sdk.md` as a reader types them, on a cluster that is new. */
+/** Runs the code examples of `docs/guides/sdk.md` exactly as written, against a new cluster. */
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
@@ -21,7 +21,10 @@ afterAll(() => cluster.close());
 type Program = (...values: readonly unknown[]) => Promise<unknown>;
 const AsyncFunction = (async () => undefined).constructor as new (...texts: string[]) => Program;
 
-/** The one block with that text; answers what the names after it have become. */
+/**
+ * Runs the only code block that contains `fragment`, and returns the values of the variables in
+ * `resultNames`.
+ */
 async function run(
   part: string,
   given: Readonly<Record<string, unknown>> = {},
@@ -66,7 +69,7 @@ test('a server is registered and leaves, by its port as well; callers find it an
 test('a roll is acted on one revision at a time', async () => {
   const others = (await client.instances('web')).instances.length;
   const other = cluster.connect();
-  // One session has them all, and takes them with it.
+  // All three instances belong to one session, so they are removed together.
   for (const id of ['r1', 'r2', 'r3']) await other.register('web', { port: 1 }, { id });
   const sizes: number[] = [];
   const configure = (list: readonly unknown[]) => {

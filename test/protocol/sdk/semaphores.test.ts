@@ -1,3 +1,4 @@
+/** Tests the semaphore recipe on a real cluster. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client, Permit } from '../../../src/client/index.js';
 import { listWaiters, waitForWaiterCount } from '../../support/client/recipes-setup.js';
@@ -32,7 +33,7 @@ test('the first in line hold it, whoever of them leaves makes room, and nobody h
   const fourth = d!.acquire().then(note('d'));
   await waitForWaiterCount(clients[0]!, '/semaphores/render', 4);
   await expect(a!.acquire({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'TIMEOUT' });
-  // Not the one in front of those who wait.
+  // Release a holder that is not the immediate predecessor of the waiters.
   await first.release();
   const held = await third;
   expect(order).toEqual(['c']);

@@ -1,4 +1,4 @@
-/** A static registration belongs to no session. */
+/** Tests static registrations, which belong to no session. */
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../../support/test-cluster.js';
 

@@ -1,4 +1,7 @@
-/** TLS to the members, ended in front of them by a proxy: whom the SDK trusts, and what it says when not. */
+/**
+ * Tests the SDK's TLS connections, using a TLS-terminating proxy in front of the member: which
+ * servers the SDK trusts, and which errors it reports otherwise.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, connect as dial } from 'node:net';
 import { createServer, type TlsOptions as ServerOptions } from 'node:tls';
@@ -21,7 +24,9 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-/** HOST:PORT that speaks TLS and passes on in plain text. */
+/**
+ * Starts a proxy that terminates TLS and forwards plaintext to the member. Returns its HOST:PORT.
+ */
 async function front(options: ServerOptions = {}): Promise<string> {
   const port = Number(cluster.endpoints[0]!.split(':')[1]);
   const given = { key: server.key, cert: server.certificate, ALPNProtocols: ['h2'], ...options };
@@ -58,7 +63,7 @@ test('calls of their own to a named member are as secure', async () => {
   expect((await secure.status({ endpoint })).endpoint).toBe(endpoint);
 });
 
-/** The message that `call` is rejected with, fit for a snapshot. */
+/** Returns the error message with which `call` rejects, redacted for use in a snapshot. */
 async function failureOf(call: Promise<unknown>): Promise<string> {
   await expect(call).rejects.toThrow(errorWith('UNAVAILABLE'));
   return redact(((await call.catch((error: unknown) => error)) as Error).message);

@@ -1,4 +1,7 @@
-/** Calls on nodes beyond the plain ones: access lists, subtrees, guards, roots, against members here. */
+/**
+ * Tests the SDK's advanced node operations against an in-process member: ACLs, subtrees,
+ * transaction guards and the `root` option.
+ */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, WatchEvent } from '../../../src/client/index.js';
 import { READ } from '../../../src/model/node.js';
@@ -71,7 +74,8 @@ describe('a subtree', () => {
 test('null is told from empty data: in a node, a list, a transaction and a watch', async () => {
   const path = fresh('null');
   await client.create(path, null);
-  // A new cluster writes it once all members are known to read it; until then it is empty.
+  // A new cluster stores null data only once all members are known to support it. Until then, it
+  // stores empty data.
   await until(async () => {
     await client.set(path, null);
     return (await client.get(path))!.isNull;

@@ -1,4 +1,7 @@
-/** An option that is not known is refused with the right one, wherever options are taken: none is left out silently. */
+/**
+ * Tests that every SDK call rejects an unknown option and suggests the correct one, so that no
+ * option is silently ignored.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { createDispatcher } from '../../../src/integrations/http/index.js';
@@ -9,7 +12,7 @@ import { startTestCluster, type TestCluster } from '../../support/test-cluster.j
 
 let cluster: TestCluster;
 let client: Client;
-/** As from a program without types. */
+/** Bypasses type checking, to simulate a call from plain JavaScript. */
 const untyped = <T>(value: unknown): T => value as T;
 
 beforeAll(async () => {

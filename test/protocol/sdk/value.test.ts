@@ -1,4 +1,7 @@
-/** A value that is followed: what its reader sees while the cluster is well, away, behind, or holds nonsense. */
+/**
+ * Tests `client.value()`: what the reader of a watched value sees when the cluster is healthy,
+ * unreachable or lagging, and when the node holds invalid data.
+ */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Client, ValueSnapshot } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
@@ -12,7 +15,7 @@ interface Limits {
   readonly rps: number;
 }
 
-/** As a schema's parser: throws for what is none. */
+/** Parses like a schema validator: throws if the text is not a valid `Limits` object. */
 function parseLimits(text: string): Limits {
   const found = JSON.parse(text) as Partial<Limits>;
   if (typeof found.rps !== 'number') throw new TypeError('rps must be a number');

@@ -1,4 +1,7 @@
-/** What an application gets wrong hurts its own call, at once and by name, and nobody else's. */
+/**
+ * Tests that an invalid argument fails only its own call, immediately and with an error that names
+ * the argument.
+ */
 import { createServer } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ids } from '../../../src/client/index.js';
@@ -24,7 +27,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-/** The connection it would have broken is the one that everyone uses. */
+/** Asserts that the client's connection, which all calls share, survived the invalid call. */
 async function isUnharmed(): Promise<void> {
   expect(client.state).toBe('READY');
   expect(client.describe().endpoints.map(({ use }) => use)).toEqual(['current']);

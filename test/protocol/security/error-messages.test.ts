@@ -1,6 +1,6 @@
 /**
- * Goal: whatever TLS says of a failed connection is told in words that help. Method: real handshakes on loopback, one
- * for each fault, seen from both sides; and the words of other stacks, as they were seen.
+ * Tests that TLS connection errors are translated into helpful messages. Uses a real handshake on
+ * loopback for each fault, seen from both sides, and error texts recorded from other TLS stacks.
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer as createPlainServer, type Server } from 'node:net';
@@ -40,11 +40,13 @@ async function listen(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** What the one who dials sees. */
+/**
+ * Connects with TLS and returns 'connected', or the error message that the dialing side reports.
+ */
 async function dial(port: number, terms: ConnectionOptions = {}): Promise<string> {
   const socket = connect({ host: '127.0.0.1', port, ca: ca.cert, ...terms });
   try {
-    // Under TLS 1.3 a server refuses after the handshake.
+    // With TLS 1.3 a server rejects the client only after the handshake, so wait for data.
     await once(socket, 'data');
     return 'connected';
   } catch (error) {

@@ -1,4 +1,7 @@
-/** Goal: a data directory that others could read is closed to them by the next start, which says so once. */
+/**
+ * Tests that a member restricts a data directory that other users can read when it next starts, and
+ * logs this once.
+ */
 import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -27,7 +30,7 @@ test('a member closes a data directory that was open to other users, and says so
     await member.close();
   };
   await startOnce();
-  // As builds before it left them under a usual umask.
+  // Recreate the permissions that earlier builds left under a typical umask.
   for (const name of ['', ...readdirSync(dataDir)])
     chmodSync(join(dataDir, name), statSync(join(dataDir, name)).isDirectory() ? 0o755 : 0o644);
   await startOnce();

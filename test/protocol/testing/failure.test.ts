@@ -1,4 +1,4 @@
-/** A member that stops by a fault of its own: the test that uses it must hear of it. */
+/** Tests that an in-memory member that crashes reports the failure to the test that uses it. */
 
 import { expect, test } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
@@ -24,7 +24,8 @@ test('it counts as killed, and keeps the reason', async () => {
   };
   const member = await MemoryMember.create(self, {
     history: initialEpoch(asClusterId('c'.repeat(32))),
-    // The other one is never there: this one campaigns for ever, and draws a timeout each time.
+    // The second member never starts, so this member campaigns forever and draws a random timeout
+    // each time.
     initialMembers: [self, other],
     network: new MemoryNetwork({ schedule, policy: RELIABLE_POLICY }),
     random,

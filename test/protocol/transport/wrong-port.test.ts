@@ -1,4 +1,7 @@
-/** Goal: who takes another port of a member for that of members is told so. Method: real servers that are no peers. */
+/**
+ * Tests that joining through a member's non-peer port fails with a hint about the peer port. Uses
+ * real servers that do not speak the peer protocol.
+ */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Server, ServerCredentials } from '@grpc/grpc-js';

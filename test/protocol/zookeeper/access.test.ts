@@ -1,4 +1,7 @@
-/** ZooKeeper's clients in a cluster that enforces its rules: they say who they are once they have a session. */
+/**
+ * Tests ZooKeeper clients in a cluster that enforces access control. These clients authenticate
+ * only after they have opened a session.
+ */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { UNAUTHORIZED_FRAME_BYTES_MAX } from '../../../src/model/limits.js';
@@ -18,7 +21,6 @@ const hash = (user: string) => createHash('sha1').update(`${user}:secret`).diges
 
 let cluster: TestCluster;
 let address: string;
-/** Of an admin. */
 let token: string;
 beforeAll(async () => {
   cluster = await startTestCluster({ zookeeper: true, members: 1 });
@@ -30,7 +32,8 @@ beforeAll(async () => {
   await admin.access.setRoles(`digest:ann:${hash('ann')}`, ['operator']);
   await admin.access.setRoles(`digest:bob:${hash('bob')}`, ['service']);
   token = await admin.access.createToken('root', { roles: ['admin'] });
-  // Whoever has no role is sent away once; he may come again, and say who he is.
+  // Clients without a role are disconnected once when enforcement starts; they may then reconnect
+  // and authenticate. Wait until that has happened.
   const stranger = await ZooKeeperWireClient.begin(address);
   await cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS }).admin.access.setMode('enforce');
   await stranger.ended();
@@ -104,7 +107,7 @@ it('who has no role when rules begin to be enforced loses his session, and who h
   expect((await ann.do(...create('/services/worker', '', 1))).code).toBe(code.OK);
   await admin.access.setMode('enforce');
   await nobody.ended();
-  // As its client would, before it says who it is.
+  // Reattach before authenticating, as a ZooKeeper client library does.
   const { session, password } = ann.connectResponse;
   const again = await ZooKeeperWireClient.begin(address, { session, password });
   expect(again.connectResponse.session).toBe(session);

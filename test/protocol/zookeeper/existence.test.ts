@@ -1,6 +1,7 @@
 /**
- * G6. Goal: at ZooKeeper's port too, whoever lacks a grant learns nothing of what is there. Method: each of its requests, once for
- * a node that exists and once for one that does not: answers, bytes and events must be the same but for the path.
+ * G6: on the ZooKeeper port too, a client without a grant cannot learn whether a node exists. Sends
+ * each request once for an existing node and once for a missing one. The responses and events must
+ * be byte-identical except for the path.
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -11,7 +12,9 @@ import { startTestCluster, type TestCluster } from '../../../src/testing/index.j
 import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import * as ask from '../../support/protocols/zookeeper/talk.js';
 
-/** Of the same length, which is a multiple of four. */
+/**
+ * Paths of an existing and a missing node. Both have the same length, which is a multiple of four.
+ */
 const THERE = '/vault-a';
 const ABSENT = '/wault-a';
 const bob = `digest:bob:${createHash('sha1').update('bob:secret').digest('base64')}`;
@@ -29,7 +32,8 @@ beforeAll(async () => {
   await access.setRole('elsewhere', ['read /inbox', 'write /inbox']);
   await access.setRoles(bob, ['elsewhere']);
   const token = await access.createToken('root', { roles: ['admin'] });
-  // Whoever has no role is sent away once; he may come again.
+  // Clients without a role are disconnected once when enforcement starts; they may then reconnect.
+  // Wait until that has happened.
   const stranger = await ask.ZooKeeperWireClient.begin(address);
   await cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS }).admin.access.setMode('enforce');
   await stranger.ended();
@@ -80,7 +84,7 @@ const REQUESTS: readonly (readonly [string, Asked])[] = [
   ['setWatches, recursive', watches('recursive', 1)],
 ];
 
-/** The answer and all that came before it, as text. */
+/** Sends the request and returns the response and all frames before it, as text. */
 async function told(user: string | undefined, path: string, asked: Asked): Promise<string> {
   const talk = await ask.ZooKeeperWireClient.begin(address);
   if (user !== undefined) await talk.do(...ask.auth('digest', user));
@@ -90,7 +94,7 @@ async function told(user: string | undefined, path: string, asked: Asked): Promi
     const frame = await talk.frame();
     const xid = frame?.int();
     if (frame === undefined || xid === 99) break;
-    // Zxids tell how much was written, whoever wrote it.
+    // Skip the zxid. It reveals only how much all clients together have written.
     frame.long();
     heard.push(`${xid}: ${restOf(frame)}`);
   }
@@ -98,7 +102,7 @@ async function told(user: string | undefined, path: string, asked: Asked): Promi
   return heard.join('\n').replaceAll(path.slice(1), 'NAME');
 }
 
-/** Each byte as a character. */
+/** Returns the rest of the frame as a string with one character per byte. */
 function restOf(frame: JuteReader): string {
   const bytes = Buffer.alloc(frame.remaining);
   for (let i = 0; i < bytes.length; i += 4) {

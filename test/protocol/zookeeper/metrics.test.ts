@@ -1,4 +1,7 @@
-/** What is counted of this door, where operators look: the metrics of its member, and "mntr". */
+/**
+ * Tests the ZooKeeper adapter's counters, in the member's Prometheus metrics and in the output of
+ * `mntr`.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** Goal: who may only register learns by ZooKeeper's protocol what its clients need for that, and nothing else of others. */
+/**
+ * Tests that a client with only the `register` grant learns through the ZooKeeper protocol what
+ * client libraries need in order to register, and nothing about other instances.
+ */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
@@ -36,7 +39,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-/** All numbers of a stat, but whose the node is. */
+/** Returns all numeric fields of a stat except the ephemeral owner. */
 function numbersIn({ body }: ReplyFrame): readonly number[] {
   const before = [body.long(), body.long(), body.long(), body.long()];
   const versions = [body.int(), body.int(), body.int()];
@@ -63,6 +66,6 @@ test('he learns nothing of other places, and is told of no changes on the way to
     expect((await talk.do(...exists(path))).code).toBe(NO_AUTH);
   await talk.do(...exists('/services/web-pay', true));
   await ann.set('/services/web-pay', 'x');
-  // An event would come before this answer.
+  // If the watch had fired, its event would arrive before this response.
   expect((await talk.do(...exists('/services/web-pay/c'))).code).toBe(NO_NODE);
 });

@@ -1,4 +1,4 @@
-/** What ZooKeeper's clients ask, and the answers that their libraries branch on. */
+/** Tests ZooKeeper requests, and the responses and error codes that client libraries depend on. */
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import * as code from '../../../src/protocols/zookeeper/jute/codes.js';
 import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
@@ -38,7 +38,7 @@ afterAll(() => cluster.close());
 
 const begin = (): Promise<ZooKeeperWireClient> => ZooKeeperWireClient.begin(cluster.zookeeper);
 
-/** All in one write. */
+/** Sends all requests in one socket write and returns their responses. */
 const answers = (requests: readonly Request[], by = talk) => by.pipeline(requests);
 
 async function codes(requests: readonly Request[], by = talk): Promise<number[]> {
@@ -117,7 +117,7 @@ it('a transaction happens whole or not at all, and says which operation was in i
   expect(await codes([exists(`${root}/b`), transaction()])).toEqual([code.NO_NODE, code.OK]);
 });
 
-/** Opcodes of what was done, or codes when nothing was. */
+/** Returns the opcodes of a successful multi, or the per-operation error codes of a failed one. */
 function resultsIn({ body }: ReplyFrame): number[] {
   const results: number[] = [];
   for (;;) {
@@ -174,7 +174,7 @@ it('lists keep out whom they do not name, and open to who proves to be somebody'
     code.NO_AUTH,
     code.INVALID_ACL,
   ]);
-  // Who asked before is not yet who asks after.
+  // Authentication applies only to the requests that follow it in the pipeline.
   const proof = [get(`${root}/a`), auth('digest', 'ann:secret'), get(`${root}/a`)];
   expect(await codes(proof, bob)).toEqual([code.NO_AUTH, code.OK, code.OK]);
   const readers = [{ permissions: 1, scheme: 'world', id: 'anyone' }];

@@ -1,4 +1,4 @@
-/** Sessions of ZooKeeper's clients: begun, gone on with at another member, over. */
+/** Tests ZooKeeper sessions: opening, moving to another member, and ending. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { NO_NODE, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';

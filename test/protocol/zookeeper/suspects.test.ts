@@ -1,4 +1,7 @@
-/** What ZooKeeper's clients see of suspects and of the routing rule. One member, virtual time. */
+/**
+ * Tests how suspect instances and routing appear to ZooKeeper clients. Uses one member and virtual
+ * time.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { toSplitFields } from '../../../src/catalog/split.js';
 import type { Client } from '../../../src/client/index.js';
@@ -53,7 +56,7 @@ function statIn(body: JuteReader) {
   return { mzxid, cversion, numChildren: body.int() };
 }
 
-/** The events that arrive before the response to a new request. */
+/** Sends a request and returns the watch events that arrive before its response. */
 async function eventsOf(talk: ZooKeeperWireClient): Promise<string[]> {
   talk.sendRequests(exists('/'));
   const events: string[] = [];
@@ -105,7 +108,10 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
       return isListed ? lost?.suspect === true : lost === undefined;
     });
 
-  /** A service with the healthy instance `live`, and `lost`, whose session `timeOut` lets expire. */
+  /**
+   * Creates a service with a healthy instance `live` and an instance `lost`. Calling `timeOut` lets
+   * the session of `lost` expire.
+   */
   async function prepare(service: string, { acl = OPEN, fields = {} } = {}) {
     const parent = `/services/${service}`;
     const path = `${parent}/lost`;

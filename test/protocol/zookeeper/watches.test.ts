@@ -1,4 +1,8 @@
-/** What watches tell, and when: once, in order, before any answer that shows it, and nothing that was answered. */
+/**
+ * Tests ZooKeeper watch notifications. Each event is delivered once, in order, and before any
+ * response that reflects the change. No event is delivered for a change that the client has already
+ * seen in a response.
+ */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { NO_NODE, NO_WATCHER, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
 import { CHECK_WATCHES, REMOVE_WATCHES } from '../../../src/protocols/zookeeper/jute/opcodes.js';
@@ -29,7 +33,10 @@ const begin = (): Promise<ZooKeeperWireClient> =>
 
 const dataIn = ({ body }: ReplyFrame): string => Buffer.from(body.bytes()).toString();
 
-/** What comes for these requests, sent in one piece: events by name, answers by their code. */
+/**
+ * Sends the requests in one write and returns the next `count` frames: the name of each watch event
+ * and the result code of each response.
+ */
 async function hears(
   talk: ZooKeeperWireClient,
   requests: readonly Request[],
@@ -99,13 +106,13 @@ it('what others do is told before any answer that shows it', async () => {
   for (let round = 1; round <= 50; round++) {
     await watcher.do(...get('/seen', true));
     actor.sendRequests(set('/seen', String(round)));
-    // Until the event comes, no answer shows the change.
+    // No response reflects the change until the watch event has arrived.
     let heard = await watcher.do(...get('/seen'));
     for (; heard.xid > 0; heard = await watcher.do(...get('/seen')))
       expect(dataIn(heard)).toBe(String(round - 1));
     expect(watcher.describeEvent(heard)).toBe('dataChanged /seen');
     await actor.readReply();
-    // The answer to the read that the event has overtaken.
+    // Receive the response to the read that was still pending when the event arrived.
     expect(dataIn(await watcher.readReply())).toBe(String(round));
   }
   watcher.close();
@@ -123,7 +130,7 @@ it('persistent watches tell again and again; recursive ones of everything below,
 
   expect(await hears(watcher, [addWatch('/long', true)], 1)).toEqual([OK]);
   await hears(actor, [create('/long'), ...acts], 5);
-  // Both are there: what both would tell is told once.
+  // Both watches are now set. An event that matches both is delivered only once.
   const all = ['created /long', 'dataChanged /long', 'created /long/a', 'childrenChanged /long'];
   const rest = ['dataChanged /long/a', 'deleted /long/a', 'childrenChanged /long'];
   for (const event of [...all, ...rest]) expect(await watcher.event()).toBe(event);
@@ -166,7 +173,7 @@ it('watches are looked for and taken away by their kind', async () => {
   const ends = [ask(REMOVE_WATCHES, any), ask(REMOVE_WATCHES, any), set('/kinds', '')];
   expect(await hears(talk, ends, 3)).toEqual([OK, NO_WATCHER, OK]);
 
-  // These kinds came with ZooKeeper 3.9.
+  // These watch types were added in ZooKeeper 3.9.
   const [persistent, recursive] = [4, 5];
   await hears(talk, [addWatch('/kinds', false)], 1);
   const later = [recursive, persistent, persistent].map((kind) => ask(REMOVE_WATCHES, kind));
@@ -235,7 +242,7 @@ it('what a client is told while it comes back has taken its one-time watch there
     },
   ];
   expect(await hears(after, [end], 1)).toEqual([OK]);
-  // Nothing watches it any more, as far as the client knows.
+  // From the client's point of view no watch remains on this path, so no event may arrive.
   expect(await hears(after, [create('/passing/a')], 1)).toEqual([OK]);
   after.close();
   actor.close();

@@ -1,6 +1,6 @@
 /**
- * Goal: as disk-crash.test.ts, over many points of death drawn from a seed (ROLLCALL_DRILL_SEED), at members
- * that run and at members that start far behind.
+ * Like disk-crash.test.ts, but with many crash points generated from a seed (ROLLCALL_DRILL_SEED).
+ * Covers running members and members that start far behind the leader.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
@@ -47,7 +47,10 @@ const WHILE_STARTING = [
 const POINTS = 24;
 const NTH_MAX = 40;
 
-/** mulberry32: a point is found again by its seed. */
+/**
+ * Seeded random number generator (mulberry32), so that a crash point can be reproduced from its
+ * seed.
+ */
 function draw(state: number): () => number {
   let a = state;
   return () => {

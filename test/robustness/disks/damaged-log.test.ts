@@ -1,6 +1,7 @@
 /**
- * Goal: a byte goes bad in the log of a member that is stopped. The others serve on, the member is ready
- * only once they have filled it again, shows all that was acknowledged, and counts as a voter again.
+ * Tests a corrupted byte in the log of a stopped member. The other members keep serving. The member
+ * becomes ready only after it has been resynchronized, then has every acknowledged write and counts
+ * as a voter again.
  */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -80,7 +81,7 @@ function flipLog(member: TestMember): void {
   const path = logOf(member);
   const bytes = readFileSync(path);
   const used = bytes.findLastIndex((byte) => byte !== 0);
-  // What pads a frame belongs to nothing.
+  // Flip a non-zero byte, because a frame's zero padding is not part of any record.
   const at = bytes.findIndex((byte, i) => byte !== 0 && i >= used / 2);
   bytes[at]! ^= 4;
   writeFileSync(path, bytes);

@@ -1,7 +1,7 @@
 /**
- * Goal: a member killed between any two calls to the system starts again from what is on its disk, loses
- * nothing that was acknowledged and never goes back behind what was told. A few points here; the sweep over
- * many is disk-crash-random.test.ts.
+ * Tests crash recovery: a member killed between any two system calls restarts from its disk, loses
+ * no acknowledged write, and never falls back behind what clients were already told. This file
+ * covers a few crash points, and disk-crash-random.test.ts covers many.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
@@ -28,7 +28,7 @@ beforeAll(async () => {
 
 afterAll(() => close?.());
 
-/** Each of these points is come to, sooner or later. */
+/** How long to wait for a crash point. Each of the points below is reached eventually. */
 const patienceMs = 60_000;
 
 type Running = readonly [

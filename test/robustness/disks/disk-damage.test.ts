@@ -1,6 +1,7 @@
 /**
- * Goal: whatever is wrong with the files of a member that starts, it is told apart: a torn tail is cut, damage
- * is refetched in quarantine, a lost vote keeps the member down. What was acknowledged is always there.
+ * Tests that a starting member tells kinds of file damage apart: it truncates a torn tail,
+ * refetches damaged data in quarantine, and stays down if its vote may be lost. No acknowledged
+ * write is ever lost.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -41,7 +42,10 @@ beforeAll(async () => {
 
 afterAll(() => close?.());
 
-/** The victim killed under load; `damage` is done to what it left. */
+/**
+ * Kills the victim under load, applies `damage` to its data directory and restarts it. Returns a
+ * function that restores the undamaged files.
+ */
 async function strike(parent: string, damage: (dataDir: string) => void): Promise<() => void> {
   await cluster.untilReady(victim.name);
   rig = await startRigOn(cluster, { bytes: 1_000, parent });
@@ -56,7 +60,10 @@ async function strike(parent: string, damage: (dataDir: string) => void): Promis
 
 type Cut = readonly [where: string, sector: number, form: 'short' | 'zeroed'];
 
-/** `at`: of the sectors of the last record that holds some, this one is the first that is missing. */
+/**
+ * `sector` is the first missing sector of the last multi-sector record. A negative value counts
+ * from the record's end.
+ */
 test.each<Cut>([
   ['behind its first sector', 1, 'zeroed'],
   ['before its last sector', -1, 'short'],

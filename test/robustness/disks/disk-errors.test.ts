@@ -1,6 +1,7 @@
 /**
- * Goal: a disk that fails once ends its member at once, whatever it answers afterwards; nothing that was
- * acknowledged is lost, and the next start trusts nothing that may not have reached the disk.
+ * Tests that a single disk error stops the member immediately, even if the disk works afterwards.
+ * No acknowledged write is lost, and the next start does not trust data that may not have reached
+ * the disk.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -49,7 +50,9 @@ type Failure = readonly [
   code: string,
 ];
 
-/** Once, and then the disk says that all is well. */
+/**
+ * Disk errors to inject. With `when=1` the call fails once and the disk works normally afterwards.
+ */
 const FAILURES: readonly Failure[] = [
   ['C5', 'a write of the leader fails', 'leader', WRITES, 'error=EIO:when=1', 'EIO'],
   ['C6', 'a write of a follower fails once', 'follower', WRITES, 'error=EIO:when=1', 'EIO'],
@@ -91,7 +94,8 @@ test('C6: after a failed write the next start writes the end of its log again', 
   await shared.untilReady(name);
   const calls = readFileSync(record, 'utf8').split('\n');
   const onLog = calls.filter((call) => call.includes(log));
-  // Read first, then opened so that what is written is on the disk when it is answered.
+  // The log is read first and then reopened with O_DSYNC, so that a write is durable when it
+  // returns.
   const opened = onLog.findLastIndex((call) => call.includes('O_DSYNC'));
   expect(onLog[opened + 1]).toMatch(new RegExp(`pwrite.*, ${last}\\)`));
   await shared.restart(name);
@@ -131,7 +135,7 @@ test('C8: power lost under every member: what was acknowledged was on the disks'
   await expectNoWritesLost(rig);
 });
 
-/** The last of those that share the cluster: this member does not come back to it. */
+/** This must be the last test on the shared cluster, because the member never rejoins it. */
 test('C17: the data directory removed under a member: it stops, and does not come back as itself', async () => {
   const rig = await startRigOn(shared, { parent: '/removed' });
   const { name, dataDir } = await findMemberByRole(rig.cluster, 'follower');

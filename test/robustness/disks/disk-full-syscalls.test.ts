@@ -1,4 +1,7 @@
-/** Goal: as disk-full.test.ts, where one call to the system finds no room: a leader's log, a follower's state. */
+/**
+ * Like disk-full.test.ts, but injects ENOSPC into single system calls: the leader's log write and a
+ * follower's checkpoint.
+ */
 import { expect, test } from 'vitest';
 import { findLatestStateDir, listMatchingFiles } from '../../support/byte-editor.js';
 import {

@@ -1,7 +1,7 @@
 /**
- * Goal: a full disk stops its member with a word that says so, and nothing that it could not keep is
- * acknowledged; the others serve, and with room it comes back. Method: a member on a small disk of its own,
- * or a system call that finds no room.
+ * Tests that a full disk stops its member with a clear error, and that nothing it could not store
+ * is acknowledged. The other members keep serving, and the member recovers once space is freed. The
+ * member runs on its own small disk; disk-full-syscalls.test.ts injects ENOSPC instead.
  */
 import { expect, test } from 'vitest';
 import { until } from '../../support/drill.js';
@@ -31,7 +31,7 @@ test('C3: no room for the log of a member: it says so before, stops when it is s
   expect(code).toBe(1);
   expect(log).toContain('ENOSPC');
   await waitForWrites(load, 100);
-  await load.stop(); // On a slow machine it would outgrow the disk, which must have room again.
+  await load.stop(); // Otherwise a slow run would outgrow the disk.
 
   cluster.start('r2');
   expect((await waitForExit(cluster, 'r2')).code).toBe(1);
@@ -51,7 +51,7 @@ test('C4: no room for a state that is fetched: the member stops, and fetches it 
   const { cluster, load } = rig;
   await killUntilLogTrimmed(cluster, 'r2');
   await until(() => load.count > 500, 'the state is larger than the room left');
-  await load.stop(); // On a slow machine it would outgrow the disk, which must have room again.
+  await load.stop(); // Otherwise a slow run would outgrow the disk.
   disk.fill(2 * 1024 * 1024);
   cluster.start('r2');
   const { code, log } = await waitForExit(cluster, 'r2');

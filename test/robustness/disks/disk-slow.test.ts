@@ -1,6 +1,6 @@
 /**
- * Goal: a disk that is slow, short of stalling, slows its member and nobody else, and costs nothing that was
- * acknowledged. Method: a real member under strace, which holds back what its disk answers.
+ * Tests that a disk that is slow but not stalled slows down only its own member and loses no
+ * acknowledged write. Runs a real member under strace, which delays its disk system calls.
  */
 import { expect, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
@@ -41,7 +41,8 @@ test('C1: syncs of a second on a follower: the others wait for none of them', as
   const tenths = (performance.now() - startMs) / 100;
   const acknowledged = rig.load.acknowledgedAtMs.slice(from);
   const busy = new Set(acknowledged.map((atMs) => Math.floor((atMs - startMs) / 100)));
-  // Who waits for a sync of a second is acknowledged in one tenth of ten.
+  // If writes waited for the one-second sync, only one in ten 100 ms intervals would contain an
+  // acknowledgement.
   expect(busy.size).toBeGreaterThan(tenths / 2);
   await end();
   await expectNoWritesLost(rig);

@@ -1,6 +1,7 @@
 /**
- * Goal: a stored state that is damaged, at rest or on its way to another member, is never served: it is found
- * by its checksums or its digest, set aside, and fetched again. Files that a crash left over are harmless.
+ * Tests that stored state that is corrupted, on disk or in transit to another member, is never
+ * served. Checksums or the digest detect it, and it is set aside and fetched again. Files left over
+ * from a crash are harmless.
  */
 import { copyFileSync, existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -27,7 +28,7 @@ import {
 import { logEvents, logRecords } from '../../support/process-output.js';
 import { faultyMemberLaunch } from '../../support/strace.js';
 
-/** A checkpoint every moment, and segments that are soon full. */
+/** Limits that cause frequent checkpoints and small log segments. */
 const LIMITS = { CHECKPOINT_ENTRIES: 60, LOG_RETAINED_BYTES: 0, LOG_SEGMENT_BYTES: 64 * 1024 };
 const launch = faultyMemberLaunch({ limits: LIMITS });
 
@@ -56,7 +57,9 @@ async function startsWell(): Promise<string> {
 }
 
 const somewhere = (file: string) => flipBit(file, 0.3);
-/** A table ends in its index, a checksum, and a footer of 48 bytes that says where the index is. */
+/**
+ * A LevelDB table ends with its index, a checksum, and a 48-byte footer that points to the index.
+ */
 const inIndex = (file: string) => flipBitBeforeEnd(file, 62);
 const inFooter = (file: string) => flipBitBeforeEnd(file, 44);
 
@@ -67,7 +70,10 @@ type Flip = readonly [
   isQuarantined: boolean,
 ];
 
-/** Of the state's files, the newest of a kind. LevelDB drops the end of its own log; ours has it. */
+/**
+ * Each case corrupts the newest state file of one kind. Damage to LevelDB's own log needs no
+ * quarantine: LevelDB drops its tail, and the Raft log still has those entries.
+ */
 test.each<Flip>([
   ['log', /^\d+\.log$/, somewhere, false],
   ['table-index', /^\d+\.ldb$/, inIndex, true],
@@ -82,7 +88,7 @@ test.each<Flip>([
     await cluster.untilReady(victim.name);
     rig = await startRigOn(cluster, { parent: `/state-${what}` });
     await waitForWrites(rig.load, 100);
-    // A start sorts what the log of the state holds into a table.
+    // On startup, LevelDB compacts its own log into a table.
     await cluster.restart(victim.name);
     const newest = () =>
       listMatchingFiles(findLatestStateDir(victim.dataDir), name).findLast(
@@ -137,7 +143,7 @@ test('C19: the same record damaged on a majority: the cluster halts, says so, an
     (quarantined as unknown[]).length === 2 && voters === 3;
   for (const name of ['r1', 'r2', 'r3'])
     await until(() => records(name, 'quarantine.halted').some(isTwoOfThree), `${name} says it`);
-  // The reason names the segment and the offset.
+  // The logged reason names the segment and the offset.
   for (const name of ['r1', 'r2'])
     expect(records(name, 'quarantine.started')[0]?.reason).toMatch(/\b1\b.*\b\d+/);
   const attempt = client.create('/after', '', { timeoutMs: 1_000 });

@@ -1,7 +1,8 @@
 /**
- * Goal: one row of a member's stored state and the digest beside it are changed together, so that every
- * checksum fits. The others' digests find it, soon after it starts: it is fenced, refilled in the same
- * process at the same addresses, and the cluster serves on.
+ * Tests state divergence that checksums cannot detect: one row of a member's stored state is
+ * changed together with its digest. Soon after the member starts, the other members' digests expose
+ * it. It is fenced and resynchronized in the same process at the same addresses, while the cluster
+ * keeps serving.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * Goal: where a disk is mounted on the data directory, as containers and volumes have it, a lost majority and a backup are
- * brought back in place: nothing beside it can be written, and it cannot be renamed. Method: real disks, real processes.
+ * Tests that disaster recovery and backup restore work in place when the data directory is a mount
+ * point, as with container volumes. Nothing next to the directory can be written, and it cannot be
+ * renamed. Uses real disks and real processes.
  */
 import { execFile } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
@@ -15,7 +16,10 @@ import { skipIfMissing } from '../../support/needs.js';
 import { ext4Missing, SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
 
 const DISK_BYTES = 96 * 1024 * 1024;
-/** All that is around the disk cannot be written to. */
+/**
+ * Shell script that makes the parent directory of the mount point read-only and then runs its
+ * arguments.
+ */
 const WITHIN = 'mount --rbind "$0" "$0" && mount -o remount,bind,ro "$0" && exec "$@"';
 
 async function runBeside(disk: SmallDisk, ...args: readonly string[]): Promise<string> {
@@ -26,7 +30,7 @@ async function runBeside(disk: SmallDisk, ...args: readonly string[]): Promise<s
   return stdout;
 }
 
-/** The directory on `disk` that `output` names and that holds the former data. */
+/** Returns the directory on `disk` that `output` names and that holds the previous data. */
 function setAsideIn(output: string, disk: SmallDisk): string | undefined {
   return readdirSync(disk.path)
     .map((name) => join(disk.path, name))
@@ -35,7 +39,7 @@ function setAsideIn(output: string, disk: SmallDisk): string | undefined {
 
 test('a cluster is recovered, and restored from a backup, on the mounted disk itself', async (context) => {
   skipIfMissing(context, tmpfsMissing);
-  // With a folder of its own in its root, which none but root may read.
+  // Prefer ext4, because its root contains `lost+found`, which only root may read.
   const disk = SmallDisk.mount(ext4Missing === undefined ? 'ext4' : 'tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r1' ? disk.path : undefined);
   const cluster = await TestCluster.start({ dataDir });
@@ -74,7 +78,8 @@ test('a cluster is recovered, and restored from a backup, on the mounted disk it
   expect(setAsideIn(await runBeside(disk, ...restore, '--keep-old-data'), disk)).toBeDefined();
   cluster.start('r1');
   await cluster.untilReady('r1');
-  // What is restored is a cluster of its own, which clients of the former one follow only once that has been away for a while.
+  // Use a new client. A restored cluster has a new identity, and existing clients switch to it only
+  // after the old cluster has been unreachable for a while.
   await using newcomer = connect(cluster.member('r1').clientAddress);
   expect(String(Buffer.from((await newcomer.get('/kept'))!.data))).toBe('value');
 }, 180_000);

@@ -1,4 +1,4 @@
-/** Goal: what the tests with failing disks stand on. */
+/** Tests the `SmallDisk` helper that the disk failure tests rely on. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,7 +1,7 @@
 /**
- * Goal: the syncs of the leader's disk do not end. It gives up the lead by itself, the others serve on while it
- * hangs, and it is one of them again when its disk is well. Method: a real member under strace, which holds
- * back everything that it writes.
+ * Tests a leader whose disk syncs stall. It gives up leadership on its own, the other members keep
+ * serving, and it rejoins when its disk recovers. Runs a real member under strace, which delays all
+ * its disk writes.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';

@@ -1,4 +1,7 @@
-/** Goal: the fuzzer finds what is there to be found. Method: a target that only coverage leads through. */
+/**
+ * Tests that the fuzzer finds a known bug, using a target that only coverage guidance can get
+ * through.
+ */
 import { expect, it } from 'vitest';
 import { Coverage } from '../../fuzz/coverage.js';
 import { fuzz } from '../../fuzz/engine.js';

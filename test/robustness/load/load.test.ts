@@ -1,6 +1,7 @@
 /**
- * Goal: more than usual of everything: watches, streams, sessions that come back or end together, one node that
- * everybody wants, one client that floods, large states. It costs time; it ends no session and no leader.
+ * Load tests: very many watches and streams, sessions that reconnect or expire together, contention
+ * on one node, a flooding client, and large states. Such load may slow the cluster down, but must
+ * not expire a healthy session or change the leader.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
@@ -14,7 +15,7 @@ import { startRig } from '../../support/rig-row.js';
 import { faultyMemberLaunch } from '../../support/strace.js';
 
 const MIB = 1024 * 1024;
-/** What is asked of a machine with two cores may take its time. */
+/** Request timeout, generous enough for a machine with two cores. */
 const PATIENCE_MS = 60_000;
 
 function client(endpoints: readonly string[]): Client {
@@ -23,13 +24,16 @@ function client(endpoints: readonly string[]): Client {
   return made;
 }
 
-/** All clients are in this process: the members' own connections must not depend on it. */
+/**
+ * Starts a cluster whose members connect to each other directly. All clients run in this process,
+ * so peer traffic must not go through proxies in it.
+ */
 const startLoaded = (options: Parameters<typeof startRig>[0] = {}): Promise<Rig> =>
   startRig({ ...options, arePeersDirect: true });
 
 const endpointsOf = (rig: Rig): string[] => rig.members.map((member) => member.clientAddress);
 
-/** Kept by somebody who does nothing else. */
+/** Opens a session on an otherwise idle client, to check that the load does not affect it. */
 async function bystander(rig: Rig) {
   const session = await client(endpointsOf(rig)).session({ timeoutMs: 20_000 });
   const states: string[] = [];
@@ -48,7 +52,7 @@ test('E2 a hundred thousand watches at one member, then a change: everybody is t
   let [told, disorder, live] = [0, 0, 0];
   for (let i = 0; i < clients; i++) {
     const watcher = client(one);
-    // Its creation is not told to it then.
+    // After this read, the watches below cannot receive the node's creation event.
     expect(await watcher.get('/seen')).toBeDefined();
     for (let j = 0; j < each; j++) {
       let last = 0;
@@ -110,7 +114,10 @@ test('E3 five thousand streams, events of 3 KB: memory stays bounded, also when 
   expect(rig.usage('r1').rssBytes - before).toBeLessThan(600 * MIB);
 }, 400_000);
 
-/** Longer than the test: whatever ends a session here did so before its time, however slow the machine is. */
+/**
+ * A session timeout longer than the test, so that any expiry is premature, however slow the machine
+ * is.
+ */
 const STORM_SESSIONS_MS = 500_000;
 
 test('E4 three thousand sessions look for another member at once: none ends', async () => {

@@ -1,6 +1,6 @@
 /**
- * Goal: networks that break between the members cost time and nothing else: whatever is cut, delayed,
- * swallowed or flipped on the way, all members end with the same tree and nobody leaves the roll.
+ * Tests that network faults between members cause only delays. Whether traffic is cut, delayed,
+ * dropped or corrupted, all members end up with the same tree and no instance is deregistered.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -20,12 +20,15 @@ import { WriteLoad } from '../../support/write-load.js';
 
 const NONE = { lost: [], twice: [], unwanted: [] };
 const ROUNDS = scaled(5, 40);
-/** The load's connections carry about this much between two members in a round. */
+/** Approximate number of bytes that the write load sends between two members in one round. */
 const REACH_BYTES = 30_000;
-/** A few flips a second at the rate of the load: links die of it, and there is time to make new ones. */
+/**
+ * One byte is corrupted per this many, which is a few per second under the write load. Corruption
+ * closes a link, and this rate leaves time to reconnect.
+ */
 const FLIP_BYTES = 200_000;
 
-/** In front of the peer port of each member. */
+/** Fault-injecting proxies in front of the members' peer ports, keyed by member name. */
 const proxies = new Map<string, FaultProxy>();
 let cluster: TestCluster;
 let client: Client;
@@ -87,7 +90,10 @@ async function writeThrough({ parent, rounds = ROUNDS, bytes = 0, act }: Harm): 
   recordMeasurement(`${parent}: longest gap`, formatSeconds(gapMs));
 }
 
-/** Each member is asked for its own tree, once it has applied the latest write. */
+/**
+ * Checks each member's local tree against the acknowledged writes, after the member has applied the
+ * latest write.
+ */
 async function expectSameEverywhere(load: WriteLoad): Promise<void> {
   await client.set(load.parent, 'the last word');
   for (const { clientAddress } of cluster.members) {
@@ -119,7 +125,8 @@ test('bytes flipped on the way: no member takes in anything wrong', async () => 
     await sleep(600);
     healAll();
   };
-  // Large contents, so that what is hit is rarely anything that the protocol itself would notice.
+  // Use large values, so that most corrupted bytes are payload that the protocol's own parsing
+  // would not notice.
   await writeThrough({ parent: '/flip', act, rounds: scaled(6, 60), bytes: 500 });
 }, 180_000);
 

@@ -1,6 +1,7 @@
 /**
- * Goal: clients in trouble: they reach only a member without a quorum, sleep past their session, lose the answers
- * to what they asked. They are told the truth in time, and what they asked happens once.
+ * Tests clients under faults: they can reach only a member without a quorum, are suspended past
+ * their session timeout, or lose responses. They get accurate errors in time, and each request
+ * takes effect exactly once.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -30,7 +31,8 @@ test('B11 a client that reaches only a member without a quorum is told so, and m
   const [minority] = await rig.followers();
   const client = await behindDoor(rig, 'client');
   await client.create('/before', 'seen');
-  // A majority acknowledged the write, which need not include the member that is cut off below.
+  // A majority acknowledged the write, but that majority need not include the member that is
+  // partitioned below.
   await rig.connectDirectly(minority).get('/before');
   const others = rig.names.filter((name) => name !== minority);
   const doors = others.map((name) => ['client', name] as const);
@@ -64,7 +66,7 @@ test('E13 the answers to session opens and sequential creates are lost: one sess
     const undo = rig.applyLinkRule(answers, { isHeld: true }, 'answers held back');
     const opened = client.session({ timeoutMs: 20_000 });
     const created = client.create('/line/n-', `${i}`, { sequential: true, timeoutMs: 15_000 });
-    // Asked, and done, and nobody told.
+    // Wait until the requests have been applied, while their responses are still held back.
     await sleep(150);
     for (const name of rig.names) rig.links.cut('client', name);
     undo();
@@ -81,7 +83,7 @@ test('E13 the answers to session opens and sequential creates are lost: one sess
 });
 
 const HOLDER = fileURLToPath(new URL('../../support/programs/holder.mjs', import.meta.url));
-/** The sessions of locks live 10 s. */
+/** How long the lock holder is suspended: longer than the 10 s timeout of lock sessions. */
 const ASLEEP_MS = 14_000;
 
 interface Told {
@@ -125,7 +127,8 @@ test('D4 a holder sleeps past its session: another holds with a higher token, an
   const wokenMs = performance.now();
   await until(() => told.slice(before).some(({ isAborted }) => isAborted), 'it is told');
   expect(performance.now() - wokenMs).toBeLessThan(2_000);
-  // Whatever it did meanwhile carried the old token, and a resource that has seen the new one refuses it.
+  // Anything the old holder did after resuming carried the old fencing token, which a resource that
+  // has seen the new token rejects.
   expect(told.slice(before).every(({ token }) => token < next.fencingToken)).toBe(true);
   await next.release();
 }, 90_000);

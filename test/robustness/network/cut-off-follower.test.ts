@@ -1,6 +1,7 @@
 /**
- * Goal: a follower that lost its leader and kept its clients does no harm: its streams turn STALE within
- * 2 s, it confirms no touch, clients move to members that have a leader, and views keep their list.
+ * Tests that a follower partitioned from the leader but not from its clients does no harm. Its
+ * streams turn STALE within 2 s, it confirms no session touch, clients fail over to members that
+ * have a leader, and discovery views keep their instance list.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
@@ -18,12 +19,15 @@ import { FaultProxy } from '../../support/proxy.js';
 import { holdsPort } from '../../support/socket-owner.js';
 
 const SERVERS = 5;
-/** Design 3.8, and half a second for the tick that notices and a busy machine. */
+/**
+ * Time within which streams must turn STALE: the bound of design 3.8, plus half a second for the
+ * tick that detects it and for a busy machine.
+ */
 const STALE_MS_MAX = 2_000;
-/** Shorter than sessions live. */
+/** Duration of the partition, which is shorter than the session timeouts. */
 const CUT_MS = 6_000;
 
-/** In front of the peer port of each member. */
+/** Fault-injecting proxies in front of the members' peer ports, keyed by member name. */
 const links = new Map<string, FaultProxy>();
 
 async function startCluster(): Promise<TestCluster> {
@@ -36,7 +40,9 @@ async function startCluster(): Promise<TestCluster> {
   return TestCluster.start({ peerAddress });
 }
 
-/** From and to all other members nothing passes, and nothing is closed. */
+/**
+ * Partitions a member from all others by dropping its peer traffic, without closing connections.
+ */
 function cutOff({ name, pid }: TestMember): void {
   const isItsOwn = (port: number): boolean => holdsPort(pid!, port);
   for (const [target, link] of links)
@@ -50,7 +56,7 @@ function client(endpoints: string | readonly string[], learnMembers = true): Cli
   return made;
 }
 
-/** Every set that the view ever showed, and its states. */
+/** Records the size of every instance list that `discovery` reports, and its state transitions. */
 function record(discovery: Discovery) {
   const sizes = new Set<number>();
   const states: string[] = [];
@@ -61,7 +67,7 @@ function record(discovery: Discovery) {
   return { sizes, states };
 }
 
-/** Milliseconds from now until the stream says STALE. */
+/** Returns the milliseconds from now until `discovery` turns STALE. */
 async function staleAfter(discovery: Discovery): Promise<number> {
   const startMs = performance.now();
   await until(() => discovery.state === 'STALE', 'the stream turns STALE');
@@ -87,7 +93,8 @@ test('a follower cut off from the leader but not from its clients', async () => 
   });
   await until(() => roll.size === SERVERS, 'the watcher sees everyone');
 
-  // One that knows no other member, and one that may move. By its grace the session soon knows how it is.
+  // Create one client that is pinned to the follower and one that may fail over. The short grace
+  // period makes the session notice a fault quickly.
   const pinned = client(cut.clientAddress, false);
   const session = await pinned.session({ timeoutMs: 20_000, graceMs: 2_000 });
   const seen = observe(session.states());
@@ -100,14 +107,15 @@ test('a follower cut off from the leader but not from its clients', async () => 
   cutOff(cut);
   const cutMs = performance.now();
   const staleMs = await staleAfter(stuck);
-  // Only where there is a leader: on a busy machine it may have left before its stream turned STALE.
+  // This read succeeds only on a member with a leader. On a busy machine the client may have failed
+  // over before its stream turned STALE.
   await mover.get('/', { timeoutMs: 20_000 });
   await until(() => moving.state === 'LIVE', 'the other client moves and is LIVE');
   const movedMs = performance.now() - cutMs;
   await expect(pinned.get('/', { timeoutMs: 1_500 })).rejects.toMatchObject({
     code: expect.stringMatching(/NO_QUORUM|TIMEOUT|UNAVAILABLE/),
   });
-  // What it has, it still shows to who asks for no more.
+  // The partitioned follower still serves reads with session consistency from its local state.
   expect(await pinned.get('/services', { consistency: 'session' })).toBeDefined();
   await sleep(Math.max(0, cutMs + CUT_MS - performance.now()));
   expect(session.state).toBe('SUSPENDED');

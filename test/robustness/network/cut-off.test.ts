@@ -1,6 +1,6 @@
 /**
- * Goal: networks that break between clients and members end no session and show nothing wrong: cut,
- * silent, slow, or with a byte flipped.
+ * Tests that network faults between clients and members expire no session and produce no wrong
+ * result. Connections are closed, blackholed, delayed or corrupted.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -22,7 +22,10 @@ const NONE = { lost: [], twice: [], unwanted: [] };
 const CLIENTS = 20;
 const SESSIONS = scaled(200, 1_000);
 const CUT_MS = 3_000;
-/** Past any grace that a cut has set running, and past the 10 s timeout where there is time to wait. */
+/**
+ * How long to observe after healing: longer than any grace period that the fault started and, in a
+ * full-length run, longer than the 10 s session timeout.
+ */
 const AFTERWARDS_MS = scaled(3_000, 12_000);
 
 let cluster: TestCluster;
@@ -110,7 +113,10 @@ function connectDirectly(): Client {
   return client;
 }
 
-/** Connections break one after the other, each in its own way, and all writes come through, once. */
+/**
+ * Injects a series of connection faults under write load, and checks that every write is applied
+ * exactly once.
+ */
 async function writeThrough(parent: string, harm: (i: number) => Promise<void>): Promise<void> {
   onTestFinished(healAll);
   const load = await WriteLoad.start(throughProxies(), { parent });

@@ -1,6 +1,7 @@
 /**
- * Goal: the ways in which networks break that take longer than every day's tests may: halves of five members,
- * links that flap, lose, delay and clog, connections that are half dead, states that cross a thin link.
+ * Network fault tests that are too slow for the default test run: random partitions of five
+ * members, links that flap, lose packets, delay or clog, half-open connections, and state transfers
+ * over a slow link.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
@@ -88,7 +89,7 @@ test('B8 connections of clients and members fall silent without an end: others a
   const history = await runFaultScenario(rig, async (run) => {
     const leader = await rig.untilLeader();
     const pairs = rig.names.flatMap((name) => run.clients.map((client) => [client, name] as const));
-    // One member is silent to everybody, and still there.
+    // One member drops all traffic but keeps running.
     const undoClients = rig.breakLinks(
       pairs.filter(([, name]) => name === leader),
       'silent',
@@ -103,7 +104,7 @@ test('B8 connections of clients and members fall silent without an end: others a
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
 
-/** So small that a member that is away for a moment has to fetch the state as a whole. */
+/** Limits so small that a member that is briefly away must fetch a full snapshot. */
 const LIMITS = {
   CHECKPOINT_ENTRIES: 200,
   CHECKPOINT_INTERVAL_MS: 1_000,
@@ -112,7 +113,10 @@ const LIMITS = {
 };
 const STATE_BYTES = 3_000_000;
 
-/** A state of some size, and a follower that has to fetch it. */
+/**
+ * Starts a cluster with a sizeable state and a stopped follower that will have to fetch it as a
+ * snapshot.
+ */
 async function startBehind(): Promise<{ rig: Rig; behind: string; leader: string }> {
   const rig = await startRig({ launch: faultyMemberLaunch({ limits: LIMITS }) });
   const client = rig.connectDirectly();

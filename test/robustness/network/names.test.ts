@@ -1,4 +1,7 @@
-/** Goal: members find each other by name; the names may fail, or lead elsewhere, while they run. */
+/**
+ * Tests members that find each other by host name when the names stop resolving, or resolve to
+ * other addresses, while the members run.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +13,10 @@ import { healAndVerify, startRig, startRun } from '../../support/rig-row.js';
 const HOOK = fileURLToPath(new URL('../../support/programs/names-hook.mjs', import.meta.url));
 const hostOf = (member: string): string => `${member}.test`;
 
-/** Answers how to replace what names lead to. */
+/**
+ * Sets up a fake DNS for member processes. Returns the environment that enables it and a function
+ * that replaces its records.
+ */
 function startNames() {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-names-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));

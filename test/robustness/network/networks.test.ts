@@ -1,13 +1,14 @@
 /**
- * Goal: members that do not reach each other, all, some or one way, while eight clients quarrel over the same
- * nodes. All that the clients were shown is judged; who heals joins without an election.
+ * Tests full, partial and one-way partitions between members while eight clients contend for the
+ * same nodes. Every result that the clients received is checked for consistency. A healed member
+ * rejoins without an election.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Rig } from '../../support/rig.js';
 import { lostSessions, runFaultScenario } from '../../support/rig-row.js';
 
-/** Several elections. */
+/** Duration of a partition, long enough for several election timeouts. */
 const CUT_MS = 1_500;
 const closings: (() => Promise<void>)[] = [];
 let rig: Rig;
@@ -50,7 +51,7 @@ test('B2 a leader that sends but does not hear, and one that hears but cannot se
       await sleep(CUT_MS);
       undo();
       await rig.untilReady();
-      // Without a quorum there are no real elections, however long it lasts.
+      // Pre-vote prevents real elections without a quorum, however long the partition lasts.
       expect((await rig.term()) - before).toBeLessThanOrEqual(4);
     }
   });

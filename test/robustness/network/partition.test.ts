@@ -1,7 +1,8 @@
 /**
- * A real partition, in network namespaces: instances are cut off from the members, but not from
- * their callers. The callers must not notice, from the cut until after the recovery. The cut lasts
- * 30 s; `node test/tools/drill.mjs network/partition` makes it two minutes and prints the figures.
+ * Tests a real partition in network namespaces: instances are cut off from the members but not from
+ * their callers. The callers must see no errors, from the start of the partition until after
+ * recovery. The partition lasts 30 s; `node test/tools/drill.mjs network/partition` extends it to
+ * two minutes and prints the measurements.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -35,18 +36,21 @@ const DEADLINE_MS = 120_000;
 const MEMBERS = { r1: '10.81.0.1', r2: '10.81.0.2', r3: '10.81.0.3' };
 const HOSTS = { cut: '10.81.0.4', connected: '10.81.0.5', caller: '10.81.0.6' };
 const LARGE = 30;
-/** How many times its usual share one instance of a large service may get in one second. */
+/**
+ * Maximum multiple of its fair share of traffic that one instance of a large service may get in one
+ * second.
+ */
 const SHARE_FACTOR_MAX = 3;
 const SPLIT_AT_0 = toSplitFields({ tag: 'version', value: 'new', weight: 0, seed: 's' });
 
 interface Service {
   readonly name: string;
   readonly via: NonNullable<FleetInstance['via']>;
-  /** Instances that receive traffic, and how many of them are cut off. */
+  /** Number of instances that receive traffic. `cut` of them are partitioned from the members. */
   readonly size: number;
   readonly cut: number;
   readonly minimumHealthy: number;
-  /** The host of three further instances, of a version at weight 0. */
+  /** The host that runs three additional instances of a version with weight 0. */
   readonly idleOn?: 'cut' | 'connected';
 }
 
@@ -70,12 +74,12 @@ const SERVICES: readonly Service[] = [
 });
 
 interface Calls {
-  /** By "<service>/<id>". */
+  /** Number of responses, keyed by "<service>/<id>". */
   readonly responses: Readonly<Record<string, number>>;
   readonly errors: readonly string[];
 }
 
-/** One second of one service, as the caller prints it. */
+/** Statistics of one service for one second, as the caller program prints them. */
 interface Second extends Readonly<Record<'sdk' | 'dns', Calls>> {
   readonly healthy: number;
   readonly suspects: number;
@@ -90,7 +94,7 @@ function instancesOn(host: 'cut' | 'connected'): FleetInstance[] {
       .filter((i) => host === (i >= size ? idleOn : i < cut ? 'cut' : 'connected'))
       .map((i) => {
         const version = i < size ? 'old' : 'new';
-        // Spreads the heartbeats over their whole interval.
+        // Stagger the instances, so that their heartbeats are spread over the whole interval.
         const delayMs = ((i % size) / size) * (TIMEOUT_MS / 3);
         const id = `${name}-${version}-${i}`;
         return { service: name, id, address: HOSTS[host], tags: { version }, via, delayMs };
@@ -180,7 +184,7 @@ test('callers do not notice that instances are cut off from the members', async 
   await sleep(TIMEOUT_MS);
 
   for (const [i, service] of SERVICES.entries()) {
-    // Shows that the cut was effective.
+    // Confirm that the partition took effect.
     expect.soft(duringCut[i]!.suspects, `suspects of ${service.name}`).toBe(service.cut);
     const seconds = history().map((line) => line[i]!);
     for (const way of ['sdk', 'dns'] as const) {

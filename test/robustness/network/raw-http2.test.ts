@@ -1,7 +1,9 @@
 /**
- * F14, E16: HTTP/2 that no library would speak. Goal: whatever a connection does, it dies or is answered, alone:
- * the member lives, keeps its memory and serves its other clients. Method: floods of raw frames at the leader of a
- * real cluster under steady writes (test/integration/protocols/grpc/hostile waits for the broken ones to be closed); and the other way, a server that does the same to our client.
+ * F14, E16: tests hostile HTTP/2 traffic that no library would send. Whatever a connection does,
+ * only that connection is affected: the member stays up, its memory stays bounded, and it serves
+ * its other clients. The test floods the leader of a real cluster with raw frames under steady
+ * writes (test/integration/protocols/grpc/hostile checks that broken connections are closed). It
+ * also points our client at a server that does the same.
  */
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
@@ -23,7 +25,7 @@ import { WriteLoad } from '../../support/write-load.js';
 
 const NONE = { lost: [], twice: [], unwanted: [] };
 const MIB = 1024 * 1024;
-/** Far below what any of the floods would take if it were kept. */
+/** Allowed memory growth, far below what any of the floods would take if it were buffered. */
 const GROWTH_BYTES_MAX = 96 * MIB;
 const FLOOD_BYTES = 24 * MIB;
 const CHUNK_FRAMES = 1_000;
@@ -57,7 +59,7 @@ function residentBytes(): number {
   return Number(pages) * PAGE_BYTES;
 }
 
-/** Many of one frame, until the flood is as long as it may be or the connection is no more. */
+/** Sends generated frames until the flood limit is reached or the connection is closed. */
 async function flood(to: RawConnection, frames: (i: number) => Buffer): Promise<void> {
   let sent = 0;
   for (let i = 0; sent < FLOOD_BYTES && i < 400 * CHUNK_FRAMES; ) {
@@ -156,7 +158,7 @@ const ABUSES: readonly (readonly [string, Abuse])[] = [
   ],
 ];
 
-/** SETTINGS_HEADER_TABLE_SIZE, which makes the other side do something. */
+/** Returns a SETTINGS_HEADER_TABLE_SIZE entry, which forces the peer to do some work. */
 const setting = () => Buffer.from([0, 1, 0, 0, 0x10, 0]);
 
 function openAndReset(stream: number): Buffer {
@@ -198,7 +200,10 @@ describe('F14: at a member', () => {
   });
 });
 
-/** Says SETTINGS, then the flood, to whoever connects. */
+/**
+ * Starts a server that sends SETTINGS and then a flood of frames to every client. Returns its
+ * address.
+ */
 async function hostileServer(frames: (i: number) => Buffer): Promise<string> {
   const sockets = new Set<Socket>();
   const server: Server = createServer((socket) => {

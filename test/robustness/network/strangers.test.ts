@@ -1,6 +1,7 @@
 /**
- * Goal: members that prove themselves to each other found a cluster and replace a lost disk as others do, and nobody else
- * comes near. Method: real processes with certificates and a join secret; newcomers that lack one of them.
+ * Tests that members with peer authentication bootstrap a cluster and replace a lost disk as usual,
+ * and that unauthenticated peers cannot join. Uses real processes with certificates and a join
+ * secret, and a joining member with the wrong secret.
  */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -14,7 +15,7 @@ import {
 import { freePorts } from '../../support/ports.js';
 import { Process } from '../../support/processes.js';
 
-/** A newcomer that is never let in: resolves once its log says why. */
+/** Starts a member that must not be admitted, and resolves once its log matches `reason`. */
 async function isKeptOut(cluster: TestCluster, env: NodeJS.ProcessEnv, why: RegExp): Promise<void> {
   const [client, peer, http] = await freePorts(3);
   const ports = ['--client-port', `${client}`, '--peer-port', `${peer}`, '--http-port', `${http}`];
@@ -29,11 +30,14 @@ async function isKeptOut(cluster: TestCluster, env: NodeJS.ProcessEnv, why: RegE
   await stranger.until(({ err }) => (why.test(err) ? true : undefined), 40_000);
 }
 
-/** What members are started with, and the same with another secret. */
+/**
+ * Creates the members' credentials. Returns their environment, and the same environment with a
+ * different join secret.
+ */
 async function proofs(): Promise<{
   readonly right: NodeJS.ProcessEnv;
   readonly wrong: NodeJS.ProcessEnv;
-  /** Of the members, for their clients. */
+  /** Path of the members' CA certificate, for their clients. */
   readonly ca: string;
 }> {
   const folder = new CertificateDir();

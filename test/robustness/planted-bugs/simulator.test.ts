@@ -1,4 +1,4 @@
-/** Mutation test of the simulator: it must find each bug of test/sim/planted. */
+/** Mutation test of the simulator: it must find each bug in test/sim/planted. */
 import { test } from 'vitest';
 import { MINUTE_MS, runTool } from '../../support/tools.js';
 

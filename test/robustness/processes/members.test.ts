@@ -1,6 +1,7 @@
 /**
- * Goal: the ways in which members die and hang that take longer than every day's tests may: all at once in
- * random order, over and over, at any system call, several at a time, for a minute.
+ * Member crash and hang tests that are too slow for the default test run: all members at once in
+ * random order, crash loops, kills at arbitrary system calls, several members at a time, and a
+ * one-minute suspension.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
@@ -89,7 +90,7 @@ test('A7 a follower hangs, then two of three: as if they were cut off, and they 
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
 
-/** Of the sessions that sleep through it. */
+/** How long all members are suspended. The sessions must survive it. */
 const SLEEP_MS = 60_000;
 
 test('D3 all members are suspended for a minute: no session that lives longer ends when they resume', async () => {
@@ -104,7 +105,7 @@ test('D3 all members are suspended for a minute: no session that lives longer en
       await rig.untilReady();
       await run.untilOperations(100);
     },
-    // The last touch before it may be a third of it old.
+    // The last touch before the suspension may already be a third of the session timeout old.
     { sessionTimeoutsMs: [95_000] },
   );
   expect(lostSessions(history)).toEqual([]);

@@ -1,6 +1,6 @@
 /**
- * Goal: a member that is given too little, descriptors, processor or memory, sheds load or dies whole; what it
- * acknowledged is kept, and the others serve on.
+ * Tests that a member short of file descriptors, CPU or memory either sheds load or dies cleanly.
+ * Acknowledged writes are preserved, and the other members keep serving.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, rmdirSync, writeFileSync } from 'node:fs';
@@ -95,7 +95,10 @@ function canMake(parent: string): boolean {
   }
 }
 
-/** A process put into a group of its own, which goes when the process has gone. */
+/**
+ * Moves a process into its own cgroup with the given limits. The cgroup is removed after the test,
+ * once the process has exited.
+ */
 function confine(parent: string, pid: number, limits: Readonly<Record<string, number>>): void {
   const path = join(parent, `rollcall-${pid}`);
   mkdirSync(path);

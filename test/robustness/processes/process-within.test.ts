@@ -1,7 +1,7 @@
 /**
- * Goal: a member that fails from within, as no outside force can make it: its event loop stands still, a
- * handler throws, its core throws, a change fails half made, the wall clock jumps. The member answers for it,
- * the others serve on.
+ * Tests faults inside a member that cannot be caused from outside: a blocked event loop, an
+ * exception in a handler or in the core, a write that fails halfway through being applied, and wall
+ * clock jumps. The member handles the fault or exits, and the other members keep serving.
  */
 import { credentials, Client as GrpcClient, type ServiceError, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -33,7 +33,10 @@ beforeAll(async () => {
 
 afterAll(() => close?.());
 
-/** One member comes back so afflicted; its process, when it serves. What strikes once is over when it has. */
+/**
+ * Restarts a member with the given injected fault and returns it once it is ready. A one-shot fault
+ * is gone after it has fired.
+ */
 async function afflict(affliction: string, role: 'leader' | 'follower') {
   const found = await findMemberByRole(cluster, role);
   await cluster.kill(found.name);
@@ -42,12 +45,15 @@ async function afflict(affliction: string, role: 'leader' | 'follower') {
   return cluster.member(found.name);
 }
 
-/** As any other again. */
+/** Restarts a member without the injected fault. */
 async function heal(name: string): Promise<void> {
   await cluster.restart(name);
 }
 
-/** Leads again, that is: by the word of a leader that goes. */
+/**
+ * Makes `name` the leader by restarting other leaders, each of which transfers leadership as it
+ * shuts down.
+ */
 async function makeLeader(name: string): Promise<void> {
   for (;;) {
     const leader = await cluster.untilLeader();
@@ -73,7 +79,10 @@ test('A8: the event loop of a leader blocked for five seconds: another leads, no
   await heal(name);
 });
 
-/** By the plain API, each call by itself. */
+/**
+ * Makes a unary `Tree.Get` call on a new connection, without the SDK, and returns the name of its
+ * gRPC status.
+ */
 function getOf(address: string, path: string): Promise<string> {
   const caller = new GrpcClient(address, credentials.createInsecure());
   const { path: method, requestSerialize, responseDeserialize } = services.Tree.Get;

@@ -1,6 +1,6 @@
 /**
- * Goal: members that are killed or hang while eight clients quarrel over the same nodes. All that the clients
- * were shown is judged: a pause is all that they may have noticed.
+ * Tests members that are killed or hang while eight clients contend for the same nodes. Every
+ * result that the clients received is checked for consistency: a pause is all that they may notice.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -30,7 +30,7 @@ test('A3 all are killed, and again while they start: nothing empty or old is sho
   await runFaultScenario(rig, async () => {
     await Promise.all(rig.names.map((name) => rig.kill(name)));
     for (const name of rig.names) rig.startMember(name);
-    // In the middle of their start.
+    // Kill the members again in the middle of their startup.
     await sleep(150 + 300 * rig.random());
     await Promise.all(rig.names.map((name) => rig.kill(name)));
     for (const name of [...rig.names].reverse()) rig.startMember(name);

@@ -1,6 +1,6 @@
 /**
- * Goal: what makes a member or its machine sick is named by `rollcall doctor`, with the member and with what helps.
- * Method: real members that are made sick one way each, some from their start.
+ * Tests that `rollcall doctor` reports what makes a member or its host unhealthy, names the member
+ * and gives a hint. Each real member gets one fault, some from startup.
  */
 import { afterAll, expect, test } from 'vitest';
 import { olderBuildPatches } from '../../support/changed-build.js';
@@ -22,7 +22,9 @@ interface Report {
   }[];
 }
 
-/** This machine is busy with other tests, and its disk too: that is none of a member's own sicknesses. */
+/**
+ * Checks to ignore. Other tests load this machine and its disk, which is not a fault of any member.
+ */
 const OF_ALL = new Set(['load']);
 const TIMEOUT_MS = 90_000;
 const MIB = 1024 * 1024;
@@ -31,12 +33,12 @@ const processes = new Processes();
 
 afterAll(() => processes.stopAll());
 
-/** "check who: what", of all that it finds. */
+/** Runs `rollcall doctor` and returns each finding as "check subject: message". */
 async function examine(cluster: TestCluster): Promise<string[]> {
   processes.endpoints = cluster.endpoints;
   const { out, code } = await processes.run('doctor', '-o', 'json');
   const { findings } = JSON.parse(out) as Report;
-  // 3 while there is no quorum, as for a moment when the one that is made ill was leading.
+  // Exit code 3 means no quorum, which happens briefly if the faulty member was the leader.
   expect(findings.length === 0 ? [0] : [1, 3]).toContain(code);
   for (const { hint } of findings) expect(hint).not.toBe('');
   return findings
@@ -44,7 +46,7 @@ async function examine(cluster: TestCluster): Promise<string[]> {
     .map(({ check, who, what }) => `${check} ${who}: ${what}`);
 }
 
-/** Until all of these are among the findings. */
+/** Waits until every pattern matches one of the findings. */
 function finds(cluster: TestCluster, ...wanted: readonly RegExp[]): Promise<unknown> {
   return until(
     async () => {

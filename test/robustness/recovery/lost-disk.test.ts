@@ -1,6 +1,7 @@
 /**
- * Goal: a cluster that loses a disk is whole again by one command, and a member that was removed changes nothing.
- * Method: real processes under writes; one disk emptied and joined again, two at once, and an old disk brought back.
+ * Tests that one command restores a cluster to full strength after it loses a disk, and that a
+ * removed member has no effect on it. Uses real processes under writes: one disk is wiped and
+ * rejoins, two are wiped at once, and an old disk is brought back.
  */
 import { cpSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -29,7 +30,10 @@ function commands(cluster: TestCluster): Processes {
   return processes;
 }
 
-/** Each member shows what it has heard of, and the one that is asked may be the last to hear. */
+/**
+ * Waits until the cluster has `count` voters. It polls because the queried member may be the last
+ * to learn of a change.
+ */
 function untilVoters(client: Client, count: number): Promise<string[]> {
   const look = async () => {
     const found = await voters(client);
@@ -57,7 +61,7 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   cluster.rejoinWithEmptyDisk('r2');
   await cluster.untilReady('r2', 30_000);
 
-  // It does not look for the dead one at its own address.
+  // The replacement must not dial its dead predecessor, which had the same address.
   expect(cluster.member('r2').log).not.toContain('met its own id');
 
   const after = await untilVoters(client, 3);
@@ -67,14 +71,15 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   expect(await load.compare()).toEqual(NONE);
   expect(await client.get('/alive')).toBeDefined();
 
-  // It counts: with it and one founder the cluster decides.
+  // The replacement counts as a voter: together with one initial member it forms a quorum.
   const gone = (await cluster.untilLeader()) === 'r3' ? 'r3' : 'r1';
   await cluster.kill(gone);
   await client.put('/decided', 'by two');
   cluster.start(gone);
   await cluster.untilReady(gone);
 
-  // The old disk comes back, as a supervisor would start it: it is told, and nothing changes.
+  // Start the member on its old disk, as a supervisor might. It is told that it was removed, and
+  // the membership does not change.
   await cluster.kill('r2');
   const { dataDir } = cluster.member('r2');
   const present = `${cluster.dir}/present`;
@@ -93,7 +98,8 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   cluster.start('r2');
   await cluster.untilReady('r2');
 
-  // No list of founders says where the newcomer is: a copy of its folder, started beside it, asks there all the same.
+  // The replacement's address is not in any initial member list. A copy of its data directory that
+  // starts next to it must still detect it there.
   rmSync(present, { recursive: true });
   cpSync(dataDir, present, { recursive: true, filter: (at) => !/lock/i.test(at) });
   const [own, peer, http] = await freePorts(3);
@@ -129,7 +135,7 @@ test('a member that an operator removed stays out until it is added again', asyn
   );
   expect(await voters(client)).toHaveLength(3);
 
-  // Asked of r3 itself, which has to hear the answer before it goes.
+  // Send the request to r3 itself, which must respond before it exits.
   const asked = ['--endpoints', cluster.member('r3').clientAddress];
   const removed = await processes.run(...asked, 'members', 'remove', 'r3');
   expect(removed).toMatchObject({ code: 0, err: '' });

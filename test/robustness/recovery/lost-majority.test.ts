@@ -1,6 +1,7 @@
 /**
- * Goal: two of three disks are gone for good, and the cluster goes on from the third: by one command, with what that
- * disk holds, and without whoever comes back from before. Method: real processes, under a living client.
+ * Tests disaster recovery when two of three disks are lost for good. One command restarts the
+ * cluster from the data on the third disk, and former members that come back are rejected. Uses
+ * real processes and a client that stays connected.
  */
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';

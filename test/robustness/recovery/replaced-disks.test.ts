@@ -1,7 +1,8 @@
 /**
- * Goal: a cluster grows, has every disk replaced and shrinks again while it works, and nobody notices.
- * Method: three members become five and three again, under writes, watches and sessions; each newcomer is killed once,
- * at a random moment of its joining. `node test/tools/drill.mjs recovery/replaced-disks`: at full rates, and how long the pauses are.
+ * Tests that a cluster can grow, have every disk replaced, and shrink again under load without
+ * affecting clients. Three members become five and then three again, under writes, watches and
+ * sessions. Each joining member is killed once at a random moment while it joins. `node
+ * test/tools/drill.mjs recovery/replaced-disks` runs at full rates and prints the write pauses.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -33,7 +34,10 @@ const WATCHES = scaled(50, 1_000);
 const WATCHES_A_CLIENT = 50;
 const SESSIONS_A_CLIENT = 10;
 const SESSION_CLIENTS = scaled(3, 30);
-/** A newcomer learns, and waits until the one before it was silent for long enough. */
+/**
+ * Approximate duration of a join: the new member catches up as a learner, and waits until its
+ * predecessor has been unreachable for long enough.
+ */
 const JOINING_MS = 6_000;
 const REST_MS = scaled(200, 2_000);
 const CHANGE_MS_MAX = 120_000;
@@ -128,7 +132,10 @@ async function replaceDisk(drill: Drill, name: string): Promise<void> {
   expect(await idOf(client, name)).not.toBe(before);
 }
 
-/** Started, killed at some moment, and started again on what it had by then. */
+/**
+ * Starts a member, kills it at a random moment of its join, and restarts it on the data that it had
+ * by then.
+ */
 async function killedOnce({ cluster }: Drill, name: string, start: () => void): Promise<void> {
   start();
   const atMs = random() * JOINING_MS;
@@ -139,7 +146,10 @@ async function killedOnce({ cluster }: Drill, name: string, start: () => void): 
   await cluster.untilReady(name, CHANGE_MS_MAX);
 }
 
-/** Writes go on all the while: their longest pause is noted, beside that of this process, which measures it. */
+/**
+ * Performs a membership change under write load. Records the longest write pause, and logs it next
+ * to this process's own event-loop delay, which affects the measurement.
+ */
 async function change(
   { load, pauses }: Drill,
   what: string,
@@ -163,7 +173,10 @@ async function change(
   );
 }
 
-/** Members show what they heard of each other, so the one that is asked may be the last to know. */
+/**
+ * Waits until the cluster has `count` voters. It polls because the queried member may be the last
+ * to learn of a change.
+ */
 function untilVoters(client: Client, count: number): Promise<unknown> {
   const look = async () => {
     const members = await client.members();
@@ -184,7 +197,7 @@ async function prove({ cluster, client, load, roll, mirrors }: Drill): Promise<v
     expect(await load.compare(connectClient([cluster.member(name).clientAddress]))).toEqual(NONE);
   expect({ leaves: roll.leaves, upsets: roll.disruptions }).toEqual({ leaves: [], upsets: [] });
   const seen = () => mirrors.reduce((sum, { nodes }) => sum + nodes.size, 0);
-  // Each watch shows its folder too.
+  // Each watch also contains its parent node.
   await until(() => seen() === load.count + mirrors.length, 'the watches have shown every write');
   expect(mirrors.flatMap(({ faults }) => faults)).toEqual([]);
 }

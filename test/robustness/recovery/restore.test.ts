@@ -1,7 +1,7 @@
 /**
- * Goal: a backup that was taken under writes holds every one acknowledged before, and a cluster that is restored from it,
- * however often, is gone on with by living clients: callers find everybody, and no revision comes again. Method: real
- * processes, all killed between.
+ * Tests that a backup taken under writes contains every write acknowledged before it, and that
+ * connected clients keep working after any number of restores: callers still find all instances,
+ * and no revision is reused. Uses real processes, which are all killed before each restore.
  */
 import { renameSync, rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
@@ -24,7 +24,7 @@ test('a newcomer joins the restored cluster once the last member of before has e
   await Promise.all([cluster.kill('r1'), cluster.kill('r2')]);
   const { dataDir } = cluster.member('r1');
   rmSync(dataDir, { recursive: true });
-  // It finds r3 alone at first, and would wait for that one's cluster.
+  // At first r2 finds only r3, a member of the old cluster, and would wait to join that cluster.
   cluster.rejoinWithEmptyDisk('r2');
   await until(() => cluster.member('r2').pid !== undefined, 'it runs');
   const restored = await processes.run('backup', 'restore', file, '--to', dataDir, '--name', 'r1');
@@ -95,7 +95,8 @@ test('H14: it is restored twice under living clients, beside members of before',
     expect(revision).toBeGreaterThan(last);
     last = revision;
     expect(view.instances.map(({ id }) => id)).toEqual(['gone', 'one']);
-    // Who is asked now knows only what the backup says, and what was claimed since.
+    // The restored member knows only the backup's contents and the registrations that were
+    // reclaimed since.
     const { instances } = await client.instances('web');
     expect(instances.map(({ id, suspect }) => [id, suspect])).toEqual([
       ['gone', true],
@@ -103,7 +104,8 @@ test('H14: it is restored twice under living clients, beside members of before',
     ]);
     const table = (await processes.run('instances', 'web')).out;
     expect(table).toMatch(/^gone .* SUSPECT *\none .* UP *$/m);
-    // A member of before: of another cluster at first, then of this one's past.
+    // Start a member of the old cluster. After the first restore it belongs to a different cluster,
+    // and after the second to an earlier epoch of this one.
     cluster.start('r2');
     const isStranger = () => logEvents(cluster.member('r2').log).includes('peer.refused');
     if (more.length === 0) await until(isStranger, 'it is refused');

@@ -1,7 +1,8 @@
 /**
- * Goal: whoever lives through restores is never given a number again, be it a revision, a zxid or a fencing token, and
- * callers go on calling. Method: the cluster goes on after its backup, is killed, and comes back from the same backup
- * twice, under clients of the SDK, of ZooKeeper and of gRPC that stay.
+ * Tests that a client that stays connected across restores is never issued the same revision, zxid
+ * or fencing token twice, and that callers keep calling. The cluster continues after its backup, is
+ * killed, and is restored twice from that backup while SDK, ZooKeeper and gRPC clients keep
+ * running.
  */
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,10 +21,16 @@ const ZOOKEEPER = fileURLToPath(
   new URL('../../support/programs/zookeeper/writes.mjs', import.meta.url),
 );
 const PACE_MS = 10;
-/** Of each kind, between two blows. */
+/**
+ * Minimum number of revisions, zxids and fencing tokens that each client must receive between two
+ * faults.
+ */
 const NUMBERS_MIN = 5;
 
-/** Repeats it until the test has ended. What fails while there is no cluster is asked again. */
+/**
+ * Repeats the operation until the test ends and collects its results. Failures, which occur while
+ * the cluster is down, are ignored and retried.
+ */
 function keep(act: () => Promise<number>): number[] {
   const numbers: number[] = [];
   let isOver = false;
@@ -56,7 +63,10 @@ async function register(endpoints: readonly string[], name: string) {
   return { server, registration };
 }
 
-/** Every call counts, none is repeated. */
+/**
+ * Calls the service continuously through a discovery. Every failed call is recorded, and none is
+ * repeated.
+ */
 async function callAll(endpoints: readonly string[]) {
   const view = await client(endpoints).discover('web').ready({ min: 2 });
   const failures: string[] = [];
@@ -126,7 +136,8 @@ test('H14: clients of every kind live through two restores of one backup: no num
   await untilMore('at first');
   const file = `${dir}/roll.backup`;
   expect(await processes.run('backup', 'save', file)).toMatchObject({ code: 0 });
-  // The backup knows one that has gone since, and not one that has come.
+  // Make the backup outdated: it contains an instance that has since left, and lacks one that has
+  // since joined.
   await registration.close();
   await register(endpoints, 'comes');
   await until(() => view.instances.length === 2, 'callers know');

@@ -1,7 +1,7 @@
 /**
- * Goal: a cluster is upgraded one member at a time under load, whoever leads and whoever crashes meanwhile, and goes back
- * the same way, until its operator says that it stays. Method: real members of this build, and of one that knows a cluster
- * version more.
+ * Tests a rolling upgrade under load, regardless of which member is the leader or crashes
+ * meanwhile. The cluster can be rolled back the same way until the operator finalizes the upgrade.
+ * Uses real members of this build and of a build that supports one more cluster version.
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -16,7 +16,10 @@ import { exitMessage, extractNumbers } from '../../support/process-output.js';
 import type { Rig } from '../../support/rig.js';
 import { lostSessions, runFaultScenario, startRig } from '../../support/rig-row.js';
 
-/** Fewer than in other rows: each member starts several times, and shares the machine with them. */
+/**
+ * A lighter load than in the other fault tests, because each member restarts several times and
+ * shares the machine with the clients.
+ */
 const LOAD = { clients: 4, perSecond: 60, timeoutMs: 20_000 };
 const WHOLE_MS = 120_000;
 const [OLD, NEW] = [MAX_SUPPORTED_VERSION, MAX_SUPPORTED_VERSION + 1];
@@ -24,7 +27,7 @@ const TODAY: LaunchOptions = {};
 const TOMORROW: LaunchOptions = { changes: newerBuildPatches() };
 const QUOTA = ['tree', 'quota', '/', '--nodes', '1000000'];
 
-/** Whoever upgrades machines. */
+/** Performs the operator's steps of a rolling upgrade. */
 class Upgrader {
   readonly #rig: Rig;
   readonly #client: Client;
@@ -44,7 +47,7 @@ class Upgrader {
     await this.start(name, launch);
   }
 
-  /** Until the next member may go. */
+  /** Starts the member and waits until the cluster is healthy enough to stop the next one. */
   async start(name: string, launch: LaunchOptions): Promise<void> {
     this.#rig.startMember(name, launch);
     await waitUntilSafeToRestart(this.#client, WHOLE_MS, () => {});
@@ -72,7 +75,7 @@ test('H11, H12 members are upgraded one by one, go back, and cannot once the ope
     const [one, two] = (await rig.followers()) as [string, string];
     const leader = await rig.untilLeader();
     await upgrader.exchange(one, TOMORROW);
-    // It leads members of the older build, and crashes.
+    // Make the upgraded member the leader of members with the older build, and crash it later.
     await upgrader.run('members', 'transfer-leader', one);
     await upgrader.exchange(leader, TOMORROW);
     await upgrader.crashInto(one, TOMORROW);
@@ -85,7 +88,8 @@ test('H11, H12 members are upgraded one by one, go back, and cannot once the ope
     await upgrader.crashInto(leader, TODAY);
 
     for (const name of [one, leader]) await upgrader.exchange(name, TOMORROW);
-    // What came with the next version waits for the operator's word.
+    // Features of the next cluster version stay disabled until the operator runs
+    // `rollcall upgrade`.
     await expect(upgrader.run(...QUOTA)).rejects.toMatchObject({
       stderr: expect.stringMatching(new RegExp(`version ${NEW}\\b`)),
     });

@@ -1,4 +1,4 @@
-/** The long simulation: the seeds that follow those of the integration tier. */
+/** The long simulation. It runs the seeds that come after those of the integration tier. */
 import { test } from 'vitest';
 import { MINUTE_MS, runTool } from '../../support/tools.js';
 import { freshSeed } from '../../tiers.mjs';

@@ -1,4 +1,7 @@
-/** Simulated rollouts of correct and faulty versions. At full length, 5,000 are of correct ones. */
+/**
+ * Simulates rollouts of correct and faulty versions. A full-length run includes 5,000 rollouts of
+ * correct versions.
+ */
 import { expect, test } from 'vitest';
 import { recordMeasurement, scaled, seed } from '../../support/drill.js';
 import {

@@ -1,4 +1,7 @@
-/** Real members under random faults of every kind, judged by the simulator's checkers. */
+/**
+ * Soak test: runs real members under random faults of every kind, and validates the history with
+ * the simulator's checkers.
+ */
 import { test } from 'vitest';
 import { MINUTE_MS, runTool } from '../../support/tools.js';
 import { freshSeed } from '../../tiers.mjs';

@@ -1,6 +1,7 @@
 /**
- * The log under power loss at every step: whatever was acknowledged is there, whatever is there was
- * written, in order. A plain list of entries is the model.
+ * Tests the log with a power loss at every step. Every acknowledged entry must be recovered, and
+ * every recovered entry must have been written, in order. The reference model is a plain list of
+ * entries.
  */
 import { describe, expect, it } from 'vitest';
 import type { Random } from '../../../src/lib/environment.js';
@@ -75,7 +76,10 @@ function resetStep(model: Model, random: Random): Step {
   };
 }
 
-/** Runs steps, up to two at a time, until the disk stops; answers the models that may be found after it. */
+/**
+ * Runs random steps, up to two concurrently, until the disk stops. Returns the models that recovery
+ * may legitimately produce.
+ */
 async function runUntilStopped(log: LogStore, start: Model, random: Random): Promise<Model[]> {
   const models = [start];
   let acknowledged = 0;
@@ -110,7 +114,7 @@ describe('the log after a power loss', () => {
         stopAfter(1 + random.below(40));
         const possible = await runUntilStopped(log, model, random);
         disk.crash(random);
-        // Recovery itself may lose power too.
+        // Also simulate a power loss during recovery itself.
         stopAfter(random.below(20));
         void openTestWal(disk, { ...TINY, random }).catch(() => {});
         await settleAll();

@@ -1,6 +1,7 @@
 /**
- * Goal: damage to the files of a real member (the log, the state in LevelDB) is found at its start; the
- * others fill it again, and it is one of them as before. Method: three members on real disks, one stopped.
+ * Tests that a real member detects damage to its files (the log, or the state in LevelDB) at
+ * startup, is resynced by the other members, and then rejoins as a full member. Uses three members
+ * on real disks, one of which is stopped and damaged.
  */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -40,7 +41,7 @@ test('a flipped byte in the middle of the log', async () => {
 test('flipped bytes all over the sorted files of the state', async () => {
   const cluster = await startCluster({ onEnd });
   const { config } = await stopFollower(cluster);
-  // LevelDB moves what is in its log to sorted files at a start.
+  // LevelDB moves the contents of its own log into sorted tables when it is opened.
   await (await startMember(config)).close();
   const state = join(config.dataDir, stateOf(config));
   const tables = readdirSync(state).filter((file) => file.endsWith('.ldb'));
@@ -87,7 +88,7 @@ test('a state in which one row and the digest beside it were changed together', 
   expect(redact(fenced.text, { revision: /\d+/g })).toMatchInlineSnapshot(
     `"fenced: the state differs from the majority's at revision <revision>"`,
   );
-  // The damaged one is shown until its successor serves.
+  // The member exposes the damaged core until its replacement is serving.
   const hasSuccessor = () => getCore(member) !== damaged;
   await until(() => hasSuccessor() && !member.service.status().isQuarantined);
   expect(countLogged(cluster, config.name, 'quarantine.started')).toBeGreaterThan(0);
@@ -132,7 +133,8 @@ async function comesBack(cluster: Cluster, config: MemberConfig): Promise<void> 
   await until(() => !again.service.status().isQuarantined);
   expect(existsSync(join(config.dataDir, 'quarantine.json'))).toBe(false);
   expect(readdirSync(config.dataDir).some((file) => file.startsWith('damaged-'))).toBe(true);
-  // Together with one other it is a majority: it acknowledges and votes.
+  // Stop the leader, so that the recovered member must vote and acknowledge to form a majority with
+  // the third.
   const leader =
     others.find(({ service }) => service.status().self.role === 'leader') ?? others[0]!;
   await leader.close();
@@ -147,7 +149,7 @@ async function comesBack(cluster: Cluster, config: MemberConfig): Promise<void> 
 function flip(path: string, share: number): void {
   const bytes = readFileSync(path);
   const used = bytes.findLastIndex((byte) => byte !== 0);
-  // What pads a frame belongs to nothing.
+  // Skip zero bytes, because frame padding is not covered by any checksum.
   const at = bytes.findIndex((byte, i) => byte !== 0 && i >= used * share);
   bytes[at]! ^= 4;
   writeFileSync(path, bytes);

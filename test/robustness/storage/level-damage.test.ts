@@ -1,7 +1,8 @@
 /**
- * Goal: whatever happened to a file of a LevelDB directory, opening and reading it tells damage or gives
- * what was written. LevelDB itself ends the process where a table is not what it wrote, so damage is made
- * and met in a process of its own. The state may end earlier only where LevelDB's log does: ours has that.
+ * Tests that, whatever happens to a file in a LevelDB directory, opening and reading it either
+ * reports damage or returns what was written. LevelDB aborts the process on some corrupt tables, so
+ * the damage is applied and read in a child process. The state may be older only if LevelDB's own
+ * log is truncated, because the Raft log still has those entries.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -77,7 +78,7 @@ describe('tables of a state', () => {
       Array.from({ length: rows }, (_, i) => ({ type: 'put', key: keyOf(i), value })),
     );
     await level.close();
-    // The next start makes a table of LevelDB's log.
+    // Reopening makes LevelDB convert its log into a table.
     await level.open(options);
     await level.close();
     return (await readdir(at(''))).find((name) => name.endsWith('.ldb'))!;
@@ -110,7 +111,7 @@ describe('tables of a state', () => {
     const table = await store(1_000, { compression: true });
     expect(await count()).toBe(1_000);
     const footer = (await readFile(at(table))).subarray(-48 - 5);
-    expect(footer[0]).toBe(1); // The type of the index: compressed.
+    expect(footer[0]).toBe(1); // The index block's type byte: compressed.
     await flip(table, (bytes) => bytes.length - 60);
     await expect(count()).rejects.toMatchObject({ name: 'StateDamage' });
   });

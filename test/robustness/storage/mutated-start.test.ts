@@ -1,8 +1,9 @@
 /**
- * Goal: whatever happened to a file of a member, its next start is one of three: it is whole, it is in
- * quarantine and says why, or it refuses and says why. It loads nothing that was never stored, it throws
- * nothing else, and the start after that one is no worse. Method: seeded mutations of one file at a time,
- * in memory and in a real directory with LevelDB.
+ * Tests that, whatever happens to one of a member's files, its next start has one of three
+ * outcomes: it starts intact, it enters quarantine and logs why, or it refuses to start and says
+ * why. It never loads data that was not stored, never throws anything else, and the following start
+ * is no worse. Applies seeded mutations to one file at a time, in memory and in a real directory
+ * with LevelDB.
  */
 import {
   cpSync,
@@ -33,17 +34,22 @@ const MEMORY_SEEDS = 300;
 const DIRECTORY_SEEDS = 30;
 const SIZES = { segmentBytes: 2_048, allocateBytes: 1_024 };
 
-/** What is wrong with a start, or undefined. */
+/**
+ * Returns a description of what is wrong with the outcome of a start, or undefined if it is valid.
+ */
 function problem(start: StartResult): string | undefined {
   if (start.bad !== undefined) return start.bad;
   const isShort = start.kind === 'whole' && start.index < LAST_INDEX;
-  // What looks torn is cut, and that is said; nothing else may be missing.
+  // A tail that looks torn is truncated, which must be logged. No other entry may be missing.
   if (isShort && !start.reason.includes('log.truncated'))
     return `nothing said, and it ends at ${start.index}`;
   return start.kind !== 'whole' && start.reason === '' ? 'no reason' : undefined;
 }
 
-/** Two lives in a row. */
+/**
+ * Starts the member twice in a row. Returns the outcome of the first start, or a description of the
+ * violation.
+ */
 async function live(
   open: Parameters<typeof startMember>[0],
   stored: StoredHistory,
@@ -53,14 +59,17 @@ async function live(
   const found =
     problem(first) ?? problem({ ...second, reason: `${second.reason} ${first.reason}` });
   if (found !== undefined) return `${first.kind}, then ${second.kind}: ${found}`;
-  // A refusal or a quarantine is not worn down by trying again.
+  // Restarting must not turn a refusal or a quarantine into a normal start.
   if (first.kind !== 'whole' && second.kind === 'whole') return `${first.kind}, then whole`;
   return `${first.kind}`;
 }
 
 const KINDS = ['whole', 'quarantine', 'refused'];
 
-/** Every seed must end well, and each kind must have been seen: else the mutations say nothing. */
+/**
+ * Asserts that every seed had a valid outcome and that each outcome occurred, since otherwise the
+ * mutations prove nothing.
+ */
 function judge(seen: ReadonlyMap<string, string>): void {
   const bad = [...seen].filter(([, outcome]) => !KINDS.includes(outcome));
   expect(bad).toEqual([]);
@@ -101,7 +110,8 @@ describe('in memory', () => {
     const open = () => openMemoryStorage({ disk, databases, random: createRandom(1), ...SIZES });
     const stored = await storeMember(await open(), { trim: true });
     const names = await disk.list();
-    // The first that is left; which number it has depends on what was trimmed.
+    // Choose the log segment by position, because its number depends on how much of the log was
+    // trimmed.
     const wanted = name.endsWith('.wal') ? names.filter((file) => file.endsWith('.wal'))[1]! : name;
     if (name === 'the state') databases.damage('state-1');
     else if (how === 'gone') disk.deleteOutOfBand(wanted);

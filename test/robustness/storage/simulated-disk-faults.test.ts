@@ -1,7 +1,8 @@
 /**
- * Goal: no fault of a disk loses or changes what was acknowledged, and each is found. Method: whole clusters in
- * virtual time, one kind of fault after the other on any member, as far as the atlas lets it; then all are well
- * again, and whoever can come back must hold the same as the others.
+ * Tests that no disk fault loses or changes an acknowledged write, and that every fault is
+ * detected. Runs whole clusters in virtual time and injects one kind of fault at a time on any
+ * member, within the limits of the `FaultAtlas`. Afterwards the faults stop, and every member that
+ * can recover must have the same state as the others.
  */
 import { expect, test } from 'vitest';
 import { DamagedCluster, flipEntry, flipLog } from '../../sim/damage.js';
@@ -17,7 +18,7 @@ import type { SimMember } from '../../sim/sim-member.js';
 import { SeededRandom } from '../../sim/world.js';
 import { redact } from '../../support/redact.js';
 
-/** Checkpoints often, so that states and short logs are there to be damaged. */
+/** Checkpoints frequently, so that there are stored states and short logs to damage. */
 const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
 const WRITES = Number(process.env.SIM_DISK_WRITES ?? 120);
 const SEEDS = Number(process.env.SIM_DISK_SEEDS ?? 3);
@@ -45,14 +46,17 @@ function problemsOf(cluster: DamagedCluster): string[] {
   return [...cluster.problems, ...failures, ...fenced.map(({ name }) => `${name} was fenced`)];
 }
 
-/** Quarantines, refusals to start, and ends of processes: somebody saw it. */
+/**
+ * Counts the signs that a fault was detected: quarantines, refusals to start, and processes stopped
+ * by an error.
+ */
 function findingsOf({ said, world }: DamagedCluster): number {
   const quarantines = said.filter(({ fields }) => fields.event === 'quarantine.started').length;
   const counted = (what: string) => world.counts.get(`disk: ${what}`) ?? 0;
   return quarantines + counted('refused to start') + counted('stopped by an error');
 }
 
-/** Nothing stops because of these. */
+/** Faults that members tolerate without stopping, so no detection is expected. */
 const BORNE: readonly DiskFaultKind[] = ['slow syncs', 'hung sync'];
 
 for (const kind of DISK_FAULT_KINDS)

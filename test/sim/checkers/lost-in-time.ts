@@ -1,11 +1,12 @@
 /**
- * A client believes its session LOST before anybody could see it expired (contract S13), unless it did not live to
- * see that. Clients that keep no such belief are not asked.
+ * Checks contract S13: a client must consider its session LOST before any other client can observe
+ * the expiry, unless it has died by then. Clients that do not track their session state are not
+ * checked.
  */
 import type { Checker, History, SessionRecord } from './history.js';
 import { replayOf, type SessionEnd } from './model/replay.js';
 
-/** A process that goes on has its timers and its mail to see to. */
+/** Time that a resumed process needs to run its overdue timers and read its pending messages. */
 const WAKING_MS = 200;
 
 export const lostInTime: Checker = (history) => {
@@ -30,18 +31,24 @@ function problemOf(
   if ((diedMs ?? Infinity) <= dueMs) return undefined;
   const lost = states.find(({ state }) => state === 'LOST');
   const knewMs = Math.min(lost?.atMs ?? Infinity, endNotice?.atMs ?? Infinity);
-  // Who wanted it ended does not act on it.
+  // A client that asked to close its session no longer relies on it.
   if (Math.min(knewMs, closeRequestedMs ?? Infinity) <= dueMs) return undefined;
   return `expired at ${atMs.toFixed(1)}, and believed so at ${knewMs.toFixed(1)}`;
 }
 
-/** When it could know: after it stood still, everything has to reach it first. */
+/**
+ * Returns the time by which the client must have noticed. If it was paused then, it gets a grace
+ * period after it resumes.
+ */
 function awakeMs(atMs: number, { pauses = [] }: SessionRecord): number {
   const still = pauses.find(({ fromMs, toMs }) => fromMs <= atMs && atMs <= toMs + WAKING_MS);
   return still === undefined ? atMs : still.toMs + WAKING_MS;
 }
 
-/** By a client; only where its own time is not known. */
+/**
+ * Returns when a client first observed a revision. It is the fallback when the time at which the
+ * revision was applied is unknown.
+ */
 function seenMs(revision: number, { watches }: History): number | undefined {
   let first: number | undefined;
   for (const { items } of watches)

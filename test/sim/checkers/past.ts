@@ -1,7 +1,9 @@
 /**
- * What the writes in the log say of the past of values (V1, V2), by rules written down a second time: a value that stood for ten
- * seconds or was ended by somebody else is there, with what is known of it, and nothing else is. Where more ended than are kept, the
- * last that had stood must be there.
+ * Checks the value history (V1, V2) against the writes in the log, with an independent
+ * implementation of the retention rules. The history must contain every value that was current for
+ * ten seconds or was replaced by a different actor, with its metadata, and nothing else. If more
+ * values were replaced than can be retained, the most recent of those that were current for ten
+ * seconds must be there.
  */
 
 import type { Command } from '../../../src/model/command.js';
@@ -10,7 +12,10 @@ import type { Tree } from '../../../src/state/state-machine.js';
 import type { Problem } from '../parts.js';
 
 const STOOD_MS = 10_000;
-/** Of a path, whatever else ends there. */
+/**
+ * Minimum number of old values that the history retains per path, however many others are replaced
+ * there.
+ */
 const KEPT_MIN = 10;
 
 interface Value {
@@ -37,7 +42,10 @@ export class Past {
     this.#problem = problem;
   }
 
-  /** An entry was applied. */
+  /**
+   * Updates the expected history after an entry was applied, and compares it with the state
+   * machine's.
+   */
   look({ envelope, body }: Command, time: number, events: readonly TreeEvent[]): void {
     const said = 'by' in body ? (body.by?.actor ?? '') : '';
     const who = nameOf(said, envelope.identities);
@@ -75,7 +83,10 @@ export class Past {
   }
 }
 
-/** What he calls himself, and what he has shown, or else his address. No part of a password. */
+/**
+ * Formats the actor: the self-declared name plus the authenticated identity, or the IP address if
+ * there is none. Never includes any part of a password.
+ */
 function nameOf(said: string, identities: readonly string[]): string {
   const shown = identities.filter((identity) => !identity.startsWith('member:'));
   const [proven = shown[0] ?? ''] = shown.filter((identity) => !identity.startsWith('ip:'));
@@ -83,7 +94,10 @@ function nameOf(said: string, identities: readonly string[]): string {
   return [said, name].filter((text) => text !== '').join(' as ');
 }
 
-/** Not what comes and goes by itself, nor services. */
+/**
+ * Returns true if the node has a value history. Ephemeral, TTL and sequential nodes and services
+ * have none.
+ */
 function isKept({ path, stat }: TreeEvent): boolean {
   const isNumbered = path.endsWith(String(stat.sequence).padStart(10, '0'));
   const isLasting = stat.kind === 'persistent' || stat.kind === 'container';

@@ -1,7 +1,8 @@
 /**
- * A read answers the state as it was at its revision (contract C2-C4). Of one whose revision is not told there must
- * be a revision that fits: not older than what was acknowledged before it began, when it is linearizable, and not
- * newer than what there can have been when it ended. The same goes for refusals without a revision.
+ * Checks that a read returns the state at its revision (contract C2-C4). If the response carries no
+ * revision, some revision must match it: for a linearizable read, no older than any write
+ * acknowledged before the read began, and no newer than what could have been committed when it
+ * ended. Rejections without a revision are checked the same way.
  */
 import type { CommandBody } from '../../../src/model/command.js';
 import { parentPath } from '../../../src/model/path.js';
@@ -20,7 +21,10 @@ export const reads: Checker = (history) => {
   return history.operations.flatMap((operation) => judge.problemOf(operation) ?? []);
 };
 
-/** Undefined where it fits; else in what way not. */
+/**
+ * Returns undefined if the response matches the state at the revision, otherwise a description of
+ * the mismatch.
+ */
 type Test = (revision: number) => string | undefined;
 
 class Judge {
@@ -84,7 +88,10 @@ class Judge {
     return outcome.type === 'refused' ? outcome.code : undefined;
   }
 
-  /** Looked for at the ends of its window and wherever something changed there. */
+  /**
+   * Searches the operation's revision window for a matching state, trying both ends and every
+   * revision at which one of the paths changed.
+   */
   #somewhere(operation: OperationRecord, paths: readonly string[], test: Test): string | undefined {
     const window = this.#windows.of(operation);
     let newest: string | undefined;
@@ -104,7 +111,7 @@ function isOperation(body: CommandBody): body is Judged {
   return kind === 'create' || kind === 'set' || kind === 'delete' || kind === 'transact';
 }
 
-/** What follows from the nodes alone. */
+/** Rejection codes that depend only on the state of the nodes. */
 const JUDGED: ReadonlySet<string> = new Set([
   'NO_NODE',
   'NODE_EXISTS',

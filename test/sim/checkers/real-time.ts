@@ -1,7 +1,8 @@
 /**
- * The order of revisions is that of real time (contract C2, C3): what was over before a change or a linearizable
- * read began has an older revision than the change, and none newer than the read. And no answer is newer than
- * what any member had applied when it came.
+ * Checks that revision order matches real-time order (linearizability, contract C2, C3). An
+ * operation that completed before a write began has a lower revision than the write; one that
+ * completed before a linearizable read began has no higher revision than the read. No response has
+ * a revision that no member had applied when it arrived.
  */
 import type { Checker, History, OperationRecord, Violation } from './history.js';
 import { revisionOf } from './model/replay.js';
@@ -15,7 +16,10 @@ interface Timed {
 
 export const realTime: Checker = (history) => [...fromPast(history), ...fromFuture(history)];
 
-/** How the newest of the answers that were over before each moment goes up. */
+/**
+ * Scans operations by start time, and compares each with the highest revision among those that
+ * completed before it began.
+ */
 function fromPast({ operations }: History): Violation[] {
   const found: Violation[] = [];
   const timed = operations.flatMap((operation) => {
@@ -33,7 +37,7 @@ function fromPast({ operations }: History): Violation[] {
   return found;
 }
 
-/** Things of the same moment are in no order that could be seen. */
+/** Returns true if `a` ended strictly before `b` began. Equal timestamps imply no order. */
 function isBefore(a: Timed, b: Timed): boolean {
   return a.operation.endMs! < b.operation.startMs;
 }

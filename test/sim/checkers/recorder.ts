@@ -1,6 +1,7 @@
 /**
- * Writes down what clients see, in the form that the checkers judge. One for a whole run: ids rise over all
- * clients, places over what one client's application was shown. It decides nothing.
+ * Records what clients observe, in the format that the checkers consume. There is one recorder per
+ * run: operation IDs increase across all clients, and positions increase over everything delivered
+ * to one client's application. The recorder checks nothing itself.
  */
 import type {
   GrantRecord,
@@ -24,12 +25,15 @@ export class Recorder {
   readonly #grants: GrantRecord[] = [];
   readonly #deaths = new Map<string, number>();
 
-  /** `nowMs`: the one clock of the run, never that of a member. */
+  /** `nowMs` must be the run's global clock, never a member's clock. */
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
   }
 
-  /** `getEpoch`: the history that the client follows now, where there may be several. */
+  /**
+   * Creates the recorder of one client. `getClusterEpoch` returns the client's current cluster
+   * epoch, in runs that can have several.
+   */
   client(name: string, whose: Shared['whose'] = () => undefined): ClientRecorder {
     return new ClientRecorder(name, {
       whose,
@@ -50,7 +54,10 @@ export class Recorder {
     return this.#sessions;
   }
 
-  /** `healedMs`: since when there have been no faults, if they ever ended. */
+  /**
+   * Returns the recorded history. `healedMs` is the time at which fault injection stopped, if it
+   * did.
+   */
   history(truth: GroundTruth, healedMs?: number): History {
     return {
       operations: this.#operations,
@@ -90,7 +97,10 @@ export class ClientRecorder {
     this.#shared = shared;
   }
 
-  /** Call `end` of what it answers with what the application is shown, once. */
+  /**
+   * Records the start of an operation. Call `end()` on the result exactly once, with the response
+   * that the application receives.
+   */
   begin(request: RecordedRequest, terms: OperationTerms): { end(seen: RecordedResult): void } {
     const { operations, nowMs, whose } = this.#shared;
     const record: Mutable<OperationRecord> = {
@@ -108,7 +118,7 @@ export class ClientRecorder {
     return {
       end: (result) => {
         const before = record.history;
-        // A session is of one cluster, and what is asked in it.
+        // A session belongs to one cluster epoch, and so do all requests sent in it.
         const history = record.session === 0 ? whose() : before;
         Object.assign(record, { endMs: nowMs(), result, clientOrder: ++this.#place, history });
         if (before !== undefined && before !== history)
@@ -139,7 +149,10 @@ export class ClientRecorder {
     });
   }
 
-  /** `openedMs`: when the request for it was sent, the first sign of life. */
+  /**
+   * Records a new session. `openedMs` is when the open request was sent, which counts as the first
+   * heartbeat.
+   */
   session(terms: SessionTerms, openedMs: number): SessionRecorder {
     const record: OpenSession = {
       client: this.name,
@@ -158,12 +171,12 @@ export class ClientRecorder {
     return new SessionRecorder(record, this.#shared.nowMs);
   }
 
-  /** Its process ends. */
+  /** Records that the client's process has exited. */
   died(): void {
     this.#shared.deaths.set(this.name, this.#shared.nowMs());
   }
 
-  /** Its application holds `resource` from now on. */
+  /** Records that the client's application holds `resource` from now on. */
   grant(resource: string, token: readonly number[]): GrantRecorder {
     const { grants, nowMs, whose } = this.#shared;
     const record: OpenGrant = {
@@ -181,7 +194,10 @@ export class ClientRecorder {
   }
 }
 
-/** Where a call was begun that another cluster ended: it may have been done there too, unless it failed for certain. */
+/**
+ * Returns the result to record in the cluster epoch where a call began, when it completed in
+ * another. The call may have been applied in the first epoch too, unless it definitely failed.
+ */
 function unansweredIn(
   history: string,
   seen: RecordedResult,
@@ -206,12 +222,14 @@ export class SessionRecorder {
     this.#nowMs = nowMs;
   }
 
-  /** A sign of life sent then was acknowledged now. */
+  /** Records that the heartbeat sent at `sentMs` has just been acknowledged. */
   touched(sentMs: number): void {
     this.#record.touches.push({ sentMs, ackedMs: this.#nowMs() });
   }
 
-  /** Its own side closes the connection; 0: the epoch is not known. */
+  /**
+   * Records that the client closed its connection. `epoch` is the attach epoch, or 0 if unknown.
+   */
   closed(epoch: number, atMs = this.#nowMs()): void {
     this.#record.closes.push({ atMs, epoch });
   }
@@ -224,7 +242,10 @@ export class SessionRecorder {
     this.#record.closeRequestedMs ??= this.#nowMs();
   }
 
-  /** Its process stands still until then, from now or a time before the session was heard of. */
+  /**
+   * Records that the client's process is paused until `toMs`. The pause starts now by default, but
+   * may have started before the session was recorded.
+   */
   standsStill(toMs: number, fromMs = this.#nowMs()): void {
     this.#record.pauses.push({ fromMs, toMs });
   }
@@ -249,17 +270,17 @@ export class GrantRecorder {
     this.#nowMs = nowMs;
   }
 
-  /** Before its application asks for the release. */
+  /** Records the release. Call it before the application sends the release request. */
   released(): void {
     this.#record.releasedMs ??= this.#nowMs();
   }
 
-  /** Its application was told. */
+  /** Records that the application was notified of losing the grant. */
   lost(): void {
     this.#record.lostMs ??= this.#nowMs();
   }
 
-  /** A register that turns away old tokens was shown this one. */
+  /** Records that the fencing token was presented to a register that rejects stale tokens. */
   used(accepted: boolean): void {
     this.#record.uses.push({ atMs: this.#nowMs(), accepted });
   }

@@ -1,6 +1,7 @@
 /**
- * What orders nodes and fences their holders only rises (contract Q1, L2, I18): the numbers given out below a parent,
- * as long as that stands, and the incarnations of whatever has a name on the roll.
+ * Checks that ordering and fencing numbers only increase (contract Q1, L2, I18): the sequence
+ * numbers assigned under a parent for as long as that parent exists, and the incarnations of each
+ * instance ID in the catalog.
  */
 import type { TreeEvent } from '../../../src/model/event.js';
 import { parentPath } from '../../../src/model/path.js';
@@ -17,7 +18,10 @@ export const sequences: Checker = (history) => [
   ...suffixesOf(history),
 ];
 
-/** Of a parent that was made anew the count begins again: it is another. */
+/**
+ * Checks that sequence numbers increase under each parent. A recreated parent counts as a different
+ * node, so its counter restarts.
+ */
 function numbersOf(history: History): Violation[] {
   const { versions } = replayOf(history);
   const newest = new Map<string, number>();
@@ -54,14 +58,14 @@ function incarnationsOf(history: History): Violation[] {
   return found;
 }
 
-/** What a client was given is called by its number. */
+/** Checks that the path returned for a sequential create ends with the node's sequence number. */
 function suffixesOf({ operations }: History): Violation[] {
   return operations.flatMap(({ request, result, id, client }) => {
     if (request.type !== 'change' || request.body.kind !== 'create' || !request.body.sequential)
       return [];
     if (result?.type !== 'outcome' || result.outcome.type !== 'created') return [];
     const { path, stat } = result.outcome;
-    // ZooKeeper's clients are not told.
+    // ZooKeeper clients do not receive the sequence number in the stat.
     if (!('sequence' in stat)) return [];
     const expected = request.body.path + `${stat.sequence}`.padStart(DIGITS, '0');
     if (path === expected) return [];

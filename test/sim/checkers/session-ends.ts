@@ -1,17 +1,25 @@
 /**
- * No session ends early (contract S2-S6, G1-G3, I11): by expiry not before its timeout has passed since the last
- * sign of life that was acknowledged was sent; by grace only when its own side closed the connection that was the
- * current one, and not before its grace has passed since; by a close or a revocation only when somebody asked for it.
- * Who was told that it is over was told the truth.
+ * Checks that no session ends early (contract S2-S6, G1-G3, I11):
+ *
+ * - By expiry: not until its timeout has passed since the last acknowledged heartbeat was sent.
+ * - By grace: only if the client closed its current connection, and not until the grace period has
+ *   passed since then.
+ * - By close or revocation: only if that was requested.
+ *
+ * It also checks that a client is notified of its session's end only if the session really has
+ * ended.
  */
 import type { Checker, History, SessionRecord, Violation } from './history.js';
 import { type Replay, replayOf, type SessionEnd } from './model/replay.js';
 
 const EARLY = 'I11 session end';
 const TOLD = 'S10 told';
-/** By how much a clock may be off the history's, where any two of them differ by no more than 5 %. */
+/**
+ * Maximum relative drift of a clock from the history's reference time, given that any two clocks
+ * differ by at most 5 %.
+ */
 export const RATE_ERROR = Math.sqrt(1.05) - 1;
-/** Times are compared that were rounded on their way. */
+/** Tolerance for comparing timestamps that have been rounded. */
 export const ROUNDING_MS = 1;
 
 export const sessionEnds: Checker = (history) => {
@@ -36,7 +44,10 @@ function endProblem(session: SessionRecord, end: SessionEnd, history: History): 
   return isRevoked(session.session, history) ? undefined : 'was revoked, and nobody asked for it';
 }
 
-/** As late as anybody noticed: what is early even then was early. */
+/**
+ * Returns when a client first observed a revision. That is an upper bound on when it was applied,
+ * so an end that is early by this time is certainly early.
+ */
 function firstSeenMs(revision: number, { watches, endMs }: History): number {
   let first = endMs;
   for (const { items } of watches)
@@ -46,7 +57,10 @@ function firstSeenMs(revision: number, { watches, endMs }: History): number {
   return first;
 }
 
-/** An acknowledgement of what was sent after the end acknowledges nothing that lives. */
+/**
+ * Checks a session expiry. A heartbeat that was sent after the session ended must not have been
+ * acknowledged.
+ */
 function expiryProblem(
   { touches, timeoutMs }: SessionRecord,
   atMs: number,

@@ -1,6 +1,7 @@
 /**
- * Within a session everything keeps its order (contract C4, C5): changes apply in the order of their seqs and are
- * answered in it, reads keep their place among them, and no read goes back behind what the session was shown before.
+ * Checks ordering within a session (contract C4, C5). Writes are applied and acknowledged in
+ * sequence-number order, reads keep their position among the writes, and no read returns a revision
+ * older than one that the session has already observed.
  */
 import { hasResult } from './exactly-once.js';
 import type { Checker, History, OperationRecord, Violation, WatchRecord } from './history.js';
@@ -28,7 +29,10 @@ function keyOf({ client, session }: { readonly client: string; readonly session:
   return `${client}/${session}`;
 }
 
-/** In order of asking: that of their seqs, where those can be seen. */
+/**
+ * Groups the completed operations by session, in request order. That is also sequence-number order
+ * where sequence numbers are known.
+ */
 function bySession({ operations }: History): ReadonlyMap<string, readonly OperationRecord[]> {
   const groups = new Map<string, OperationRecord[]>();
   for (const operation of operations) {
@@ -57,7 +61,10 @@ function outOfOrder(operations: readonly OperationRecord[]): Violation[] {
   return found;
 }
 
-/** Answers come in the order of the requests, and so their revisions rise. */
+/**
+ * Checks that revisions never decrease from one response to the next, because responses arrive in
+ * request order.
+ */
 function goingBack(operations: readonly OperationRecord[]): Violation[] {
   const found: Violation[] = [];
   let newest: OperationRecord | undefined;
@@ -73,21 +80,25 @@ function goingBack(operations: readonly OperationRecord[]): Violation[] {
 }
 
 /**
- * A change that was asked for before a read was answered may have been applied long before: its first answer and
- * the read's were lost with a connection, and only the read was made anew.
+ * Returns whether a write's older revision can be a replayed result. If the responses to a write
+ * and a later read were both lost with a connection, the retried read gets a new revision while the
+ * write returns its original one.
  */
 function isOldResult(one: OperationRecord, newest: OperationRecord | undefined): boolean {
   if (one.request.type !== 'change' || newest?.request.type !== 'read') return false;
   return newest.endMs !== undefined && one.startMs < newest.endMs;
 }
 
-/** A connection begins with it, and what was asked on the last one may be older. */
+/**
+ * Returns whether the operation opens or attaches the session. It comes first on a connection, so
+ * results retried from the previous connection may be older.
+ */
 function isSessionsOwn({ request }: OperationRecord): boolean {
   if (request.type === 'read') return false;
   return request.body.kind === 'attachSession' || request.body.kind === 'openSession';
 }
 
-/** Whatever its application was shown, in time. */
+/** A revision that the application observed, and when. */
 interface Shown {
   readonly atMs: number;
   readonly revision: number;

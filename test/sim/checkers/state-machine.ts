@@ -1,4 +1,7 @@
-/** Every entry came to what the contract says, event for event, and the end is what they made (contract C2, X1, X2). */
+/**
+ * Checks that every log entry produced the outcome and events that the contract specifies, and that
+ * the final state matches them (contract C2, X1, X2).
+ */
 import type { Checker } from './history.js';
 import { replayOf } from './model/replay.js';
 

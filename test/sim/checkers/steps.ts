@@ -1,4 +1,7 @@
-/** Every check that looks inside a simulated cluster at each step, and where the truth of its history comes from. */
+/**
+ * Lists the white-box checks that run after each simulation step, and provides the ground truth for
+ * the cluster's history.
+ */
 import type { SimCluster, StepCheckFactory, TruthTap } from '../parts.js';
 import type { SimMember } from '../sim-member.js';
 import type { GroundTruth } from './history.js';
@@ -7,7 +10,9 @@ import { Manners } from './inside/manners.js';
 
 const insides = new WeakMap<readonly SimMember[], Inside>();
 
-/** One look into the members of each cluster, whoever asks first. */
+/**
+ * Returns the cluster's white-box checker, creating it on first use so that all callers share one.
+ */
 function insideOf(cluster: SimCluster): Inside {
   const inside = insides.get(cluster.members) ?? new Inside(cluster);
   insides.set(cluster.members, inside);
@@ -21,15 +26,17 @@ export const STEP_CHECKS: readonly StepCheckFactory[] = [
 
 export const TRUTH_TAP: TruthTap = (cluster) => () => insideOf(cluster).tell();
 
-/** From its founding to its end, or that of the run. */
+/** The lifetime of one cluster, from its bootstrap until it is replaced or the run ends. */
 export interface Era {
   readonly history: string;
   readonly truth: GroundTruth;
-  /** undefined: it still stands. */
+  /** When the cluster was replaced, or undefined if it is still running. */
   readonly endedMs: number | undefined;
 }
 
-/** Of all clusters that have stood here, the one that stands last. */
+/**
+ * Returns the eras of all clusters that have run at these addresses, with the current cluster last.
+ */
 export function erasOf(cluster: SimCluster): readonly Era[] {
   const { former, history } = cluster;
   const last = { history, truth: insideOf(cluster).tell(), endedMs: undefined };

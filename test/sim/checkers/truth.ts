@@ -1,7 +1,8 @@
 /**
- * What really happened: the committed log, applied from its first entry to a state machine that belongs to no member.
- * It never restarts, never takes a checkpoint and forgets no event. Every member's state must have its digest (I7,
- * I8), and every change it makes must leave each ephemeral node with a living session (I12).
+ * The ground truth of a simulation: the committed log, applied from its first entry to a reference
+ * state machine that belongs to no member. It never restarts, takes no checkpoints and retains all
+ * events. Every member's state must match its digest (I7, I8), and every ephemeral node must always
+ * belong to a live session (I12).
  */
 import { decodeCommand, peekEnvelope } from '../../../src/codec/command.js';
 import { decodeConfiguration } from '../../../src/codec/log-batch.js';
@@ -19,7 +20,7 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
 export class TruthLog {
   readonly tree = new Tree();
-  /** Sessions that ended, and the revision that ended them. */
+  /** The revision at which each ended session ended, by session ID. */
   readonly ended = new Map<number, number>();
   readonly #problem: Problem;
   readonly #digests: string[] = [];
@@ -28,7 +29,9 @@ export class TruthLog {
   readonly #owners = new Map<string, SessionId>();
   readonly #attachedMs = new Map<number, number>();
   readonly #past: Past;
-  /** Entries that some member has applied. */
+  /**
+   * Number of entries that at least one member has applied, and that therefore have an `appliedMs`.
+   */
   #dated = 0;
 
   constructor(problem: Problem) {
@@ -37,7 +40,7 @@ export class TruthLog {
     this.#digests.push(this.tree.digest());
   }
 
-  /** The next committed entry. Returns what it was and did. */
+  /** Applies the next committed entry. Returns its command and the events that it produced. */
   add(entry: Entry): Omit<Commit, 'atMs'> {
     const { index, term, time, kind, bytes } = entry;
     const context = { revision: asRevision(index), term: asTerm(term), time };
@@ -48,7 +51,7 @@ export class TruthLog {
     return { ...context, body: applied?.body, events: applied?.events ?? [] };
   }
 
-  /** A member has applied this far, and no member had before. */
+  /** Records the time at which a revision was first applied by any member. */
   applied(revision: number, nowMs: number): void {
     const entries = this.#entries;
     let entry = entries[this.#dated];
@@ -58,17 +61,20 @@ export class TruthLog {
     }
   }
 
-  /** When it was last opened or attached to, as far as any member has applied that. */
+  /** Returns when a member first applied the session's latest open or attach. */
   attachedMs(session: number): number | undefined {
     return this.#attachedMs.get(session);
   }
 
-  /** Of the state after an entry that is committed. */
+  /** Returns the digest of the state after a committed entry. */
   digestAt(revision: number): string | undefined {
     return this.#digests[revision];
   }
 
-  /** As of what this member has applied, with its nodes. */
+  /**
+   * Returns the ground truth up to the revision of a member's tree, with that tree's nodes as the
+   * final state.
+   */
   upTo(member: Tree): GroundTruth {
     const to = member.revision;
     const isWithin = ({ revision }: { readonly revision: number }) => revision <= to;
@@ -98,7 +104,10 @@ export class TruthLog {
     return { body: command?.body, events: result.events };
   }
 
-  /** What was skipped answered nobody. What was answered from memory was a sign of life. */
+  /**
+   * Records an applied entry. A skipped entry is omitted because it produced no response. A
+   * replayed result is recorded because it counts as session activity.
+   */
   #note({ envelope, body }: Command, context: EntryContext, result: ApplyResult): void {
     const { applied } = result;
     if (applied === undefined) return;
@@ -118,7 +127,10 @@ export class TruthLog {
       this.#problem(`I12: ${path} belongs to nobody at ${revision}`);
   }
 
-  /** All of its nodes go at the revision that it ends at. */
+  /**
+   * Records the end of a session, and checks that all its ephemeral nodes were deleted at the same
+   * revision.
+   */
   #end(session: SessionId, revision: number): void {
     this.ended.set(session, revision);
     for (const [path, owner] of this.#owners)

@@ -1,4 +1,6 @@
-/** Writes down what one watch shows, a record for each history that it is told of. */
+/**
+ * Records everything that one watch delivers. It starts a separate record for each cluster epoch.
+ */
 import type { ErrorCode } from '../../../src/model/errors.js';
 import type { EventBatch } from '../../../src/model/event.js';
 import type { TreeNode } from '../../../src/model/node.js';
@@ -9,10 +11,13 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 export type OpenWatch = Mutable<WatchRecord> & { items: WatchItem[] };
 
 interface WatchRecorderTerms {
-  /** The history that its client follows now. */
+  /** Returns the cluster epoch that the watch's client is currently in. */
   readonly whose: () => string | undefined;
   readonly stamp: () => { readonly clientOrder: number; readonly atMs: number };
-  /** As a record of its own, in another history: revisions mean something else there. */
+  /**
+   * Called with the new record when the watch continues in another cluster epoch, where revisions
+   * are not comparable.
+   */
   readonly goesOn: (record: WatchRecord) => void;
 }
 
@@ -43,7 +48,10 @@ export class WatchRecorder {
     this.#record.items.push({ ...this.#terms.stamp(), type: 'snapshot', ...of });
   }
 
-  /** It begins `now`, not fresh: what comes first must say that it replaces what was shown. */
+  /**
+   * Starts the record for a new cluster epoch. It starts at `now`, not with an initial snapshot, so
+   * its first snapshot must be marked as a resync.
+   */
   #goOn(): void {
     const { stamp, goesOn } = this.#terms;
     const next: OpenWatch = { ...this.#record, start: 'now', startMs: stamp().atMs, items: [] };
@@ -61,7 +69,10 @@ export class WatchRecorder {
     this.#record.items.push({ ...this.#terms.stamp(), type: 'stale' });
   }
 
-  /** A new connection asks for everything after `revision`; 0: for a snapshot. */
+  /**
+   * Records that a new connection resumed the watch after `revision`. A revision of 0 requests a
+   * snapshot.
+   */
   resumed(revision: number): void {
     this.#record.items.push({ ...this.#terms.stamp(), type: 'resumed', revision });
   }
@@ -70,7 +81,9 @@ export class WatchRecorder {
     this.#record.end = how;
   }
 
-  /** Its reader may not have been shown all that it was sent. */
+  /**
+   * Marks the record as incomplete: the consumer may not have received everything that was sent.
+   */
   abandon(): void {
     this.#record.isComplete = false;
   }

@@ -1,6 +1,6 @@
 /**
- * Between which revisions a call whose revision is not told must have looked: nothing is believed but what other
- * calls were told, and when.
+ * Computes the range of revisions that a call without a reported revision can have observed. It
+ * relies only on the revisions that other calls returned, and when.
  */
 import { parentPath } from '../../../src/model/path.js';
 import type { History, OperationRecord } from './history.js';
@@ -13,13 +13,19 @@ interface Told {
 
 export class Windows {
   readonly #truth: History['truth'];
-  /** By their ends, the newest that was told up to there. */
+  /**
+   * The newest revision returned up to each point in time, sorted by the end time of the
+   * operations.
+   */
   readonly #over: readonly Told[];
-  /** By their beginnings, the oldest change that began there or later. */
+  /**
+   * The oldest revision among the writes that started at or after each point in time, sorted by
+   * start time.
+   */
   readonly #toCome: readonly Told[];
-  /** When each revision was there for the first member. */
+  /** When each revision was first applied by any member. */
   readonly #applied: readonly Told[] | undefined;
-  /** Of each path, where it or something below it changed. */
+  /** For each path, the revisions at which it or a descendant changed. */
   readonly #changes = new Map<string, number[]>();
 
   constructor({ operations, truth }: History) {
@@ -38,13 +44,17 @@ export class Windows {
   of({ request, startMs, endMs }: OperationRecord): readonly [number, number] {
     const isStale = request.type === 'read' && request.consistency === 'session';
     const { from, to } = this.#truth;
-    // What a session has seen goes for it alone, and is judged elsewhere.
+    // A session-consistent read is bounded only by what its own session has seen, which another
+    // checker verifies.
     const over = isStale ? 0 : count(this.#over, ({ atMs }) => atMs < startMs);
     const first = Math.max(from, this.#over[over - 1]?.revision ?? 0);
     return [first, Math.max(first, Math.min(to, this.#newestAt(endMs ?? Infinity)))];
   }
 
-  /** Where something changed at or below one of the paths, newest first; both ends are among them. */
+  /**
+   * Yields both ends of the window, and each revision in between at which one of the paths or its
+   * subtree changed, newest first.
+   */
   *looks(paths: readonly string[], [from, to]: readonly [number, number]): Iterable<number> {
     yield to;
     for (const path of new Set(paths)) {
@@ -65,7 +75,10 @@ export class Windows {
     }
   }
 
-  /** Changes that began later are newer; and what nobody had applied was not shown. */
+  /**
+   * Returns the newest revision that a call ending at `ms` can have observed. It is below any write
+   * that started later, and some member must have applied it.
+   */
   #newestAt(ms: number): number {
     const later = this.#toCome[count(this.#toCome, ({ atMs }) => atMs <= ms)];
     const newest = later === undefined ? Infinity : later.revision - 1;
@@ -96,7 +109,10 @@ function oldestFromHere(changes: readonly OperationRecord[]): readonly Told[] {
   return falling.reverse();
 }
 
-/** How many at the beginning of the list are so; all that are stand there. */
+/**
+ * Returns the length of the list's prefix that satisfies the predicate, by binary search. All
+ * matching items must come first.
+ */
 export function count<T>(list: readonly T[], isSo: (one: T) => boolean): number {
   let low = 0;
   let high = list.length;

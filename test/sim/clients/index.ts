@@ -1,4 +1,4 @@
-/** Every kind of client program that a simulated cluster can have. */
+/** Factories for every kind of client program that can run against a simulated cluster. */
 import type { FleetFactory } from '../parts.js';
 import { createKeptFleet } from './kept/fleet.js';
 import { createOutageFleet } from './kept/outages.js';

@@ -1,26 +1,35 @@
 /**
- * Knows whose disk is damaged and where, and keeps the damage within what a cluster survives: a record that
- * is bad on one member is whole on a majority of the others. A member is *suspect* from the damage until it
- * has begun another life and is out of quarantine: it has then read all of its disk and refetched what was
- * lost; or it stays out for good. Damage that the page cache hides is not read before the power was gone. At most a minority is suspect at once. Crashes are no damage.
- * Invariant: suspects ≤ (members − 1) / 2, whatever the order in which damage and crashes come.
+ * Fault atlas: tracks which disks are damaged and where, and limits the damage to what a cluster
+ * can survive. A record that is corrupt on one member stays intact on a majority.
+ *
+ * A member is *suspect* from the damage until it has restarted and left quarantine, by which time
+ * it has read its whole disk and refetched what was lost; or it stays down permanently. Damage
+ * hidden by the page cache is only read after a power loss. Crashes do not count as damage.
+ *
+ * Invariant: suspects ≤ (members − 1) / 2, in any order of damage and crashes.
  */
 import type { Member } from '../../../src/server/member.js';
 import type { SimMember } from '../sim-member.js';
 
-/** A place on a disk: which file or state, and the bytes of it, if only some are damaged. */
+/**
+ * Location of damage on a disk: the file or state database, and the byte range if only part of it
+ * is affected.
+ */
 export interface Damage {
   readonly kind: string;
   readonly name: string;
   readonly from?: number;
   readonly to?: number;
-  /** What was written stands in the page cache as it should be, and only there. */
+  /**
+   * True if the correct data exists only in the page cache, which hides the damage until a power
+   * loss.
+   */
   readonly isHidden?: boolean;
 }
 
 interface Suspect {
   readonly damages: Damage[];
-  /** The life that it led when it was damaged last. */
+  /** The member's process that was running when it was last damaged. */
   life: Member | undefined;
   isHidden: boolean;
 }
@@ -38,13 +47,19 @@ export class FaultAtlas {
       });
   }
 
-  /** Whether its disk may be damaged now: it is sound, and enough others stay so. */
+  /**
+   * Returns true if the member's disk may be damaged now: it is intact, and enough other disks stay
+   * intact.
+   */
   admits(sim: SimMember): boolean {
     this.#clear();
     return !sim.isOut && !this.#suspects.has(sim) && this.#suspects.size < this.suspectsMax;
   }
 
-  /** Before the damage is done, and again when it is done later or once more. */
+  /**
+   * Marks the member as suspect. Call it before doing the damage, and again if the damage is
+   * delayed or repeated.
+   */
   damaged(sim: SimMember, damage: Damage): void {
     const suspect = this.#suspects.get(sim) ?? { damages: [], life: undefined, isHidden: false };
     suspect.damages.push(damage);
@@ -53,7 +68,7 @@ export class FaultAtlas {
     this.#suspects.set(sim, suspect);
   }
 
-  /** Nothing came of it: it never was. */
+  /** Clears the member's suspect status when the planned damage never happened. */
   spared(sim: SimMember): void {
     this.#suspects.delete(sim);
   }
@@ -63,7 +78,7 @@ export class FaultAtlas {
     return this.#suspects.get(sim)?.damages ?? [];
   }
 
-  /** Those that may lack something that they acknowledged. */
+  /** Members that may have lost data that they acknowledged. */
   get suspects(): readonly SimMember[] {
     this.#clear();
     return [...this.#suspects.keys()];

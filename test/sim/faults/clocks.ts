@@ -1,6 +1,7 @@
 /**
- * Clocks that run too fast or too slow, always, in waves or at random, within the bound that sessions allow for;
- * and wall clocks that are set to anything at any time, which must mean nothing but for the time that leaders put on changes.
+ * Clock faults. Clocks drift constantly, in waves or at random, within the bound that sessions
+ * tolerate. Wall clocks jump to arbitrary times, which must affect nothing except the timestamps
+ * that the leader puts on changes.
  */
 import type { Nemesis, SimCluster } from '../parts.js';
 import type { SimMember } from '../sim-member.js';
@@ -12,7 +13,7 @@ const CHANGE_EVERY_MS = 200;
 
 type Drift = (nowMs: number) => number;
 
-/** Half of the members have a clock that is right. */
+/** Creates the clock drift nemesis. About half of the members keep an exact clock. */
 export function createDrift(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
   const { world } = cluster;
   const drifts = cluster.members.map((sim) => ({ sim, drift: drawDrift(random) }));
@@ -23,7 +24,8 @@ export function createDrift(cluster: SimCluster, random: SeededRandom): Nemesis 
   };
   apply();
   world.count('clock drifts', wrong.length);
-  // Never well again: what is promised after healing, is promised with clocks like these.
+  // Drift is never healed, because the guarantees after healing must also hold with drifting
+  // clocks.
   return {
     start: () => {
       world.every(CHANGE_EVERY_MS, apply);
@@ -45,7 +47,10 @@ function drawDrift(random: SeededRandom): Drift | undefined {
   return () => drawError(random);
 }
 
-/** Days off from the start, and set back and forth by hours meanwhile. */
+/**
+ * Creates the wall clock nemesis. Wall clocks start up to days off, and jump back and forth by
+ * hours during the run.
+ */
 export function createWallJumps(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
   const { world, members } = cluster;
   for (const sim of members) sim.clock.setWall(drawOffsetMs(random, 100));

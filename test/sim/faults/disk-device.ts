@@ -1,7 +1,7 @@
 /**
- * The sick disk of one member: what its next operations meet. Each fault is armed once and strikes once, at
- * the first operation that fits; what struck is told, so that it is counted when it happened and not when it
- * was meant to.
+ * Disk fault injector for one member. Each fault is armed once and triggers once, on the first
+ * matching operation. A callback reports each triggered fault, so that faults are counted when they
+ * occur rather than when they are armed.
  */
 import type {
   DiskFaults,
@@ -13,7 +13,7 @@ import type { StateFaults, StateOperation } from '../../../src/storage/memory-st
 import type { Row } from '../../../src/storage/state-database.js';
 import type { SimMember } from '../sim-member.js';
 
-/** What the file system says. */
+/** An injected file system error. */
 export class DiskError extends Error {
   override readonly name = 'DiskError';
   readonly code: string;
@@ -24,7 +24,7 @@ export class DiskError extends Error {
   }
 }
 
-/** Whether a fault of the disk is behind an error, however it was wrapped. */
+/** Returns true if the error, or any error in its `cause` chain, is an injected disk error. */
 export function isDiskError(error: unknown): boolean {
   for (let one = error; one instanceof Error; one = one.cause)
     if (one instanceof DiskError) return true;
@@ -37,7 +37,10 @@ export interface Failing {
   readonly operation: DiskOperation | StateOperation;
 }
 
-/** Answers what is read in place of the bytes; undefined: it strikes a later read. */
+/**
+ * Returns the corrupted bytes to deliver instead, or undefined to leave the fault armed for a later
+ * read.
+ */
 export type Misread = (span: DiskSpan, bytes: Uint8Array) => Uint8Array | undefined;
 export type MisreadRows = (rows: readonly Row[]) => readonly Row[] | undefined;
 export type Misplace = (span: DiskSpan) => WriteOffset | undefined;
@@ -65,7 +68,7 @@ export class DiskDevice {
     machine.states.faults = states;
   }
 
-  /** Nothing is armed. */
+  /** True if no fault is armed. */
   get isCalm(): boolean {
     const { length } = [this.#failing, this.#misread, this.#misreadRows, this.#misplace].filter(
       (armed) => armed !== undefined,
@@ -78,7 +81,7 @@ export class DiskDevice {
     this.#failing = this.#misread = this.#misreadRows = this.#misplace = undefined;
   }
 
-  /** What was to strike at a start, and found nothing that it fits, is over. */
+  /** Disarms the read faults that were meant for startup and matched no operation. */
   passStart(): void {
     this.#misread = this.#misreadRows = undefined;
     if (this.#failing?.operation === 'read' || this.#failing?.operation === 'rows')

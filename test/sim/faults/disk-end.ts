@@ -1,4 +1,7 @@
-/** Whether a member's disk says, for good, that it cannot come back under its id. */
+/**
+ * Returns true if the member's disk is damaged so that it can never rejoin under its ID: its
+ * identity file is corrupt, or it lost its Raft hard state.
+ */
 import { crc32 } from 'node:zlib';
 import type { SimMember } from '../sim-member.js';
 

@@ -1,7 +1,7 @@
 /**
- * What becomes of bytes on a bad disk: flipped bits, sectors as they once were or of another place, files and
- * rows that are gone. Where the disk could not tell that anything is wrong (the newest frame of the log as
- * if it had never been written) nothing is done: no member can know what no disk remembers.
+ * Disk corruption (bit rot) primitives: flipped bits, stale or misdirected sectors, lost files and
+ * lost rows. Undetectable damage, such as the newest log frame looking as if it had never been
+ * written, is never injected, because no member could notice it.
  */
 
 import { type ScanResult, scanSegment } from '../../../src/storage/log/scan.js';
@@ -21,7 +21,10 @@ interface Range {
   readonly to: number;
 }
 
-/** Does it, durably, while the member is down, and answers what; undefined: there is nothing to damage. */
+/**
+ * Durably corrupts the disk of a stopped member. Returns the location of the damage, or undefined
+ * if there is nothing to damage.
+ */
 export type Rot = (sim: SimMember, random: SeededRandom) => Omit<Damage, 'kind'> | undefined;
 
 export function segmentsOf({ machine }: SimMember): string[] {
@@ -32,14 +35,17 @@ export function statesOf({ machine }: SimMember): string[] {
   return machine.states.names;
 }
 
-/** One bit of a frame that others follow. */
+/** Flips one bit in a log frame that is not the last. */
 export const rotLog: Rot = (sim, random) => {
   const name = pickName(segmentsOf(sim), random);
   const range = name === undefined ? undefined : heldRange(sim, name);
   return range === undefined ? undefined : flipWithin(sim, name!, { range, random });
 };
 
-/** One bit of the newest header, which alone may name the latest vote, or of the preamble that says how to read it. */
+/**
+ * Flips one bit in the newest frame header, which may hold the only record of the latest vote, or
+ * in the segment preamble needed to read it.
+ */
 export const rotVote: Rot = (sim, random) => {
   const name = segmentsOf(sim).at(-1);
   if (name === undefined) return undefined;
@@ -48,7 +54,7 @@ export const rotVote: Rot = (sim, random) => {
   return flipWithin(sim, name, { range: { from, to: from + HEADER_BYTES - 4 }, random });
 };
 
-/** Sectors as they were before they were written. */
+/** Resets some log sectors to zeros, as if they had never been written. */
 export const eraseSectors: Rot = (sim, random) => {
   const name = pickName(segmentsOf(sim), random);
   if (name === undefined) return undefined;
@@ -65,7 +71,7 @@ export const loseSegment: Rot = (sim, random) => {
   return name === undefined ? undefined : { name };
 };
 
-/** Any file that is not the log. */
+/** Flips one bit in one of the given files, which must not be log segments. */
 export function rotFile(...files: readonly string[]): Rot {
   return (sim, random) => {
     const present = files.filter((file) => sim.machine.disk.names.includes(file));
@@ -76,7 +82,7 @@ export function rotFile(...files: readonly string[]): Rot {
   };
 }
 
-/** One bit of one row, or of the description of all. */
+/** Flips one bit in a random row of the state database, possibly its metadata row. */
 export const rotState: Rot = (sim, random) =>
   changeRows(sim, (rows) => {
     const at = random.below(rows.length);
@@ -92,7 +98,7 @@ export const loseRow: Rot = (sim, random) =>
     return rows.filter((_, i) => i !== at);
   });
 
-/** The directory cannot be opened any more. */
+/** Damages the state database's directory so that it cannot be opened. */
 export const spoilState: Rot = (sim) => {
   const name = statesOf(sim).at(-1);
   if (name !== undefined) sim.machine.states.damage(name);
@@ -111,13 +117,16 @@ export function shortRead(random: SeededRandom) {
     bytes.length === 0 ? undefined : bytes.subarray(0, random.below(bytes.length));
 }
 
-/** Some sectors of a log as they were before they were written. */
+/** Returns a read fault in which some log sectors are zeros, as before they were written. */
 export function staleSectors(sim: SimMember, random: SeededRandom) {
   return ({ name }: DiskSpan, bytes: Uint8Array): Uint8Array | undefined =>
     replaced(sim, { name, bytes, random }, (length) => new Uint8Array(length));
 }
 
-/** Some sectors of a log with what stands at another place, of this file or another. */
+/**
+ * Returns a read fault in which some log sectors contain data from another offset, in the same or
+ * another file.
+ */
 export function misdirectedRead(sim: SimMember, random: SeededRandom) {
   return ({ name }: DiskSpan, bytes: Uint8Array): Uint8Array | undefined =>
     replaced(sim, { name, bytes, random }, (length) => {
@@ -138,7 +147,7 @@ export function flipReadRow(random: SeededRandom) {
   };
 }
 
-/** Where a misdirected write of the log lands: near, and on a sector. */
+/** Returns a write fault that redirects a log write to a nearby, sector-aligned offset. */
 export function misdirect(random: SeededRandom) {
   return ({ name, offset }: DiskSpan): number | undefined =>
     parseSegmentName(name) === undefined
@@ -160,7 +169,10 @@ function scanOf(sim: SimMember, name: string): ScanResult {
   return scanSegment(sim.machine.disk.contents(name), { owner, number: parseSegmentName(name)! });
 }
 
-/** Bytes of a log that something on the disk vouches for: of the newest segment those between its first frame and its last. */
+/**
+ * Returns the byte range of a segment in which corruption is detectable. For the newest segment, it
+ * runs from the first frame up to the start of the last.
+ */
 function heldRange(sim: SimMember, name: string): Range | undefined {
   if (parseSegmentName(name) === undefined) return undefined;
   const newest = segmentsOf(sim).at(-1)!;
@@ -196,7 +208,10 @@ function flipWithin(
   return { name, from: changed.at, to: changed.at + 1 };
 }
 
-/** A bit of a byte that was written: zeros are mostly what pads. */
+/**
+ * Flips one bit in a non-zero byte of the range. Zero bytes are skipped because most of them are
+ * padding.
+ */
 function flipped(
   bytes: Uint8Array,
   { from, to }: Range,

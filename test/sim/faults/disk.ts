@@ -1,9 +1,11 @@
 /**
- * Disks that fail, lie, rot, fill up and stall, in clusters of any size. Each kind of fault has a pace of its own,
- * drawn for each seed, and most seeds leave most kinds out. What damages a disk asks the atlas first, so that
- * what was acknowledged is whole on enough members; what only stops one (a failed sync, no room) may hit all.
- * A member that stops or refuses because of this is excused and started again; one that can never come back
- * under its id is `isEjected`: dead for the rest of the run.
+ * Disk nemesis: injects I/O errors, silent corruption, bit rot, full disks and stalls, in clusters
+ * of any size. Each fault kind has its own rate, drawn per seed, and most seeds omit most kinds.
+ *
+ * Faults that damage data consult the fault atlas first, so that acknowledged data stays intact on
+ * enough members. Faults that only stop a member (a failed fsync, a full disk) may hit all of them.
+ * A member that stops or fails to start because of a fault is not a violation and is restarted. One
+ * that can never rejoin under its ID is marked `isOut` and stays down for the rest of the run.
  */
 import { RollcallError } from '../../../src/model/errors.js';
 import type { Nemesis, SimCluster } from '../parts.js';
@@ -20,10 +22,13 @@ import {
 import { isHopeless } from './disk-end.js';
 import * as rot from './disk-rot.js';
 
-/** As much of a cluster as disks need. */
+/** The parts of a cluster that the disk nemesis needs. */
 export type DiskCluster = Pick<SimCluster, 'world' | 'members'>;
 
-/** Between two of a kind in the whole cluster, in milliseconds; kinds that are not named never come. */
+/**
+ * Interval in milliseconds between two faults of each kind, cluster-wide. Kinds that are not listed
+ * never occur.
+ */
 export type DiskFaultRates = ReadonlyMap<DiskFaultKind, number>;
 
 interface Ill {
@@ -32,17 +37,19 @@ interface Ill {
   readonly random: SeededRandom;
 }
 
-/** What a kind of fault does to a member that is up. */
+/** Describes how one kind of fault is applied to a running member. */
 interface Treatment {
-  /** The disk is damaged or said to be: the atlas decides. */
+  /** True if the fault corrupts data on disk or on read, so the fault atlas must allow it. */
   readonly damages: boolean;
-  /** Not to be seen before the power was gone. */
+  /** True if the damage only becomes visible after a power loss. */
   readonly isHidden?: boolean;
-  /** Arms the device, for the life that is now or the next one. */
+  /** Arms the fault on the device, for the member's current or next boot. */
   arm?(ill: Ill, kind: string): void;
-  /** Done between two lives. */
+  /** Corruption to apply while the member is stopped. */
   rot?: rot.Rot;
-  /** It is restarted after so long at most: 0 for what strikes at a start. */
+  /**
+   * Maximum delay before the member is restarted. It is 0 for faults that trigger during startup.
+   */
   readonly restartsWithinMs?: number;
 }
 
@@ -118,7 +125,10 @@ const TREATMENTS = {
 export type DiskFaultKind = keyof typeof TREATMENTS;
 export const DISK_FAULT_KINDS = Object.keys(TREATMENTS) as DiskFaultKind[];
 
-/** Told by the device when they strike; all others are counted when they are done. */
+/**
+ * Fault kinds that are counted when they are injected. The others are counted when the device
+ * triggers them or the damage is done.
+ */
 const STALLS: readonly string[] = ['slow syncs', 'hung sync'];
 
 export function drawDiskFaults(random: SeededRandom): DiskFaultRates {
@@ -131,7 +141,7 @@ export function drawDiskFaults(random: SeededRandom): DiskFaultRates {
   return rates;
 }
 
-/** `undefined`: this seed goes without. */
+/** Creates the disk nemesis, or returns undefined if this seed has no disk faults. */
 export function createDiskFaults(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
   const rates = drawDiskFaults(random);
   if (rates.size === 0) return undefined;
@@ -182,7 +192,7 @@ export class DiskNemesis implements Nemesis {
     };
   }
 
-  /** One fault of that kind, if there is a member that it may hit now. */
+  /** Injects one fault of the given kind, if any member is currently eligible for it. */
   strike(kind: DiskFaultKind, on?: SimMember): void {
     const treatment: Treatment = TREATMENTS[kind];
     const fit = this.#ills.filter(
@@ -211,7 +221,7 @@ export class DiskNemesis implements Nemesis {
     });
   }
 
-  /** Between its two lives the disk is damaged, or gets ready for the next one. */
+  /** Restarts the member. While it is down, corrupts its disk or arms a fault for its next boot. */
   #restart(
     ill: Ill,
     { kind, treatment }: { kind: DiskFaultKind; treatment: Treatment | undefined },
@@ -226,7 +236,10 @@ export class DiskNemesis implements Nemesis {
     this.#startSoon(ill);
   }
 
-  /** What waits for such a disk cannot even be killed: only without power does it end. */
+  /**
+   * Ends a hung fsync by cutting the power, because a process blocked on such a disk cannot be
+   * killed. Returns false if the disk was not hung.
+   */
   #endHang(sim: SimMember): boolean {
     sim.stallDisk(0);
     if (!this.#hung.delete(sim)) return false;
@@ -252,7 +265,10 @@ export class DiskNemesis implements Nemesis {
       this.atlas.damaged(sim, { kind, name: '', isHidden: treatment.isHidden === true });
   }
 
-  /** It stops because its disk said no, or because what it found cannot be started with. */
+  /**
+   * Returns true if the member stopped because of an injected disk error, or could not start
+   * because of injected damage. Also schedules its restart, unless the disk is unrecoverable.
+   */
   #excuses(ill: Ill, error: Error): boolean {
     const { sim, device, random } = ill;
     const isRefusal = isRefused(error);
@@ -274,7 +290,10 @@ export class DiskNemesis implements Nemesis {
     sim.isOut = true;
   }
 
-  /** Whoever may yet find out that it cannot come back stays away: the others are enough. */
+  /**
+   * Ends fault injection for one member. A member with damage that may yet prove unrecoverable
+   * stays down, since the others form a quorum.
+   */
   #release(ill: Ill): void {
     const { sim, device } = ill;
     device.calm();
@@ -287,7 +306,7 @@ export class DiskNemesis implements Nemesis {
   }
 }
 
-/** What was found cannot be started with, or was not even all there. */
+/** Returns true if startup failed because the data on disk was corrupt or a read was short. */
 function isRefused(error: Error): boolean {
   if (error instanceof RollcallError) return error.code === 'CORRUPT';
   // A short read names the segment, the bytes read and the bytes expected.

@@ -1,4 +1,4 @@
-/** Every kind of fault that a seed may draw. */
+/** All nemeses (fault injectors) that a seed can enable. */
 import { createClientFaults } from '../clients/net/nemesis.js';
 import type { NemesisFactory } from '../parts.js';
 import { createDrift, createWallJumps } from './clocks.js';

@@ -1,7 +1,8 @@
 /**
- * Members that come and go: disks that are lost, and replaced by newcomers of the same name; old disks that come back
- * meanwhile or later; members that join under names of their own; and an operator who adds, promotes, removes and hands
- * over the lead at any time, whatever else goes on. Who was removed is started again and again, as by a supervisor.
+ * Membership nemesis. Loses disks and replaces them with new members of the same name, brings old
+ * disks back during or after the replacement, and joins members under new names. An operator adds,
+ * promotes and removes members and transfers leadership at any time. Removed members are restarted
+ * repeatedly, as a supervisor would do.
  */
 import { isRollcallError } from '../../../src/model/errors.js';
 import { MEMBER_ACTIONS, VOTER_TARGETS } from '../../../src/model/membership.js';
@@ -9,7 +10,7 @@ import type { Nemesis, SimCluster } from '../parts.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom } from '../world.js';
 
-/** Of all that were ever there. */
+/** Maximum number of members in a run, including lost and removed ones. */
 const MEMBERS_MAX = 12;
 
 export function createMemberChanges(cluster: SimCluster, random: SeededRandom): Nemesis {
@@ -44,7 +45,10 @@ class MemberChanges implements Nemesis {
     };
   }
 
-  /** Its process ends, and stays away until somebody starts it again. */
+  /**
+   * Treats an exit with REMOVED as expected for a removed member. It stays down until it is
+   * restarted.
+   */
   #excuse(sim: SimMember): void {
     sim.excuses = (error) => {
       if (!isRollcallError(error, 'REMOVED') || !this.#cluster.roster.isRemoved(sim.id))
@@ -61,7 +65,10 @@ class MemberChanges implements Nemesis {
     this.#random.pick(kinds)();
   }
 
-  /** Somebody starts the same command line on an empty disk, sooner or later. */
+  /**
+   * Loses a member's disk. After a delay, a member with the same name and configuration starts on
+   * an empty disk.
+   */
   #loseDisk(): void {
     const { world, members } = this.#cluster;
     const sim = this.#random.pick(members);
@@ -72,7 +79,9 @@ class MemberChanges implements Nemesis {
     world.schedule(this.#random.below(1_000), () => this.#cluster.add(sim.name).start());
   }
 
-  /** It was only away, and its successor may have taken its place. */
+  /**
+   * Brings back a disk that was considered lost. Its replacement may already have taken its place.
+   */
   #returnDisk(): void {
     const away = this.#cluster.members.filter(({ isOut, isRemoved }) => isOut && !isRemoved);
     if (away.length > 0) this.#bringBack(this.#random.pick(away));
@@ -118,7 +127,10 @@ class MemberChanges implements Nemesis {
     sim.start();
   }
 
-  /** Where too many disks are lost, some of the old ones must come back: nothing else helps. */
+  /**
+   * Brings old disks back until there is a quorum again, which is the only way to recover after too
+   * many were lost.
+   */
   #restoreQuorum(): void {
     const { members, roster } = this.#cluster;
     const isQuorum = () =>

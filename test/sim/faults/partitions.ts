@@ -1,16 +1,19 @@
 /**
- * Partitions: which links are cut for a while, one way or both. One pattern at a time; each ends with all links
- * healed, and the next may begin at once.
+ * Network partition nemesis: cuts sets of links for a while, in one or both directions. One pattern
+ * is active at a time. Each ends with its links healed, and the next may begin immediately.
  */
 import type { MemberId } from '../../../src/model/ids.js';
 import type { Nemesis, SimCluster } from '../parts.js';
 import { type SeededRandom, shuffled } from '../world.js';
 
-/** Directed: what the first sends does not reach the second. */
+/** A directed link. While it is cut, messages from `from` do not reach `to`. */
 type Link = readonly [from: MemberId, to: MemberId];
 type Draw = (cluster: SimCluster, random: SeededRandom) => readonly Link[];
 
-/** Longer than a session lives: what somebody alone says meanwhile must not count. */
+/**
+ * Longest partition. It exceeds the session timeout, to check that nothing an isolated member
+ * reports in that time takes effect.
+ */
 const LONG_MS = 6_000;
 
 const PATTERNS: Readonly<Record<string, Draw>> = {
@@ -28,12 +31,12 @@ const PATTERNS: Readonly<Record<string, Draw>> = {
     const others = idsOf(members, random).filter((id) => id !== leader?.id);
     return leader === undefined ? [] : between([leader.id, ...others], 1);
   },
-  /** The two halves see each other only through one in the middle. */
+  /** Bridge partition: the two halves can reach each other only through one member. */
   bridge: ({ members }, random) => {
     const [, ...ends] = idsOf(members, random);
     return between(ends, Math.floor(ends.length / 2));
   },
-  /** Each sees its neighbours only. */
+  /** Ring partition: each member can reach only its two neighbors. */
   ring: ({ members }, random) => {
     const ids = idsOf(members, random);
     const isNeighbour = (a: MemberId, b: MemberId) => {
@@ -87,12 +90,12 @@ interface Drawn {
 
 interface Terms {
   readonly names: readonly string[];
-  /** Of 10 000. */
+  /** Probability of a one-way partition, out of 10,000. */
   readonly oneWay: number;
   readonly flapping: number;
 }
 
-/** Answers when it is over. */
+/** Starts a random partition and returns its duration in milliseconds. */
 function partition(cluster: SimCluster, drawn: Drawn): number {
   const { world } = cluster;
   const { random, terms } = drawn;
@@ -111,7 +114,7 @@ function partition(cluster: SimCluster, drawn: Drawn): number {
   return lastsMs;
 }
 
-/** Up and down and up again. */
+/** Repeatedly cuts and heals the links for the partition's duration. */
 function flap(
   cluster: SimCluster,
   links: readonly Link[],
@@ -133,7 +136,7 @@ function setLinks({ network }: SimCluster, links: readonly Link[], how: 'cut' | 
   for (const [from, to] of links) network[how](from, to);
 }
 
-/** Of both directions, one for all: what one side says does not reach the other. */
+/** Keeps one direction of each link, which makes the partition asymmetric. */
 function oneWayOf(links: readonly Link[], random: SeededRandom): readonly Link[] {
   const isFirst = random.below(2) === 0;
   const half = links.filter(([from, to]) => from < to === isFirst);
@@ -144,7 +147,7 @@ function idsOf(members: SimCluster['members'], random: SeededRandom): MemberId[]
   return shuffled(members, random).map(({ id }) => id);
 }
 
-/** The first `size` of them from the rest. */
+/** Returns the links, in both directions, between the first `size` members and the rest. */
 function between(ids: readonly MemberId[], size: number): readonly Link[] {
   const here = ids.slice(0, size);
   const there = ids.slice(size);

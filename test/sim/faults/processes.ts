@@ -1,9 +1,15 @@
-/** Members that are killed, lose their power, stand still, restart in good order, or wait for their disk. */
+/**
+ * Process faults: kills members, cuts their power, pauses them, restarts them gracefully, or stalls
+ * their disks.
+ */
 import type { Nemesis, SimCluster } from '../parts.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom, World } from '../world.js';
 
-/** Chances out of 3 of each kind, at each look. */
+/**
+ * Creates the crash nemesis. Each weight, from 0 to 2, scales the probability of that kind of fault
+ * on every tick.
+ */
 export function createCrashes(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
   const weights = { stop: random.below(3), pause: random.below(3), restart: random.below(3) };
   const everyMs = 150 + random.below(1_500);
@@ -18,7 +24,9 @@ export function createCrashes(cluster: SimCluster, random: SeededRandom): Nemesi
   };
 }
 
-/** One member dies again and again, now and then before it is up. */
+/**
+ * Creates a crash loop: one member crashes repeatedly, sometimes before it has finished starting.
+ */
 export function createCrashLoop(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
   if (random.below(4) > 0) return undefined;
   const { world } = cluster;
@@ -45,7 +53,9 @@ export function createCrashLoop(cluster: SimCluster, random: SeededRandom): Neme
   };
 }
 
-/** One disk at a time, for long enough to cost the lead or not quite. */
+/**
+ * Stalls one disk at a time, for durations above and below what makes a leader give up leadership.
+ */
 export function createDiskStalls(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
   if (random.below(3) > 0) return undefined;
   const { world, members } = cluster;
@@ -63,7 +73,7 @@ function crash({ world, members }: SimCluster, random: SeededRandom): void {
   if (one.isUp) crashOne(world, one, random);
 }
 
-/** The building has no power. */
+/** Crashes all members at once, as in a data center power outage. */
 function crashAll({ world, members }: SimCluster, random: SeededRandom): void {
   world.count('all crashed at once');
   for (const one of members) if (one.isUp) crashOne(world, one, random);
@@ -77,7 +87,10 @@ function crashOne(world: World, one: SimMember, random: SeededRandom): void {
   world.schedule(lastsMs, () => one.start());
 }
 
-/** One, or all at once, as when what runs them stands still; in a machine that is suspended, its clock does too. */
+/**
+ * Pauses one member, or all at once as when their host stalls. Suspending a machine also stops its
+ * clock.
+ */
 function pauseSome({ world, members }: SimCluster, random: SeededRandom): void {
   const forMs = random.below(3_000);
   const isAll = random.below(4) === 0;
@@ -86,7 +99,7 @@ function pauseSome({ world, members }: SimCluster, random: SeededRandom): void {
   for (const one of isAll ? members : [random.pick(members)]) one.pause(forMs, what);
 }
 
-/** In good order: leadership is handed on first, which may come to nothing. */
+/** Restarts a member gracefully. It first tries to transfer leadership, which may fail. */
 function restart({ world, members }: SimCluster, random: SeededRandom): void {
   const sim = random.pick(members);
   const { member } = sim;

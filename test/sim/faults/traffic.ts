@@ -1,11 +1,14 @@
-/** What goes wrong with frames on links that stand: they stop where they are, and old ones come back. */
+/**
+ * Faults on established peer links: frames stall in transit (clogging), and old frames are
+ * replayed.
+ */
 import type { Nemesis, SimCluster } from '../parts.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom } from '../world.js';
 
 type Pair = readonly [from: SimMember, to: SimMember];
 
-/** One link at a time. */
+/** Creates a nemesis that clogs one random link at a time. */
 export function createClogs(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
   if (cluster.members.length < 2 || random.below(2) === 0) return undefined;
   const everyMs = 300 + random.below(2_000);
@@ -19,7 +22,10 @@ export function createClogs(cluster: SimCluster, random: SeededRandom): Nemesis 
   return { start: () => cluster.world.every(everyMs, clog) };
 }
 
-/** Links stop one after the other, and are released in another order. */
+/**
+ * Creates a swizzle nemesis, which clogs links one after another and releases them in a different
+ * order.
+ */
 export function createSwizzle(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
   if (cluster.members.length < 2 || random.below(3) > 0) return undefined;
   const everyMs = 2_000 + random.below(2_000);
@@ -48,7 +54,10 @@ export function createSwizzle(cluster: SimCluster, random: SeededRandom): Nemesi
   };
 }
 
-/** Old traffic comes back, single frames or a while of it, to whoever runs there by then. */
+/**
+ * Creates a nemesis that replays old frames, singly or in bursts, to whichever process now runs at
+ * the destination.
+ */
 export function createReplays(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
   if (cluster.members.length < 2 || random.below(3) === 0) return undefined;
   const everyMs = 50 + random.below(1_000);

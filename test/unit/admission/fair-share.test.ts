@@ -1,11 +1,14 @@
-/** How a bounded thing is shared: everybody is let in while there is room, then whoever has little. */
+/**
+ * Tests fair sharing of a limited resource: every client is admitted while there is spare capacity,
+ * and after that only clients that use little.
+ */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { quotaKey, withinFairShare } from '../../../src/admission/fair-share.js';
 
 const nobody = () => false;
 
-/** Each takes as much as he gets, in turns. */
+/** Lets each client take as much as it is allowed, round-robin, and returns each one's usage. */
 function taken(limit: number, holders: number): number[] {
   const held = new Array<number>(holders).fill(0);
   for (let hasMoved = true; hasMoved; ) {

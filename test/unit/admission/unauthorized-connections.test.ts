@@ -1,3 +1,4 @@
+/** Tests which unauthorized connection is evicted when a connection limit is reached. */
 import { describe, expect, it } from 'vitest';
 import { UnauthorizedConnections } from '../../../src/admission/unauthorized-connections.js';
 
@@ -33,7 +34,7 @@ describe('who gives way', () => {
   it('follows a flood that moves to another place, after some time', () => {
     const strangers = strangersOf(...Array.from({ length: 200 }, () => 'first'));
     for (let i = 0; i < 300; i++) strangers.add('second', `second${i}`);
-    // Of 200 and 300 some 75 are left each.
+    // Of the 200 and 300 connections, about 75 of each should remain.
     const gone = takeAll(strangers, 350).filter((one) => one?.startsWith('second'));
     expect(Math.abs(gone.length - 225)).toBeLessThan(64);
   });

@@ -1,4 +1,4 @@
-/** The public surface as types: what a program may write, and what it may not. Checked by tsc. */
+/** Type tests of the SDK's public API: what a program may and may not write. tsc checks them. */
 import { describe, expectTypeOf, test } from 'vitest';
 import type * as surface from '../../../src/client/index.js';
 import {
@@ -21,7 +21,7 @@ import {
   type WatchEvent,
 } from '../../../src/client/index.js';
 
-/** Never called: only its types are looked at. */
+/** A function that is only type-checked and never called. */
 type Body = (client: Client, session: Session) => unknown;
 const typed = (_body: Body): void => undefined;
 

@@ -1,3 +1,7 @@
+/**
+ * Tests the backup file format: writing a backup atomically, and detecting corruption when reading
+ * it.
+ */
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

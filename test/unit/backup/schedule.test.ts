@@ -1,6 +1,7 @@
 /**
- * Goal: there is always a recent backup, never more of them than were wanted, and nobody's last one ever goes. Method: real
- * folders, with what others and wrong clocks have left there.
+ * Tests scheduled backups: a recent backup always exists, no more than `keep` are retained, and the
+ * last backup of any member is never deleted. Uses real directories that also contain unrelated
+ * files and files dated by a wrong clock.
  */
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,7 +18,7 @@ beforeEach(useVirtualTimers);
 
 const HISTORY = initialEpoch(CLUSTER_ID);
 
-/** Waits until this many schedules have finished their work and wait for the next backup. */
+/** Waits until this many schedules have finished their work and are waiting for the next backup. */
 const idle = (schedules = 1) => waitForIo(() => vi.getTimerCount() === schedules);
 
 async function advance(ms: number, schedules = 1): Promise<void> {
@@ -28,12 +29,12 @@ async function advance(ms: number, schedules = 1): Promise<void> {
 interface Running {
   readonly schedule: BackupSchedule;
   readonly warnings: readonly string[];
-  /** How many were begun. */
+  /** Number of backups that have been started. */
   readonly attempts: number;
   stop(): Promise<void>;
 }
 
-/** `fails`: so many at first. */
+/** Starts a backup schedule whose first `initialFailures` attempts fail. */
 function run(options: Pick<ScheduleOptions, 'dir'> & Partial<ScheduleOptions>, fails = 0): Running {
   const warnings: string[] = [];
   const say = ({ event }: { readonly event: string }) => void warnings.push(event);
@@ -69,7 +70,10 @@ function run(options: Pick<ScheduleOptions, 'dir'> & Partial<ScheduleOptions>, f
   };
 }
 
-/** What the names of r1's begin with, as it writes them itself. */
+/**
+ * Returns the file name prefix of member r1's backups in the given cluster epoch, by taking one
+ * backup.
+ */
 async function ownerOf(history: ClusterEpoch): Promise<string> {
   const dir = temporaryDirectory();
   const once = run({ dir, history, everyMs: 3_600_000 });
@@ -117,7 +121,8 @@ test('what was taken while the clock was ahead goes first, and the next is not t
   const running = run({ dir, everyMs: 60_000 });
   await idle();
   expect(readdirSync(dir)).not.toContain(ahead[0]);
-  // It took them without a pause.
+  // Regression check: with future-dated files present, the schedule used to take backups without
+  // pausing.
   await advance(59_000);
   await idle();
   expect(running.attempts).toBe(1);

@@ -1,4 +1,7 @@
-/** Goal: figures are what was measured. The arithmetic of the benchmark, on samples made by hand. */
+/**
+ * Tests the benchmark's statistics and reporting on hand-made samples, so that published results
+ * match what was measured.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

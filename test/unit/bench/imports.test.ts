@@ -1,4 +1,7 @@
-/** Scripts use the built code, which no compiler holds them to: what they import must be there, by that name. */
+/**
+ * Tests that every name that a script imports from the built code exists. The scripts are not
+ * type-checked, so nothing else would catch this.
+ */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

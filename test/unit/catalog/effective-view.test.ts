@@ -1,4 +1,7 @@
-/** A client that applies the changes between views has the effective instances, for few events. */
+/**
+ * Tests that a client that applies the changes between effective views ends up with the effective
+ * instances, and that few events are needed.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { InstanceChange } from '../../../src/catalog/changes.js';
@@ -46,7 +49,10 @@ class Service {
   }
 }
 
-/** Keeps a map of instances, as the simplest subscriber does. */
+/**
+ * Test subscriber that maintains a map of instances by applying each change, like the simplest real
+ * subscriber.
+ */
 class Client {
   readonly instances: Map<string, Instance>;
   readonly #service: Service;

@@ -1,4 +1,7 @@
-/** Goal: a good version gets all users, a bad one none, and a model of thousands of rollouts mistakes hardly any good one. */
+/**
+ * Tests automatic rollouts: a good version is promoted to all users, a bad one is rolled back, and
+ * in thousands of simulated rollouts almost no good version is rolled back by mistake.
+ */
 import { expect, test } from 'vitest';
 import {
   computeNextState,
@@ -205,12 +208,17 @@ interface Shares {
   readonly new: number;
 }
 
-/** Answers up to the next failure, where this share of them fails. */
+/**
+ * Draws the number of requests up to and including the next failure, for the given failure rate.
+ */
 function answersTo(share: number, draw: Draw): number {
   return 1 + Math.floor(Math.log(1 - draw()) / Math.log(1 - share));
 }
 
-/** One step: looked at after each failure of the new version, since good answers make nobody suspicious, and when its time is up. */
+/**
+ * Simulates one rollout step. It evaluates the step after each failure of the new version and when
+ * the step's time is up, because a success can never trigger a rollback.
+ */
 function stepOn(rollout: Rollout, shares: Shares, draw: Draw): Rollout {
   const { weight } = rollout.split;
   const newPerMs = (PER_SECOND * weight) / 100 / 1_000;
@@ -233,7 +241,7 @@ function stepOn(rollout: Rollout, shares: Shares, draw: Draw): Rollout {
     });
     if (written !== undefined) return written;
     if (to < last) continue;
-    // A version that looks bad stays at its step, and receives further requests.
+    // A version that looks bad stays at its step and receives more requests.
     if (last > 1e6) throw new Error(`${newFailures} of ${answers} decide nothing`);
     last += 500;
   }

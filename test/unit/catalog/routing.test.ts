@@ -1,4 +1,4 @@
-/** The routing rule: which instances receive traffic, and with which weights. */
+/** Tests the routing rule: which instances receive traffic, and with which weights. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {

@@ -1,4 +1,6 @@
-/** Goal: one function decides whether a service is healthy, degraded or down, and why. */
+/**
+ * Tests the single function that decides whether a service is healthy, degraded or down, and why.
+ */
 import { expect, test } from 'vitest';
 import { DEPARTURE_WINDOW_MS, type HealthInput } from '../../../src/catalog/service-health.js';
 import { makeServiceHealth } from '../../support/summary.js';

@@ -1,4 +1,7 @@
-/** A service as one subscriber sees it: joins, changes, leaves and their reasons. */
+/**
+ * Tests one subscriber's view of a service: join, change and leave events, and the reasons for
+ * leaves.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { InstanceChange } from '../../../src/catalog/changes.js';

@@ -1,4 +1,4 @@
-/** Which version a user gets. */
+/** Tests traffic splits, which decide the service version that each user is routed to. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { isAssignedToNewVersion, parseSplit, toSplitFields } from '../../../src/catalog/split.js';

@@ -1,7 +1,7 @@
 /**
- * Goal: whatever happens to the nodes of a service, everybody who follows it is told the same story: subscribers of the
- * gRPC door, with a filter and without, those that go on from a revision, the SDK, and what the command line runs for
- * each change. Who reads slowly is told a shorter one with the same end.
+ * Checks that all watchers of a service receive the same event sequence, whatever happens to its
+ * nodes: gRPC subscribers with and without a filter, subscribers that resume from a revision, the
+ * SDK, and `rollcall watch --exec`. A slow reader receives fewer events but ends in the same state.
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
@@ -28,15 +28,18 @@ const SERVICE = 'web';
 const PATH = servicePath(SERVICE);
 const FILTERS: readonly (InstanceFilter | undefined)[] = [undefined, { zone: 'a', states: ['UP'] }];
 
-/** What a node is to hold: an instance in a zone, nothing, or what is none. */
+/**
+ * The data to write to a node: an instance in zone a or b, empty data, or data that is not a valid
+ * instance.
+ */
 type Content = 'a' | 'b' | '' | '{"port":1}';
 
 const id = fc.constantFrom('x', 'y');
-/** undefined: the node is to go. */
+/** Generates node contents. `undefined` means that the node is deleted. */
 const content = fc.constantFrom<Content | undefined>('a', 'b', '', '{"port":1}', undefined);
 const written = fc.record({ id, content });
 const overridden = fc.record({ id, action: fc.constantFrom('drain', 'deregister', 'lift') });
-/** Several nodes written in one revision, or an operator's word. */
+/** Generates one step: several node writes in one revision, or an operator override. */
 const step = fc.oneof(
   { weight: 4, arbitrary: fc.array(written, { minLength: 1, maxLength: 4 }) },
   { weight: 1, arbitrary: overridden },
@@ -85,7 +88,7 @@ function override({ id, action }: { readonly id: string; readonly action: string
   return { kind: 'setOverride', ...by, action } as CommandBody;
 }
 
-/** A subscriber of the gRPC door. */
+/** A gRPC subscriber that records the events it receives. */
 class Subscriber extends FeedReader {
   readonly story: string[] = [];
   readonly roll = new Map<string, string>();
@@ -97,7 +100,7 @@ class Subscriber extends FeedReader {
     for (const each of known) this.roll.set(each.id, shown(each));
   }
 
-  /** The whole, when there is nobody. */
+  /** Delivers the initial snapshot of a service that has no instances. */
   begin(revision: number): this {
     const flags = { complete: true, resync: false, isForeign: false, restarted: false };
     const snapshot = { type: 'snapshot', watch: 1, nodes: [], ...flags } as const;
@@ -106,7 +109,10 @@ class Subscriber extends FeedReader {
     return this;
   }
 
-  /** One that goes on from a revision knows by itself whom it has, and who is news to it. */
+  /**
+   * Records one change and checks that it is a join only for an unknown instance. A subscriber that
+   * resumes from a revision starts with its own instance list.
+   */
   #hear({ type, instance: told, reason }: wire.InstanceChange, revision: number): void {
     const found = fromInstanceMessage(told!);
     const isKnown = this.roll.has(found.id);
@@ -141,7 +147,7 @@ function told(event: InstanceEvent): string[] {
   return [line(event.revision, event.type, event.instance)];
 }
 
-/** The SDK's stream of a service. */
+/** Simulates the SDK's event stream for a service. */
 class Follower {
   readonly events: InstanceEvent[] = [];
   readonly view: ServiceView;
@@ -178,7 +184,7 @@ it.each(FILTERS)('everybody is told the same story, with the filter %j', async (
       const service = new Service();
       const { revision } = service.driver.tree;
       const sdk = new Follower(filter, revision);
-      // Its member leaves out what need not be told.
+      // This watcher receives only the events that pass the server-side filter.
       const spared = new Follower(filter, revision);
       const sieve = new SharedFilter(filter ?? {});
       const [quick, slow] = [0, 1].map(() => new Subscriber(filter).begin(revision));
@@ -202,7 +208,7 @@ it.each(FILTERS)('everybody is told the same story, with the filter %j', async (
   );
 });
 
-/** What `rollcall watch --exec` runs commands for. */
+/** Collects the events for which `rollcall watch --exec` would run its command. */
 async function heardByCommands(events: readonly InstanceEvent[]) {
   const first = { instances: [], revision: events[0]!.revision };
   const client = {

@@ -1,4 +1,7 @@
-/** Goal: a worse version is detected, a correct one advances, and no identity among many decides alone. */
+/**
+ * Tests the rollout verdict: a worse version is detected, a good version is promoted, and no single
+ * reporting identity among many decides the outcome.
+ */
 import { describe, expect, test } from 'vitest';
 import { updateBaseline } from '../../../src/catalog/rollout-baseline.js';
 import { DEFAULT_LIMITS, evaluateStep } from '../../../src/catalog/rollout-verdict.js';

@@ -1,4 +1,7 @@
-/** Goal: whom an act affects, what settings differ, and where data is, are said exactly. */
+/**
+ * Tests how the CLI describes the impact of an operator action, changes to service settings, and
+ * tree usage.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   applySettingsFlags,

@@ -1,4 +1,7 @@
-/** Goal: what nobody told is never shown as nothing. */
+/**
+ * Tests querying every member. A member that does not respond must never be shown as having no
+ * data.
+ */
 import { expect, test } from 'vitest';
 import { callEachMember } from '../../../src/cli/cluster-status.js';
 import type { Client } from '../../../src/client/index.js';

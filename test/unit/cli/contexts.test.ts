@@ -1,4 +1,7 @@
-/** Goal: a command goes to the cluster that its line names, and shows it no credentials of another. */
+/**
+ * Checks that a command connects to the cluster selected on its command line, and never sends it
+ * the credentials of another cluster.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -26,7 +29,9 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-/** What clients of that command would find. */
+/**
+ * Runs a command with `flags` and returns the environment variables that its clients would read.
+ */
 async function after(...flags: string[]): Promise<readonly (string | undefined)[]> {
   const line = [...flags, 'completion', 'bash'];
   await (await createProgram(line)).parseAsync(line, { from: 'user' });

@@ -1,4 +1,7 @@
-/** Goal: whoever writes an alarm finds each name of a warning or an error in the document, with its meaning, and no other. */
+/**
+ * Checks that diagnosis.md lists exactly the warning and error log events, with their meanings, so
+ * that operators can write alerts for them.
+ */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { LOG_EVENTS } from '../../../src/lib/environment.js';

@@ -1,4 +1,6 @@
-/** Goal: docs/reference/cli.md says what the commands say. Method: both come from the same program. */
+/**
+ * Checks that docs/reference/cli.md matches the CLI by rendering it from the command definitions.
+ */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { CLI_DOCS, renderCliDocs } from '../../../scripts/cli-docs.mjs';

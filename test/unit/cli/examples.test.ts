@@ -1,4 +1,7 @@
-/** Every `rollcall` line of the documents names commands, options and arguments that there are. */
+/**
+ * Checks that every `rollcall` command line in the docs uses only commands, options and arguments
+ * that exist.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { validateHelpArgs } from '../../../src/cli/help-line.js';
@@ -13,7 +16,10 @@ const PAGES = [
 ];
 const program = await createProgram([]);
 
-/** In blocks of code, at the beginning of a command; up to where the shell goes on with something else. */
+/**
+ * Returns the arguments of each `rollcall` command that starts a line in a shell code block of the
+ * document.
+ */
 function linesOf(page: string): string[] {
   const text = readFileSync(new URL(page, ROOT), 'utf8').replace(/\\\n\s*/g, ' ');
   const blocks = [...text.matchAll(/^```(?:sh|text|console)\n([\s\S]*?)^```$/gm)];
@@ -22,6 +28,7 @@ function linesOf(page: string): string[] {
   );
 }
 
+/** Splits a command line into unquoted words, up to the first shell operator or comment. */
 function wordsOf(line: string): string[] {
   const words = line.match(/(?:'[^']*'|"[^"]*"|[^\s'"])+/g) ?? [];
   const end = words.findIndex((word) => /^(?:#|\||&&|;|>|<|2>|>\/)/.test(word));

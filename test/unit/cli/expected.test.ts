@@ -1,4 +1,7 @@
-/** Goal: a service with one survivor of ten is shown as what it is, wherever operators look. */
+/**
+ * Checks that a service with one of ten expected instances UP is shown as degraded in all operator
+ * output.
+ */
 import { expect, it } from 'vitest';
 import { countUp } from '../../../src/cli/cluster-status.js';
 import { describeUnhealthy } from '../../../src/cli/status/columns.js';

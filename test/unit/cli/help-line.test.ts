@@ -1,4 +1,7 @@
-/** Who asks for help of something that does not exist is told so, with what was meant; everybody else gets help. */
+/**
+ * Tests help requests: help for an unknown command or option fails with a suggestion, and every
+ * valid request shows help.
+ */
 import { describe, expect, it } from 'vitest';
 import { normalizeHelpCommand, validateHelpArgs } from '../../../src/cli/help-line.js';
 import { createProgram } from '../../../src/cli/program.js';

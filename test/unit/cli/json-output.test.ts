@@ -1,4 +1,4 @@
-/** Goal: the fields that scripts depend on stay exactly as promised. */
+/** Checks that the JSON output fields that scripts depend on stay exactly as documented. */
 import { describe, expect, it } from 'vitest';
 import { toInstanceJson, toMemberJson, toWatchEventJson } from '../../../src/cli/json-output.js';
 import { instance } from '../../support/instance.js';

@@ -1,4 +1,7 @@
-/** Goal: the fields of operators' JSON that scripts depend on stay exactly as promised. */
+/**
+ * Checks that the JSON fields of operator commands that scripts depend on stay exactly as
+ * documented.
+ */
 import { expect, it } from 'vitest';
 import {
   toOverrideJson,

@@ -12,13 +12,16 @@ function allBelow(command: Command): Command[] {
   return command.commands.flatMap((child) => [child, ...allBelow(child)]);
 }
 
-/** What help lists; scripts of the shell may ask for more. */
+/**
+ * Returns true if the help lists the command. Hidden commands exist for the shell completion
+ * scripts.
+ */
 function isShown(command: Command): boolean {
   const { parent } = command;
   return parent === null || parent.createHelp().visibleCommands(parent).includes(command);
 }
 
-/** "tree ls". */
+/** Returns the full name of a command, such as "tree ls". */
 function nameOf(command: Command): string {
   const { parent } = command;
   return parent?.parent ? `${nameOf(parent)} ${command.name()}` : command.name();

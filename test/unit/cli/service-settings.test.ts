@@ -1,4 +1,7 @@
-/** Goal: who has set something for a name that nobody has is told how to take it back. */
+/**
+ * Tests the hint that shows how to undo settings that were set for an unknown (perhaps misspelled)
+ * service.
+ */
 import { expect, test } from 'vitest';
 import { formatUndoCommand } from '../../../src/cli/commands/services.js';
 

@@ -7,6 +7,10 @@ import { INVISIBLE_CHARACTER, UNSAFE_TEXTS } from '../../support/cli/control-cha
 
 const ROW = Object.fromEntries(UNSAFE_TEXTS.map((text) => [`of ${text}`, [text, `a: ${text}\nb`]]));
 
+/**
+ * Returns everything that `print` writes to stdout and stderr, and asserts that it has no unescaped
+ * control characters.
+ */
 async function shown(print: () => unknown): Promise<string> {
   let text = '';
   const take = (chunk: unknown) => {

@@ -1,4 +1,7 @@
-/** Goal: a split that would do something else than was meant is refused, and what it does is said in numbers. */
+/**
+ * Tests `rollcall split`: a split that would have unintended effects is rejected, and its effect is
+ * described in percentages.
+ */
 import { describe, expect, test, vi } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { parseSplit } from '../../../src/catalog/split.js';
@@ -211,7 +214,8 @@ test.for([
 );
 
 test('a member that hangs does not hold up the list of instances: only one is asked', async () => {
-  // Without `admin.service`, which waits for the subscribers of each member.
+  // The fake client has no `admin.service`, which would wait for the subscriber list of every
+  // member.
   const client = {
     get: async () => undefined,
     instances: async () => ({ instances: both.instances }),

@@ -1,4 +1,7 @@
-/** Goal: the table of members reads well, whatever is known of them, and fits a terminal. */
+/**
+ * Checks that the member table of `rollcall status` is readable with partial data and fits a
+ * terminal.
+ */
 import { expect, it } from 'vitest';
 import { toStatusJson } from '../../../src/cli/commands/status.js';
 import { renderTable } from '../../../src/cli/output.js';

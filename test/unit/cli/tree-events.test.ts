@@ -1,4 +1,7 @@
-/** Goal: events of nodes read well, and scripts get each changed node as an object of fixed fields. */
+/**
+ * Tests the output of `rollcall tree watch`: readable text lines, and one JSON object with fixed
+ * fields per changed node.
+ */
 import { describe, expect, it } from 'vitest';
 import { createTreeEventFormatter, toTreeEventRows } from '../../../src/cli/commands/tree/watch.js';
 import type { TreeNode, WatchEvent } from '../../../src/client/index.js';

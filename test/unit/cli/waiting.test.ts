@@ -1,4 +1,7 @@
-/** Goal: waiting ends when it is so, and gone is never concluded from a view that may be old. */
+/**
+ * Tests the conditions of `rollcall wait`. A wait ends once its condition holds, and "gone" is
+ * never concluded from a view that may be stale.
+ */
 import { expect, it } from 'vitest';
 import { describeProgress, isReached, type WaitGoal } from '../../../src/cli/commands/wait.js';
 import type { DiscoveryState, InstanceState } from '../../../src/client/index.js';

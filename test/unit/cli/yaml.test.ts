@@ -1,4 +1,7 @@
-/** Goal: YAML says what JSON says, and what others wrote stays what they wrote. */
+/**
+ * Checks that YAML output carries the same data as JSON output and preserves user-supplied strings
+ * exactly.
+ */
 import { expect, it, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { toInstanceJson } from '../../../src/cli/json-output.js';

@@ -1,6 +1,7 @@
 /**
- * Goal: who asks for a session until there is one leaves no more behind than were asked for at once. What was asked
- * for in vain may yet be opened, when the members come to it, and would stand for as long as its timeout.
+ * Checks that a client that retries opening sessions leaves behind no more sessions than it
+ * requested concurrently. An attempt that timed out may still be applied later, and that session
+ * would then live until its timeout.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { RollcallClient } from '../../../src/client/client.js';
@@ -33,7 +34,10 @@ function setUp() {
   return { cluster, time, client };
 }
 
-/** Each may become a session: the member took it. */
+/**
+ * Returns the distinct secrets of the open requests that the member received. Each of them could
+ * become a session.
+ */
 function secretsAsked({ frames }: FakeMember): Set<string> {
   const operations = frames.flatMap((frame) => frame.operations ?? []);
   const opens = operations.flatMap(({ open }) => open ?? []);

@@ -1,4 +1,7 @@
-/** `docs/guides/balancing.md` against what it describes: every setting, by the name it is set by, with default and range. */
+/**
+ * Checks `docs/guides/balancing.md` against the code: every setting must be listed by name, with
+ * its default and range.
+ */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
@@ -10,7 +13,10 @@ const ROWS = [...TEXT.matchAll(/^\| `([\w.]+)` \| (\S+) \| (\d+) \| (\S+) \|/gm)
   ([, name, fallback, min, max]) => ({ name: name!, fallback, min: Number(min), max }),
 );
 
-/** Numbers by their name as settings, with these fields set for the service. */
+/**
+ * Returns the resolved numeric balancing settings by name, for a service with the given settings
+ * fields.
+ */
 function numbers(fields: Readonly<Record<string, string>> = {}): Map<string, number> {
   const terms = resolveBalancingConfig({}, { ...UNSET_SETTINGS, fields }, '');
   const groups = Object.entries(terms).flatMap(([name, value]) =>

@@ -1,4 +1,7 @@
-/** Calls while few are known to be well, and while breakers try their instances out: somebody takes each of them. */
+/**
+ * Checks that every call still gets an instance when few instances are healthy (panic mode) or when
+ * circuit breakers are half-open.
+ */
 import { describe, expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { LoadBalancer } from '../../../src/client/discovery/balancing.js';
@@ -46,7 +49,10 @@ test('calls that a panic sends past the probes of a breaker end like others', as
   balancing.close();
 });
 
-/** A view of so many, some of which have just been shut off by their breakers, for 2.5 s at least. */
+/**
+ * Creates a balancer over `count` instances and opens the circuit breakers of `ids`. They stay open
+ * for at least 2.5 s.
+ */
 function shutOff(count: number, ids: readonly string[], options: BalancingOptions = {}) {
   const time = new TestTime();
   const told: string[] = [];
@@ -143,7 +149,7 @@ test('while two of three hang, few calls go there, and none fails that may be do
   const call = () => runWithRetries({ time, acquire, maxAttempts: 3 }, ask, options);
   const calls: Promise<unknown>[] = [];
   for (let i = 0; i < 1_000; i++) {
-    // What is found out in the first five seconds is no news after them.
+    // Do not count the first five seconds, in which the balancer discovers the hung instances.
     if (i === 500) hung.length = 0;
     if (i < 500) call().catch(() => undefined);
     else calls.push(call());

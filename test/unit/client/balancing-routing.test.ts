@@ -1,4 +1,7 @@
-/** The SDK picks only among the endpoints that `route` selects, whatever its own layers find. */
+/**
+ * Checks that the SDK picks only among the endpoints that `route` selects, regardless of its own
+ * failover, panic and zone logic.
+ */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { toSplitFields } from '../../../src/catalog/split.js';
@@ -16,7 +19,7 @@ const NEW: Fields = { tags: { v: '2' } };
 const SUSPECT: Fields = { suspect: true };
 const RESTORED: Fields = { suspect: true, restored: true };
 
-/** The instances are named a, b, c and so on. */
+/** Creates one instance per entry, with the IDs a, b, c and so on. */
 function listOf(fields: readonly Fields[]): Instance[] {
   return fields.map((each, i) => instance({ id: String.fromCharCode(97 + i), ...each }));
 }

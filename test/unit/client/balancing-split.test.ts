@@ -1,4 +1,7 @@
-/** Two versions of a service side by side, as a view calls them: whose users go where, and what happens when one fails. */
+/**
+ * Tests client-side traffic splitting between two versions of a service: which users go where, and
+ * what happens when a version fails.
+ */
 import { describe, expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { toSplitFields } from '../../../src/catalog/split.js';

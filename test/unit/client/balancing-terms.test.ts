@@ -1,4 +1,7 @@
-/** Code over settings over defaults; what code says wrongly is refused by name, what settings say wrongly is not heard. */
+/**
+ * Tests the precedence of balancing configuration: code, then service settings, then defaults.
+ * Invalid options in code are rejected by name, and invalid service settings are ignored.
+ */
 import { describe, expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import {

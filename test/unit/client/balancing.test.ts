@@ -1,4 +1,7 @@
-/** What a view does with what it knows: who is picked, who is left out for its faults, and what is said about it. */
+/**
+ * Tests client-side balancing: which instance is picked, which instances are excluded for failures,
+ * and which health events are emitted.
+ */
 import { describe, expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { LoadBalancer } from '../../../src/client/discovery/balancing.js';

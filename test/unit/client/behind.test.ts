@@ -1,4 +1,7 @@
-/** Goal: a process that is behind with its work spends its time on its sessions, and not on what can wait. */
+/**
+ * Checks that a client process with event loop lag prioritizes its sessions and defers work that
+ * can wait.
+ */
 import { expect, test } from 'vitest';
 import type { Channel } from '../../../src/client/core/channel.js';
 import { connectionLostError } from '../../../src/client/core/operation.js';
@@ -7,14 +10,14 @@ import type { TestTime } from '../../support/client/test-time.js';
 import type { FakeMember } from '../../support/client/twin.js';
 
 const SESSION = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
-/** Each turn of a busy process takes so long. */
+/** Duration of each event-loop iteration in the simulated busy process. */
 const TURN_MS = 300;
 
 async function beBusy(time: TestTime, ms: number): Promise<void> {
   for (let passedMs = 0; passedMs < ms; passedMs += TURN_MS) await time.stall(TURN_MS);
 }
 
-/** A client with a session, whose spare connection has just been lost. */
+/** Creates a client that has a session and has just lost its spare connection. */
 async function withoutSpare() {
   const made = setUp({ session: SESSION });
   await made.time.advance(11_000);
@@ -39,7 +42,7 @@ test('a spare connection that came due while its client moved is put off too', a
   const second = links.getActiveChannel() as Channel;
   expect(second.endpoint).toBe(B);
   const before = cluster.member(A).connections;
-  // The first answer of the other member is read late, and before any timer rings.
+  // The new member's first response is processed late, before any timer fires.
   const stalled = time.stall(6_000);
   links.recordResponse(second);
   await time.stall(TURN_MS);
@@ -56,7 +59,10 @@ test('a process that is always late still leaves a member that has no leader', a
   await read;
 });
 
-/** As a member does that is cut off from the leader: it says so once, confirms no touch, and still answers probes. */
+/**
+ * Simulates a member that is partitioned from the leader: it reports stale once and confirms no
+ * touches, but still responds to probes.
+ */
 function cutOff({ streams }: FakeMember): void {
   for (const stream of streams) {
     const deliver = stream.deliver.bind(stream);

@@ -1,4 +1,7 @@
-/** Goal: thousands of clients do not flee from members that are only busy, nor all do the same thing at once. */
+/**
+ * Checks that clients avoid a thundering herd: they do not abandon members that are merely busy,
+ * and do not all reconnect at once.
+ */
 import { describe, expect, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';

@@ -1,4 +1,7 @@
-/** Goal: a caller tells each call once or never, in reports that stay small, and keeps what nobody takes. */
+/**
+ * Tests the call stats reporter: each call is reported at most once, reports stay small, and stats
+ * are retained while no member accepts them.
+ */
 import { expect, test } from 'vitest';
 import { CallStatsReporter } from '../../../src/client/discovery/call-stats-reporter.js';
 import type { CallReport } from '../../../src/gen/index.js';
@@ -26,7 +29,7 @@ class Caller {
     times.add(ms, false);
   }
 
-  /** How many reports there were since the last look. */
+  /** Number of reports sent since the last read of this property. */
   get told(): number {
     return this.reports.splice(0).length;
   }

@@ -1,4 +1,7 @@
-/** Goal: of a split service each call is counted for its version and for the share under which it ended, and a new version that fails is told of. */
+/**
+ * Checks that each call to a split service is counted under its version and the split weight in
+ * force when it ended, and that a failure of the new version triggers an early report.
+ */
 import { expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { toSplitFields } from '../../../src/catalog/split.js';

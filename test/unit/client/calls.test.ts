@@ -1,4 +1,7 @@
-/** What those who watch the calls of a view are told: every attempt once, and every one that found nobody. */
+/**
+ * Tests the call events of a service view: listeners get one event per attempt, including attempts
+ * that found no instance.
+ */
 import { expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { LoadBalancer } from '../../../src/client/discovery/balancing.js';

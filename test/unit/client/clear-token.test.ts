@@ -1,4 +1,7 @@
-/** Goal: no token leaves the machine in clear, however the client came by it, unless its user has said that it may. */
+/**
+ * Checks that a token is never sent unencrypted to a remote host, whatever its source, unless the
+ * user opts in.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Sessions and watches over a connection, while members come and go. */
+/** Tests sessions and watches on a client connection while members fail and recover. */
 import { describe, expect, test } from 'vitest';
 import { ClientSession } from '../../../src/client/client.js';
 import { NO_ROOT } from '../../../src/client/core/operation.js';

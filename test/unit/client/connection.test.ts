@@ -1,6 +1,6 @@
 /**
- * Calls over a connection, against members in memory, on a clock that moves only when told: what is
- * sent again, how often a change is applied, and what callers learn.
+ * Tests calls on a client connection against in-memory members with a manual clock: what is resent,
+ * how often a write is applied, and which errors callers see.
  */
 import { describe, expect, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
@@ -136,7 +136,7 @@ describe('a member that is back', () => {
       await time.advance(100);
       if (cluster.member(B).streams.size > 0) former ??= cluster.member(A).streams.size;
     }
-    // The session is never without a stream.
+    // The old stream stays open until the new one exists, so the session is never without a stream.
     expect(former).toBe(1);
     await time.advance(5_000);
     expect(cluster.member(A).streams.size).toBe(0);
@@ -273,7 +273,8 @@ describe('a deadline', () => {
     member.isHung = true;
     const set = tree.set('/x', 'second', { timeoutMs: 100 });
     await time.advance(50);
-    // It answers at once, and is read behind the timers.
+    // The member responds during the stall, but the client reads the response only after its timers
+    // have fired.
     time.after(200, () => {
       member.isHung = false;
     });

@@ -1,4 +1,7 @@
-/** Many clients in one process: connections that take long because there are so many are not given up. */
+/**
+ * Tests the connect timeout with many clients in one process: it grows with the number of
+ * concurrent dials, so that dials slowed by each other are not abandoned.
+ */
 import { expect, test } from 'vitest';
 import { DialCounter } from '../../../src/client/core/member-connections.js';
 import { A, setUp } from '../../support/client/connection-setup.js';
@@ -14,7 +17,9 @@ test('each connection that is being made allows the others some more time, up to
   expect(dials.allowanceMs).toBe(30_000);
 });
 
-/** How often a member that takes two seconds to accept a connection was dialled by then. */
+/**
+ * Returns how many times the client dials a member that takes two seconds to accept a connection.
+ */
 async function dialled(others: number): Promise<number> {
   const dials = new DialCounter();
   for (let i = 0; i < others; i++) dials.start();

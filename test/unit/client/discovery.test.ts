@@ -1,4 +1,7 @@
-/** A discovery view: what it believes through losses, gaps and empty answers. */
+/**
+ * Tests which instances a discovery view reports after connection losses, resyncs and empty
+ * responses.
+ */
 import { describe, expect, test } from 'vitest';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { toTreeNode } from '../../../src/client/core/operation.js';

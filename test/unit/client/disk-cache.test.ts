@@ -1,4 +1,7 @@
-/** Last known instances on disk: what a view shows of them, what it believes, and what it keeps. */
+/**
+ * Tests the disk cache of last known instances: when a view serves it, when it prefers the
+ * cluster's data, and what it persists.
+ */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import {

@@ -1,4 +1,4 @@
-/** Whom a client calls next. */
+/** Tests how a client chooses the member to connect to next. */
 import { describe, expect, test } from 'vitest';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
 import { parseEndpoint } from '../../../src/lib/net/address.js';

@@ -1,4 +1,7 @@
-/** Goal: members that were started again get clients before the others fail. */
+/**
+ * Checks that clients rebalance onto a restarted member, so that it carries load before the other
+ * members fail.
+ */
 import { expect, test } from 'vitest';
 import type { Channel } from '../../../src/client/core/channel.js';
 import { shouldRebalance } from '../../../src/client/core/member-connections.js';
@@ -11,7 +14,7 @@ const usedBy = (clients: number | undefined) =>
     },
   }) as unknown as Channel;
 
-/** Of a hundred clients that ask, how many move. */
+/** Returns how many of 100 clients decide to move from their current member to the other one. */
 async function movers(here: number | undefined, there: number): Promise<number> {
   let count = 0;
   for (let i = 0; i < 100; i++) {

@@ -1,4 +1,4 @@
-/** One watch across streams and members: order, gaps, snapshots. */
+/** Tests the state of one watch across streams and members: ordering, resyncs and snapshots. */
 import { describe, expect, test } from 'vitest';
 import { WatchAssembler } from '../../../src/client/core/watch.js';
 import type * as wire from '../../../src/gen/index.js';

@@ -1,4 +1,7 @@
-/** A file of endpoints in a folder above may be anybody's: it is believed as git and ssh believe theirs. */
+/**
+ * Tests the discovery of an endpoint file in a parent directory. Another user could have planted
+ * it, so its permissions are checked as git and ssh check theirs.
+ */
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

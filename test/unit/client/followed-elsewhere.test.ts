@@ -1,6 +1,7 @@
 /**
- * What else a client follows, when another cluster has taken the place of the first: a value, and who leads. Numbers of
- * the two say nothing of each other, and the new cluster soon has the same ones. Method: watches that the test feeds.
+ * Tests value and leader watches when a different cluster replaces the original one. The revisions
+ * of the two clusters are unrelated, and the new cluster soon reuses the same numbers. The tests
+ * feed the watches by hand.
  */
 import { expect, test } from 'vitest';
 import { AuthErrorTracker, NOOP_LOGGER } from '../../../src/client/core/log.js';

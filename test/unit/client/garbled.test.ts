@@ -1,4 +1,7 @@
-/** Streams that break because one side cannot take what the other sent: found, and never in a tight circle. */
+/**
+ * Tests streams that break because one side cannot decode the other's messages. The client must
+ * isolate the offending operation and never retry in a tight loop.
+ */
 import { describe, expect, test } from 'vitest';
 import { A, B, captureError, setUp } from '../../support/client/connection-setup.js';
 

@@ -1,4 +1,6 @@
-/** What a view shows when another cluster has taken the place of the one that it followed. */
+/**
+ * Tests what a service view reports when a different cluster replaces the one that it was watching.
+ */
 import { expect, test } from 'vitest';
 import { events, formatCache, nodes, setUp, snapshot } from '../../support/client/known-setup.js';
 import { settle } from '../../support/client/test-time.js';

@@ -1,4 +1,7 @@
-/** On what the list of a view rests after each piece of news, and how far that can be trusted. */
+/**
+ * Tests the state machine of the service cache: which source backs its list after each kind of
+ * update, and the resulting view state.
+ */
 import { expect, test } from 'vitest';
 import type { CachedInstanceList } from '../../../src/client/discovery/disk-cache.js';
 import {
@@ -40,7 +43,7 @@ const on = (type: CacheSource['type'], fields: Partial<CacheState> = {}): CacheS
   ...fields,
 });
 
-/** In the order of GROUNDS: what the list rests on afterwards. */
+/** Each row lists the resulting source for each starting source, in the order of `SOURCES`. */
 test.each<[keyof typeof NEWS, string]>([
   ['a file', 'saved saved view doubted confirmed restored'],
   ['a file that members are behind', 'saved saved saved saved confirmed saved'],

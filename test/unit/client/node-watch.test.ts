@@ -1,4 +1,7 @@
-/** What a registration makes of its node on the roll, and of what stands there in another cluster. */
+/**
+ * Tests how a registration interprets changes to its own catalog node, including a node at the same
+ * path in a different cluster.
+ */
 import { expect, test } from 'vitest';
 import type { TreeWatch } from '../../../src/client/core/watch.js';
 import { InstanceNodeWatch } from '../../../src/client/registration/node-watch.js';
@@ -8,7 +11,10 @@ import { mentioning } from '../../support/errors.js';
 
 const OURS = 5;
 
-/** Registered in the cluster `ours`; the node there is fed by hand. */
+/**
+ * Starts watching the node of an instance that is registered in the cluster `ours`. The test feeds
+ * the watch by hand.
+ */
 function follow(port = 80) {
   const started: TreeWatch[] = [];
   const host = {

@@ -1,4 +1,7 @@
-/** What a client may be given: defaults, and nonsense that is refused by the name of its option. */
+/**
+ * Tests client options: their defaults, and that an invalid value is rejected with the name of its
+ * option.
+ */
 import { hostname } from 'node:os';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type ClientOptions, connect } from '../../../src/client/index.js';

@@ -1,6 +1,7 @@
 /**
- * Another cluster where ours was: whom a client follows, whom it leaves alone, and what it still believes then.
- * Method: members in memory that say whose they are.
+ * Tests a client whose endpoints start to belong to a different cluster: which cluster it switches
+ * to, which endpoints it avoids, and which state it discards. Uses in-memory members that report
+ * their cluster epoch.
  */
 import { describe, expect, test } from 'vitest';
 import type { WatchEvent } from '../../../src/client/index.js';
@@ -28,7 +29,7 @@ function start(endpoints: readonly string[], each: Readonly<Record<string, Clust
 
 type Started = ReturnType<typeof start>;
 
-/** Follows what is below /s. */
+/** Watches the children of /s and records each event as text. */
 function follow({ tree }: Started): string[] {
   const seen: string[] = [];
   tree.watch('/s', { scope: 'children' }).subscribe((event) => seen.push(shown(event)));
@@ -43,7 +44,7 @@ function shown(event: WatchEvent): string {
   return event.type === 'change' ? `change ${event.revision}` : event.type;
 }
 
-/** All its members die, and others start in their place, with a history of their own. */
+/** Crashes the given members and restarts them as an empty cluster with a different epoch. */
 function replace({ cluster }: Started, history: ClusterEpoch, endpoints: readonly string[]): void {
   for (const endpoint of endpoints) cluster.member(endpoint).crash();
   cluster.nodes.clear();
@@ -169,7 +170,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     await captureError(tree.get('/x'));
     if (how === 'hangs') cluster.member(gone).isHung = true;
     else cluster.member(gone).crash();
-    // Calls that fail meanwhile do not put it off.
+    // Calls that fail in the meantime must not postpone the decision.
     for (let i = 0; i < 5; i++) {
       tree.get('/x').catch(() => undefined);
       await time.advance(2_000);

@@ -1,4 +1,7 @@
-/** What is sent, in which order, with which seqs, however often the stream is lost. */
+/**
+ * Tests the outbox: which operations are sent, in which order and with which sequence numbers,
+ * however often the stream is lost.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { abortedError, Operation } from '../../../src/client/core/operation.js';
@@ -163,7 +166,10 @@ describe('an outbox', () => {
   });
 });
 
-/** One session's member: takes seqs in order only, answers some, loses its memory of the stream at will. */
+/**
+ * Generates one step of a simulated session. The member accepts sequence numbers only in order,
+ * responds to or rejects operations, and can lose the stream at any time.
+ */
 const step = fc.oneof(
   {
     weight: 4,

@@ -1,6 +1,7 @@
 /**
- * A client that asks for more than its cluster gets through. Answers come in order: a call that waited until it was nearly too late, and then
- * went, made the next one late as well, and nobody got an answer any more for as long as more was asked.
+ * Tests load shedding in a client that sends more than its cluster can handle. Responses arrive in
+ * order, so sending a call that is already close to its deadline also makes the next one late.
+ * Without shedding, no call would succeed for as long as the overload lasts.
  */
 import { describe, expect, test } from 'vitest';
 import { Operation, operationTimeoutError } from '../../../src/client/core/operation.js';
@@ -16,7 +17,10 @@ interface Load {
   readonly pausedMs?: number;
 }
 
-/** Calls that were answered in time, of those asked in the second half, beside what the member got through. */
+/**
+ * Returns the number of on-time responses in the second half of the run, as a fraction of the
+ * member's throughput.
+ */
 function shareInTime({ isWrite, askedInMs, answeredInMs, pausedMs = 0 }: Load): number {
   const outbox = new Outbox();
   const atMember: number[] = [];
@@ -79,7 +83,10 @@ test('calls that were made at once are all answered, however long each takes of 
   expect(await Promise.all(calls)).toHaveLength(2_500);
 });
 
-/** How many calls fail, by their timeouts, of a member that takes any number of them at once. Answers come in order. */
+/**
+ * Returns how many calls time out against a member with unlimited concurrency that responds in
+ * order.
+ */
 function failuresOf(
   timeoutsAt: (nowMs: number) => readonly number[],
   answeredAtMs: (sentAtMs: number) => number,

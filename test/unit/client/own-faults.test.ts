@@ -1,4 +1,7 @@
-/** Calls that fail by their caller's own doing or want: they say nothing of the instance. */
+/**
+ * Tests calls that fail for reasons on the caller's side, such as an abort or exhausted file
+ * descriptors. They must not count against the instance.
+ */
 import { describe, expect, test } from 'vitest';
 import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
 import { LoadBalancer } from '../../../src/client/discovery/balancing.js';

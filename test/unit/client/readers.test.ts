@@ -1,4 +1,7 @@
-/** Everything that is read as it comes: bounded, one way to end each, and nothing left behind. */
+/**
+ * Tests the SDK's async iterators: their buffers are bounded, they end cleanly on close, abort or
+ * return, and they leak no listeners.
+ */
 import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
 import { createAbortableIterator, ObservableValue } from '../../../src/client/core/observable.js';
@@ -39,7 +42,10 @@ function snapshot(revision: number): wire.WatchResponse {
   return { snapshot: { nodes: [], revision, complete: true, resync: false } } as never;
 }
 
-/** A reader that waits, and ends when told: by what ended it, or never. */
+/**
+ * Starts a pending `next()`, calls `end`, and returns the result of that `next()`, or a marker
+ * string if it is still pending.
+ */
 async function ends<T>(items: AsyncIterable<T>, end: (iterator: AsyncIterator<T>) => unknown) {
   const iterator = items[Symbol.asyncIterator]();
   const waiting = iterator.next();

@@ -1,4 +1,7 @@
-/** A registration as desired state: what stands on the roll after losses, late answers and changes of mind. */
+/**
+ * Tests registrations as desired state: what ends up in the catalog after session losses, late
+ * responses and updates.
+ */
 import { describe, expect, test } from 'vitest';
 import { Connection } from '../../../src/client/core/connection.js';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
@@ -54,7 +57,7 @@ function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
   return { ...parts, pool, register };
 }
 
-/** Somebody else keeps the session open. */
+/** Sets up a pool in which another registration keeps the shared session open. */
 async function setUpShared() {
   const parts = setUpPool();
   const other = parts.register({ id: 'other' });
@@ -149,7 +152,10 @@ test('who tries again and again until there is a leader asks for one session', a
   expect(new Set(opened.map((secret) => secret.toString('hex'))).size).toBe(1);
 });
 
-/** Its session is over, and nobody can open another one. */
+/**
+ * Expires the session and hangs the member, so that no new session can be opened. Returns a
+ * function that restores the member.
+ */
 function loseSession({ cluster }: ReturnType<typeof setUpPool>): () => void {
   cluster.expireSessions();
   const member = cluster.member(A);

@@ -1,6 +1,7 @@
 /**
- * What a view shows when its cluster has come back from a backup: what it knew is newer, and is corrected by each claim; who
- * knew nothing is shown the suspects.
+ * Tests what a view reports after its cluster is restored from a backup. The view's own list is
+ * newer than the backup, so it keeps that list and updates it as instances re-register. A view
+ * without a previous list uses the restored suspects.
  */
 import { expect, test } from 'vitest';
 import type * as wire from '../../../src/gen/index.js';

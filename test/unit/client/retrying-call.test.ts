@@ -1,4 +1,7 @@
-/** Calls to picked instances: accounting, one retry, deadlines; and slow readers of watches and states. */
+/**
+ * Tests calls to picked instances (in-flight accounting, retries and deadlines), and the buffers
+ * behind watches and observable states.
+ */
 import { getEventListeners } from 'node:events';
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { WeightedEndpoint } from '../../../src/client/balancers/balancer.js';
@@ -17,7 +20,10 @@ import {
 
 beforeEach(useVirtualTimers);
 
-/** Of one pool. */
+/**
+ * Total number of attempts that one fake pool allows before it throws, like an exhausted retry
+ * budget.
+ */
 const ATTEMPTS_IN_ALL = 11;
 
 function pool(...ids: readonly string[]) {
@@ -98,7 +104,7 @@ describe('a call to an instance', () => {
     });
     const options = { timeoutMs: 3_000, attemptTimeoutMs: 500, idempotent: true };
     const call = runWithRetries(host, () => coming, options);
-    // Timers ring first; only then is read what came.
+    // Timers fire first after a stall; the pending response is read only afterwards.
     await clock.stall(5_000);
     answer('here');
     expect(await call).toBe('here');

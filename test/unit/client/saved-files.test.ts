@@ -1,4 +1,7 @@
-/** Saved lists as text and as files: what is read is what was written whole, or nothing. */
+/**
+ * Tests the format and the files of the disk cache. A read returns either a complete list exactly
+ * as written, or nothing.
+ */
 import { readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';

@@ -26,7 +26,7 @@ describe('a client', () => {
     expect(kept.readCount).toBe(1);
     await time.advance(1_000);
     await until(async () => {
-      // The disk may have been busy with the first writing until now.
+      // The first write may have been in progress until now.
       await time.advance(0);
       return (await read())?.revision === 10;
     }, 'it is written again');
@@ -55,7 +55,7 @@ describe('a client', () => {
     kept.current = cachedInstanceList({ currentAt: 1_700_000_300_000 });
     await time.advance(300_000);
     await until(async () => {
-      // The first write may have ended only now, and the next waits for its time.
+      // The first write may have finished only now, and the next one waits for its timer.
       await time.advance(0);
       return (await read())?.currentAt === 1_700_000_300_000;
     }, 'it is refreshed');

@@ -1,11 +1,11 @@
-/** What a client may believe of its session, by its own clock (S13). */
+/** Tests how a client derives the state of its session from its own clock (S13). */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SessionStateTracker, type SessionTiming } from '../../../src/client/core/session.js';
 
 const TERMS = { timeoutMs: 10_000, graceMs: 0, expiresLocally: true };
 
-/** Asked for at 0, and there at once. */
+/** Creates a tracker whose attach request was sent and acknowledged at time 0. */
 function opened(terms: SessionTiming): SessionStateTracker {
   const belief = new SessionStateTracker(terms, 0);
   belief.onAttached(0, 0);

@@ -1,4 +1,7 @@
-/** What a view says when its process has stood still, and it is asked before any timer has rung (contract 8). */
+/**
+ * Tests what a view reports when it is read right after a process stall, before any timer has fired
+ * (contract 8).
+ */
 import { expect, test } from 'vitest';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { CONFIRMATION_MS_MAX, StreamActivity } from '../../../src/client/core/session-stream.js';

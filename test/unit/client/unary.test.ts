@@ -1,4 +1,7 @@
-/** Calls of their own: who is asked next, what may be asked twice, and what a failure says of its effect. */
+/**
+ * Tests unary calls: which member is tried next, which calls may be retried, and which outcome a
+ * failure reports.
+ */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type UnaryCall, UnaryCalls } from '../../../src/client/core/unary.js';
 import { RollcallError } from '../../../src/model/errors.js';

@@ -1,4 +1,7 @@
-/** The watches of one connection: what is said of all of them at once, and of which it is meant. */
+/**
+ * Tests the watches of one connection. A bookmark covers all watches at once, so the client must
+ * know which of them the member had started when it sent the bookmark.
+ */
 import { expect, test } from 'vitest';
 import { PROBE_REQUEST } from '../../../src/client/core/operation.js';
 import { StreamActivity } from '../../../src/client/core/session-stream.js';

@@ -1,4 +1,7 @@
-/** Goal: the pod in which operators recover a cluster has the disk, the user and the build of the members. */
+/**
+ * Checks that the Kubernetes pod for disaster recovery uses the same volume, user and image as the
+ * members.
+ */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';

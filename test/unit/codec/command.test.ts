@@ -1,4 +1,4 @@
-/** Commands as bytes: they come back equal, and nothing else gets in. */
+/** Tests the command codec: commands round-trip through bytes, and invalid input is rejected. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';

@@ -1,4 +1,7 @@
-/** What may stand on the roll as the place of a server: whatever makes a URL that others can use. */
+/**
+ * Tests the validation of instance addresses: an address is accepted only if it forms a URL that
+ * other hosts can use.
+ */
 import { describe, expect, test } from 'vitest';
 import { instanceUrl } from '../../../src/codec/instance.js';
 import { validateInstanceUrl } from '../../../src/codec/instance-address.js';

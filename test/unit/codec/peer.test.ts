@@ -1,6 +1,6 @@
 /**
- * Round trips of everything that members say, and what hostile bytes do: nothing, at no cost that the input does
- * not justify.
+ * Tests the peer message codec: every message round-trips, and malicious bytes neither throw nor
+ * cause work or allocation out of proportion to their size.
  */
 
 import fc from 'fast-check';

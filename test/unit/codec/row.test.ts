@@ -1,4 +1,7 @@
-/** Rows of a checkpoint: they come back equal, in an order that lets them be linked as they come. */
+/**
+ * Tests checkpoint rows: they round-trip, and their keys sort so that a loader can link each row to
+ * the earlier ones.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeNodeSummary, decodeRow, type Row, type StateRow } from '../../../src/codec/row.js';

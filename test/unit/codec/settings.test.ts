@@ -1,4 +1,7 @@
-/** Settings of a service as JSON: they come back equal, and nothing that stands there is taken on trust. */
+/**
+ * Tests the JSON encoding of service settings: valid settings round-trip, and stored data is never
+ * trusted.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeSettings, encodeSettings, validateSettings } from '../../../src/codec/settings.js';

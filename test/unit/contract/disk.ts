@@ -1,4 +1,7 @@
-/** What every disk must do; run against the real one and its twin in memory. */
+/**
+ * Contract tests for `Disk`, run against both the file system implementation and the in-memory
+ * fake.
+ */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Disk } from '../../../src/lib/environment.js';
 

@@ -1,4 +1,7 @@
-/** Goal: the page and the alarms call the same service bad. */
+/**
+ * Checks that the web UI and the Prometheus alerts use the same thresholds for an unhealthy
+ * service.
+ */
 
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';

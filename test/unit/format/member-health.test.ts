@@ -1,4 +1,7 @@
-/** Goal: who counts is who follows the leader, and whoever does not is named with what helps. */
+/**
+ * Tests member health reporting: a member counts toward the quorum only if it follows the leader,
+ * and any other member is named with a hint.
+ */
 import { expect, it } from 'vitest';
 import { createNoQuorumError } from '../../../src/cli/commands/status.js';
 import {
@@ -21,13 +24,13 @@ const STANDING = {
   clusterVersion: 3,
   autoUpgrade: false,
 };
-/** As the others tell of one that they have not heard of lately. */
+/** How the other members report a member that they have not heard from recently. */
 const SILENT = { role: 'unreachable' };
 
-/** What disturbs a member that works. */
+/** Matches hints that would disrupt a working member. */
 const DISTURBING = /restart|empty|recover|end that/;
 
-/** Of r3, which follows r1 unless something else is said. */
+/** Builds the view of a member. By default it is r3, a healthy follower of r1. */
 function row(member: object, view: object | undefined = {}, more: object = {}): MemberView {
   const addresses = { peerAddress: 'new:1', configuredAddress: 'new:1' };
   return {
@@ -48,7 +51,7 @@ function row(member: object, view: object | undefined = {}, more: object = {}): 
   } as MemberView;
 }
 
-/** It says nothing of itself. */
+/** Builds the view of a member that did not report its own status. */
 const mute = (member: object, more: object = {}) => ({ ...row(member, {}, more), view: undefined });
 
 const picture = (standing: object, members: readonly MemberView[]) =>

@@ -1,6 +1,6 @@
 /**
- * What the golden files hold: one example of everything that a member writes to its disk, built by the
- * production code from fixed values.
+ * Source values for the golden files: one example of everything that a member writes to disk, built
+ * by the production code from fixed inputs. The example names are stored in the golden files too.
  */
 
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
@@ -289,7 +289,10 @@ const STEPS = [
 ] as const;
 const GUARDS = [{ path: '/a', exists: true, version: 7 }] as const;
 
-/** Of the log, what a segment with plain changes does not show. */
+/**
+ * Example command bodies for the log. They cover the commands that the example segment, which has
+ * only plain creates, does not.
+ */
 export const BODIES: Readonly<Record<string, CommandBody>> = {
   'a transaction': { kind: 'transact', guards: GUARDS, operations: STEPS },
   'null as data': {
@@ -360,7 +363,10 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     refusal: { type: 'refused', code: 'DENIED', position: -2, detail: 'cert:ann lacks "read /a"' },
   },
 };
-/** Those of others were asked in the default one. */
+/**
+ * The namespace of each example command, by name. Commands that are not listed use the default
+ * namespace.
+ */
 export const NAMESPACES: Readonly<Record<string, string>> = {
   'a change in a namespace': 'staging',
 };
@@ -378,7 +384,10 @@ export const HARD_STATE: HardState = {
   commitIndex: asIndex(2),
 };
 
-/** Preamble, a mark, two entries, a third in another term, trimmed behind the second, a payload that is masked. */
+/**
+ * Builds a data directory whose log has a preamble, a log marker, two entries, a third entry in a
+ * later term, a masked payload, and a trim after the second entry.
+ */
 export async function exampleDisk(): Promise<MemoryDisk> {
   const disk = new MemoryDisk();
   const history = initialEpoch(OWNER.clusterId);
@@ -401,7 +410,9 @@ export async function exampleDisk(): Promise<MemoryDisk> {
   return disk;
 }
 
-/** A kilobyte of zeros would be two sectors that look never written. */
+/**
+ * A batch with 1 KiB of zeros. The log must mask it, or two of its sectors would look unwritten.
+ */
 export const MASKED = makeBatchFromEntries(
   4,
   [encodeEntry(create('/zeros', { data: new Uint8Array(1_024) }))],
@@ -426,7 +437,7 @@ export const CONFIGURATIONS: Readonly<Record<string, Configuration>> = {
   },
 };
 
-/** As it goes to another member. */
+/** Returns the example checkpoint metadata in the form that is sent to another member. */
 export function checkpointDescription(): Uint8Array {
   return encodeCheckpointMeta(CHECKPOINT).slice();
 }

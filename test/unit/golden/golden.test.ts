@@ -1,8 +1,9 @@
 /**
- * Goal: what a member writes to its disk today, one of tomorrow reads. The files in `files/` were written
- * by the code of their day: they must decode to the values they stand for, and those values must encode to
- * the same bytes. A change of layout fails here; one that is meant needs a new format version, code that
- * reads the old one, and files for both. `ROLLCALL_GOLDEN=write npx vitest run test/unit/golden` writes them.
+ * Golden-file tests that keep the on-disk formats backward compatible. The files in `files/` were
+ * written by earlier versions of the code. They must decode to the expected values, and those
+ * values must encode to the same bytes. Any layout change fails here; an intentional one needs a
+ * new format version, code that reads the old one, and golden files for both. Regenerate the files
+ * with `ROLLCALL_GOLDEN=write npx vitest run test/unit/golden`.
  */
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -109,7 +110,10 @@ test('everything a member writes is among the files, byte for byte', () => {
   for (const [name, text] of written) expect(text, name).toBe(golden(name));
 });
 
-/** So many kinds of command had the first release. Members of that build stop at any other. */
+/**
+ * Number of command kinds in the first release. A member of that release stops when it reads any
+ * other kind.
+ */
 const FIRST_KINDS = 34;
 
 test('a new kind of command names its version in model/cluster-version.ts, and has an example in examples.ts', () => {
@@ -211,7 +215,9 @@ test('a quarantine', async () => {
   expect(recovered).toMatchObject({ damage: 'no frame at 4096', hardStateIntact: true });
 });
 
-/** Views on larger memory compare by what they show. */
+/**
+ * Converts a log batch to plain values, so that views on larger buffers are compared by content.
+ */
 function plain(run: (typeof RUNS)[number]) {
   return { ...run, bytes: hex(run.bytes), offsets: [...run.offsets] };
 }

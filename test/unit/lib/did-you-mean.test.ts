@@ -1,4 +1,7 @@
-/** Goal: a typo finds what was meant, nothing far does, and no list of names takes long. */
+/**
+ * Tests "did you mean" suggestions: a typo finds the intended name, distant names are not
+ * suggested, and the search is bounded.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { editDistance, findSimilarNames, formatDidYouMean } from '../../../src/lib/did-you-mean.js';
@@ -33,7 +36,10 @@ describe('near names', () => {
   });
 });
 
-/** The whole matrix, as the textbook has it. */
+/**
+ * Reference implementation of the edit distance with transpositions, using the full textbook
+ * matrix.
+ */
 function slowDistance(a: string, b: string): number {
   const d = Array.from({ length: a.length + 1 }, (_, i) =>
     Array.from({ length: b.length + 1 }, (_, j) => (i === 0 ? j : j === 0 ? i : 0)),

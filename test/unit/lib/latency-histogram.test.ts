@@ -1,4 +1,7 @@
-/** Goal: counts of calls are exact however they are added up, quantiles are right to a step, and nonsense is told from counts. */
+/**
+ * Tests the latency histogram: counts stay exact when merged, quantiles are accurate to one bucket,
+ * and inconsistent rows are rejected.
+ */
 import { expect, test } from 'vitest';
 import {
   boundMs,
@@ -9,7 +12,7 @@ import {
 } from '../../../src/lib/latency-histogram.js';
 
 const STEP = 2 ** (1 / 4);
-/** From 0.05 ms to two minutes, evenly by octave. */
+/** Durations from 0.05 ms to two minutes, evenly spaced on a logarithmic scale. */
 const DURATIONS = Array.from({ length: 1_000 }, (_, i) => 0.05 * 2 ** (((i * 7_919) % 1_000) / 47));
 
 function timesOf(durations: readonly number[]): CallTimes {

@@ -1,4 +1,7 @@
-/** Hashes against published vectors of MurmurHash3_x86_32, and mixing against the avalanche criterion. */
+/**
+ * Tests the hash against published MurmurHash3_x86_32 vectors, and the mixer against the avalanche
+ * criterion.
+ */
 import { expect, test } from 'vitest';
 import { hash32, mix } from '../../../src/lib/murmur3.js';
 import { seeded } from '../client/balancers/support.js';
@@ -30,7 +33,10 @@ test('takes any text: longer than the buffer, beyond the plane, half a pair', ()
   expect(hash32(`${'x'.repeat(341)}y`)).not.toBe(hash32(`${'x'.repeat(341)}z`));
 });
 
-/** Of all pairs of an input and an output bit, how often one flips the other: the furthest off a half. */
+/**
+ * Returns the largest deviation from 0.5 of the probability that flipping one input bit flips one
+ * output bit.
+ */
 function worstBias(hash: (a: number, b: number) => number, flipsFirst: boolean): number {
   const random = seeded(3);
   const trials = 4_000;

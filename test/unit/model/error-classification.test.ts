@@ -1,4 +1,7 @@
-/** What errors say, in the forms that Node, its libraries and grpc-js give them. */
+/**
+ * Tests the classification of call errors, in the shapes that Node, common HTTP libraries and
+ * grpc-js produce.
+ */
 import { describe, expect, test } from 'vitest';
 import {
   appendResourceLimitHint,

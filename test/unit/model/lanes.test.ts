@@ -1,4 +1,7 @@
-/** Goal: who has thousands waits for himself, others pass, and what is of one holder keeps its order. */
+/**
+ * Tests the fair queue: a client with a large backlog delays only itself, and the items of each key
+ * keep their order.
+ */
 import { expect, test } from 'vitest';
 import { FairQueue } from '../../../src/admission/fair-share.js';
 

@@ -1,4 +1,7 @@
-/** Goal: the last warnings of a member are there for whoever asks it, in little room, and its log misses none. */
+/**
+ * Tests the in-memory log buffer: it keeps a member's latest warnings in bounded memory, and passes
+ * every line on to the real log.
+ */
 import { expect, test } from 'vitest';
 import { LOG_BUFFER_LINES_MAX, LOG_LINE_CHARACTERS_MAX } from '../../../src/model/limits.js';
 import { BufferingLogger } from '../../../src/model/log-buffer.js';

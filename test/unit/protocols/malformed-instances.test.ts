@@ -1,4 +1,7 @@
-/** Raw node writes bypass validation: no instance may make a shared response unreadable. */
+/**
+ * Raw node writes bypass validation, so these tests check that one malformed instance cannot make a
+ * shared response unreadable.
+ */
 import fc from 'fast-check';
 import { SaxesParser } from 'saxes';
 import { expect, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** Goal: calls that come by the hundred in one turn do not hold up the event loop, and none is lost or overtaken. */
+/**
+ * Checks that hundreds of calls that arrive in one event-loop iteration do not block the loop, and
+ * that none is lost or reordered.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, expect, it, vi } from 'vitest';
 import { CLIENT_WORK_SLICE_MS_MAX } from '../../../src/model/limits.js';
@@ -24,7 +27,7 @@ it('begins a few milliseconds of calls a turn, all of them in order', async () =
   for (let call = 0; call < CALLS; call++) begin(call);
   const atOnce = begun.length;
   expect(atOnce).toBeGreaterThan(0);
-  // One that comes later has to wait behind them.
+  // A call that arrives later must wait behind the queued ones.
   begin(CALLS);
   let most = 0;
   while (begun.length <= CALLS) {

@@ -1,4 +1,7 @@
-/** The token of a member's data directory is good for whoever comes from the member's own machine, and for nobody else. */
+/**
+ * Tests the detection of local connections. The token in a member's data directory is valid only
+ * for clients on the member's own machine.
+ */
 import { expect, test } from 'vitest';
 import { isFromThisMachine } from '../../../src/protocols/listener.js';
 

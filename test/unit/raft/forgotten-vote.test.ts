@@ -1,4 +1,7 @@
-/** Goal: a vote that a member's disk has lost, and others remember, is not given twice. */
+/**
+ * Checks that a member never votes twice in a term when its disk has lost a vote that its peers
+ * remember.
+ */
 import { expect, test } from 'vitest';
 import { asTerm } from '../../../src/model/ids.js';
 import { Cluster } from './support/cluster.js';

@@ -1,4 +1,4 @@
-/** What an installed state does to the log behind it, and to the writes under way. */
+/** Tests how an installed snapshot affects the log entries after it and the writes in flight. */
 import { describe, expect, it } from 'vitest';
 import { encodeConfiguration } from '../../../src/codec/log-batch.js';
 import { AssertionError } from '../../../src/lib/assert.js';

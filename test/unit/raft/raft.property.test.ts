@@ -1,7 +1,8 @@
 /**
- * Goal: no order of messages, losses, repeats, slow disks and crashes makes members disagree. Method: random
- * walks over three and five members, safety checked after each step (in `Cluster`), then a healed phase in
- * which a leader must emerge and everything that was applied anywhere must be applied everywhere.
+ * Goal: no combination of message reordering, loss, duplication, slow disks and crashes makes Raft
+ * members disagree. Method: random walks over clusters of three and five members, with safety
+ * checked after each step (in `Cluster`). Then all faults are healed: a leader must be elected, and
+ * every entry applied on any member must be applied on all.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -12,7 +13,7 @@ import { propertyRuns } from '../../support/property-runs.js';
 import { createConfiguration, toEntryBatch } from '../../support/raft/entries.js';
 import { Cluster } from './support/cluster.js';
 
-/** A small generator (xorshift) so that one seed repeats one walk. */
+/** Creates a small seeded random number generator (xorshift), so that a seed reproduces a walk. */
 function randomFrom(seed: number): Random {
   let state = seed | 1;
   return {
@@ -60,7 +61,9 @@ class Walk {
     else this.#disaster();
   }
 
-  /** Any message under way; one in twelve is lost, one in twelve comes twice. */
+  /**
+   * Delivers a random in-flight message. One in twelve is dropped, and one in twelve is duplicated.
+   */
   #deliverOne(dice: number): void {
     const { pending } = this.cluster;
     if (pending.length === 0) return;
@@ -77,7 +80,10 @@ class Walk {
     }
   }
 
-  /** A read must see everything that anyone had applied when it was asked for. */
+  /**
+   * Starts a linearizable read. It must see every entry that any member had applied when it
+   * started.
+   */
   #read(): void {
     this.#floors.push(this.cluster.everApplied.size);
     const id = this.#floors.length - 1;
@@ -99,7 +105,9 @@ class Walk {
     });
   }
 
-  /** Someone leaves, joins, or changes between voter and learner. */
+  /**
+   * Proposes a membership change: a member leaves, joins, or switches between voter and learner.
+   */
   #reconfigure(): void {
     const leader = this.names.find((name) => this.cluster.get(name).raft.isReady);
     if (leader === undefined) return;
@@ -135,7 +143,10 @@ class Walk {
     if (source.isUp) this.cluster.install(name);
   }
 
-  /** Everyone up, disks fast, no loss: the cluster must come together. */
+  /**
+   * Restarts all members, makes all disks fast and stops dropping messages. The cluster must
+   * converge.
+   */
   heal(): void {
     this.cluster.heal();
     for (const name of this.names) this.#repair(name);
@@ -149,7 +160,7 @@ class Walk {
     }
   }
 
-  /** One step back towards a cluster in which everyone votes. */
+  /** Proposes one membership change that makes a missing member a voter again. */
   #readmit(): void {
     const leader = this.names.find((name) => this.cluster.get(name).raft.isReady);
     if (leader === undefined) return;

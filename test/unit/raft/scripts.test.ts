@@ -1,6 +1,7 @@
 /**
- * Goal: the protocol's behaviour, readable as prose and reviewed as a diff. Method: each file in `scripts`
- * holds commands and the trace they must give. UPDATE_SCRIPTS=1 rewrites the traces.
+ * Data-driven Raft tests, so that protocol behaviour is readable as text and reviewed as a diff.
+ * Each file in `scripts` holds commands and their expected trace. Set UPDATE_SCRIPTS=1 to
+ * regenerate the traces.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,7 @@
-/** One test for each claim of Ongaro's thesis beyond the basic algorithm, by section. */
+/**
+ * Tests the claims of Ongaro's Raft thesis beyond the basic algorithm: one test per claim, grouped
+ * by section.
+ */
 import { describe, expect, it } from 'vitest';
 import { createConfiguration, toEntryBatch, toMemberId } from '../../support/raft/entries.js';
 import { Cluster, TICKS } from './support/cluster.js';

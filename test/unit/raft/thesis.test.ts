@@ -1,7 +1,8 @@
 /**
- * One test for each claim of Ongaro's thesis that this implementation rests on, by section: the basic
- * algorithm. `Cluster` checks the five properties of figure 3.2 after every step anyway; here each has its
- * own provocation. What goes beyond chapter 3.9 is in `thesis-extensions.test.ts`.
+ * Tests the claims of Ongaro's Raft thesis about the basic algorithm that this implementation
+ * relies on: one test per claim, grouped by section. `Cluster` checks the five properties of figure
+ * 3.2 after every step; here each also has a scenario that targets it. Sections after 3.9 are
+ * covered in `thesis-extensions.test.ts`.
  */
 import { describe, expect, it } from 'vitest';
 import { toMemberId } from '../../support/raft/entries.js';

@@ -1,4 +1,7 @@
-/** Each clever routine beside a slow and obvious one, over random inputs. */
+/**
+ * Differential tests: compares each optimized Raft routine with a naive reference implementation on
+ * random inputs.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
@@ -51,7 +54,7 @@ describe('the result of a vote', () => {
   });
 });
 
-/** A log as a plain list of entries. */
+/** Reference implementation of the Raft log as a plain array of entries. */
 class SlowLog {
   trimmed = { index: 0, term: 0 };
   entries: PlainEntry[] = [];

@@ -1,4 +1,7 @@
-/** CI must reach every test: a suite without a slice would never run before a release. */
+/**
+ * Checks that CI runs every test. A suite that is not assigned to a CI slice would never run before
+ * a release.
+ */
 import { readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { NOT_SLICED, SLICES } from '../../../.ci/slices.mjs';

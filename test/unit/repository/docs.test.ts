@@ -1,4 +1,4 @@
-/** Documents that list what the code defines must list all of it, and nothing else. */
+/** Checks that reference documents list exactly the items that the code defines. */
 import { existsSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { ERROR_CODES, isRetryable } from '../../../src/model/errors.js';

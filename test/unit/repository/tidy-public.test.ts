@@ -1,4 +1,7 @@
-/** Everything that the package's entries export says what it is, in a comment that editors and typedoc show. */
+/**
+ * Checks that every export of the package's entry points has a doc comment for editors and typedoc
+ * to display.
+ */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * The house rules as tests. Each check is a function of text, tried here on text that breaks it, and
- * then on the repository.
+ * Enforces the repository's coding conventions. Each check is a function of source text; it runs on
+ * the repository, and is itself tested on text that violates it.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -44,7 +44,7 @@ const ENTRIES = [
   'src/cli/demo/web-server.ts',
   'src/ui/main.tsx',
 ];
-/** Ports have a twin in memory that only tests use. */
+/** Matches the in-memory fakes of I/O interfaces, which only tests use. */
 const TWIN = /^src\/\w+\/memory-[\w-]+\.ts$/;
 const TOP_DOCUMENTS = [
   'README.md',

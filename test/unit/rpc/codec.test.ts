@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { codec, schema, services } from '../../../src/rpc/definitions.js';
 import { toPlainMessage } from '../../../src/rpc/schema.js';
 
-/** protobufjs types it as a constructor of anything. */
+/** The `Long` class, with a proper type. protobufjs declares it only as an untyped constructor. */
 const { Long } = protobuf.util as unknown as { readonly Long: LongClass };
 
 interface LongClass {

@@ -1,4 +1,7 @@
-/** Goal: a refusal reads as one sentence, whether the tree names a path or says itself what is in the way. */
+/**
+ * Checks that a rejection reads as one sentence, whether its detail is a bare path or a complete
+ * explanation.
+ */
 import { expect, test } from 'vitest';
 import { formatRejection } from '../../../src/rpc/failure.js';
 

@@ -53,7 +53,7 @@ describe('decoding hostile bytes', () => {
   it('refuses a known field of another wire type instead of reading it as something else', () => {
     const decode = (name: keyof Messages, ...bytes: number[]) =>
       codec(name).decode(Uint8Array.from(bytes));
-    // protobufjs alone would take the number for the length of a text: the path "/ab".
+    // Plain protobufjs would read the number as a string length and decode the path "/ab".
     expect(() =>
       decode('GetRequest', 0x08, 3, 0x2f, 0x61, 0x62),
     ).toThrowErrorMatchingInlineSnapshot(`[RangeError: field 1 has unexpected wire type 0]`);

@@ -1,4 +1,4 @@
-/** Goal: a certificate makes its bearer what it says, and nobody else. */
+/** Checks that a client certificate grants exactly the identity in its subject, and no other. */
 import 'reflect-metadata';
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';

@@ -1,9 +1,15 @@
-/** Goal: the subject of a certificate reads as in access lists that ZooKeeper wrote. Its answers here are Java 17's. */
+/**
+ * Checks that a certificate subject is formatted as in ACLs written by ZooKeeper. The expected
+ * strings come from Java 17.
+ */
 import { X509Certificate } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { distinguishedName } from '../../../src/security/tls/client-identity.js';
 
-/** With all names that Java knows, some that it does not, and two attributes in one place. */
+/**
+ * A certificate whose subject has every attribute name that Java knows, some that it does not, and
+ * a multi-valued RDN.
+ */
 const MANY = `-----BEGIN CERTIFICATE-----
 MIIDOTCCAt8CFFsSG91ryNBqF7uLEqJ9889R2I2cMAoGCCqGSM49BAMCMIIBHDEL
 MAkGA1UEBhMCREUxEzARBgNVBAgMClNvbWUgU3RhdGUxIzAhBgNVBAoMGlNvbWUs
@@ -24,7 +30,7 @@ o6YJHQgRAlNkI8ZJAuJn8neRmptzNTgwCgYIKoZIzj0EAwIDSAAwRQIhAJfivsoK
 6JpUQgVBvKA3S03Rro7J1eMlJEwwNWCWYb/KAiAtBz7aaULWf4ttEVuOfcF3ZCAX
 Ec7v1EwxIc+NzTJeUw==
 -----END CERTIFICATE-----`;
-/** With everything that has to be escaped. */
+/** A certificate whose subject contains every character that must be escaped. */
 const ODD = `-----BEGIN CERTIFICATE-----
 MIIBtjCCAV2gAwIBAgIUBUqpqEWSC2+0rurBGvBunT9axpAwCgYIKoZIzj0EAwIw
 MDEWMBQGA1UECgwNIHR3byAgc3BhY2VzIDEWMBQGA1UEAwwNI2EjYlxjOzwiPSss

@@ -1,4 +1,7 @@
-/** Goal: files replaced in any manner are taken as they are whole, and broken ones change nothing but the alarm. */
+/**
+ * Tests TLS certificate reloading: replaced files are loaded once they form a complete set, and
+ * invalid files only log an error.
+ */
 import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';

@@ -1,4 +1,8 @@
-/** Wrong tokens are answered later and later, right ones at once, whoever else fails from the same place or by the same name. */
+/**
+ * Tests token authentication: invalid tokens are rejected with an increasing delay, and valid ones
+ * are accepted immediately, even while others fail from the same address or with the same token
+ * name.
+ */
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { SILENCE_MS_MAX } from '../../../src/client/core/session-stream.js';
@@ -102,7 +106,7 @@ test('a JWT that nobody has signed says nothing of whom the cluster trusts', asy
     expect(found).toBeInstanceOf(RollcallError);
     return found.message;
   };
-  // He hears what his own token says, in the same words whoever is trusted.
+  // The message repeats only the token's own claims, and is the same whichever issuers are trusted.
   const known = await said('https://login.corp');
   expect(await said('https://other.org')).toBe(known.replace('login.corp', 'other.org'));
   expect(logged.join()).toContain('login.corp');

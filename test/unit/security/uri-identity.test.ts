@@ -1,4 +1,7 @@
-/** Goal: a certificate proves who it says, and no name in it can pass for another. */
+/**
+ * Tests URI identities in certificates: a certificate authenticates exactly the member or client
+ * that it names, and no name can impersonate another.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   ANY_MEMBER,

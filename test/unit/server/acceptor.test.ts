@@ -1,4 +1,7 @@
-/** The leader takes every member's requests in the order of their numbers, each once. */
+/**
+ * Checks that the leader accepts the forwarded requests of each member exactly once, in the order
+ * of their numbers.
+ */
 import { describe, expect, it } from 'vitest';
 import { EARLY_FORWARDS_BYTES_MAX } from '../../../src/model/limits.js';
 import type { Forward } from '../../../src/model/peer-messages.js';
@@ -6,7 +9,7 @@ import type { EntryBatch } from '../../../src/model/raft-log.js';
 import { ForwardAcceptor } from '../../../src/server/writes/forwarding.js';
 import { OTHER } from './support.js';
 
-/** Entries of one byte that are their numbers. */
+/** Builds a forward message whose entries are single bytes equal to their request numbers. */
 function forward(first: number, count: number, boot = 1): Forward {
   const offsets = Uint32Array.from({ length: count + 1 }, (_, i) => i);
   const bytes = Uint8Array.from({ length: count }, (_, i) => first + i);

@@ -1,6 +1,7 @@
 /**
- * Access lists at delivery (contract W11): whoever may not read a node is told neither its data nor that it
- * changed, also when the list changes while a watch is open (as ZooKeeper's CVE-2024-23944 did not).
+ * Tests ACL enforcement at watch delivery (contract W11). A client that may not read a node
+ * receives neither its data nor notice of its changes, even if the ACL changes while the watch is
+ * open (compare ZooKeeper's CVE-2024-23944).
  */
 import { describe, expect, it } from 'vitest';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';

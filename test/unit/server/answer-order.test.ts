@@ -1,4 +1,7 @@
-/** Where an answer stands among the events and snapshots of its connection: never ahead of older ones (W7). */
+/**
+ * Tests the order of responses among the events and snapshots of a connection: a response never
+ * overtakes older events (W7).
+ */
 
 import { describe, expect, it } from 'vitest';
 import { asIndex } from '../../../src/model/ids.js';
@@ -136,7 +139,8 @@ describe('an answer', () => {
     reads.requestReadIndex();
     rounds.startNext(0);
     rounds.onResponse(begun[0]!, asIndex(4));
-    // This member catches up in one turn, and with the change of its own client.
+    // The member catches up in one event-loop iteration, which includes the write of its own
+    // client.
     setting.do(create('/a/1'), create('/a/2'), create('/b'));
     const outcome = { type: 'done' } as const;
     connection.complete(change, { type: 'outcome', id: 2, outcome, revision: rev(4) });

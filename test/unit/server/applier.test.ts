@@ -1,4 +1,4 @@
-/** What a member notes of the runs that it applies. */
+/** Tests the metadata that a member tracks for the log batches that it applies. */
 import { expect, test } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
 import { Applier, type ApplierDeps } from '../../../src/server/replica/applier.js';

@@ -1,4 +1,6 @@
-/** Goal: every member knows the error rate of a service in the whole cluster, in bounded space. */
+/**
+ * Checks that every member knows the cluster-wide error rate of a service, using bounded memory.
+ */
 import { expect, test } from 'vitest';
 import { asMemberId } from '../../../src/model/ids.js';
 import { CALL_COUNTS_SHARED_MAX } from '../../../src/model/limits.js';
@@ -7,7 +9,7 @@ import { ClusterCallCounts } from '../../../src/server/clients/call-counts.js';
 
 const PEER = asMemberId('00000000000000bb');
 
-/** Each of `services` has had 100 successful calls at this member. */
+/** Creates the call counts of a member at which each of `services` has had 100 successful calls. */
 function countsWith(services: string[], callCounts: CallCount[], isReachable = true) {
   return new ClusterCallCounts({
     calls: {

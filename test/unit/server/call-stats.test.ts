@@ -1,4 +1,8 @@
-/** Goal: a member adds up what callers report, once each and for as long as it says, and nobody fills or falsifies it with nonsense. */
+/**
+ * Goal: a member aggregates the call stats that callers report, counts each report once, and
+ * retains it for the documented period. Invalid or excessive reports can neither exhaust its memory
+ * nor falsify the stats.
+ */
 import { expect, test } from 'vitest';
 import { encodeSettings } from '../../../src/codec/settings.js';
 import { CallTimes, type CallTimesRow } from '../../../src/lib/latency-histogram.js';

@@ -1,4 +1,7 @@
-/** Goal: a grant counts everywhere as soon as it was acknowledged. Method: three members, one of which has not applied it yet. */
+/**
+ * Goal: an access grant takes effect on every member as soon as it is acknowledged. Method: three
+ * members, one of which has not applied the grant yet.
+ */
 import { createHash } from 'node:crypto';
 import { expect, test, vi } from 'vitest';
 import { formatToken } from '../../../src/codec/token.js';
@@ -13,7 +16,10 @@ const SECRET = 's'.repeat(43);
 const hash = createHash('sha256').update(SECRET).digest('hex');
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
 
-/** Rules are enforced, and a member has missed who else was given a role. */
+/**
+ * Creates a three-member cluster with RBAC enforced, in which one follower has missed a role
+ * binding and a token.
+ */
 function begin() {
   const trio = new Trio();
   const admin = trio.connect(trio.leader, ['cert:root']);

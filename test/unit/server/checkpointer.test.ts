@@ -1,6 +1,7 @@
 /**
- * Goal: a checkpoint that another member is fetching is there for as long as that goes on, however slow the
- * link; one that nobody fetches any more is let go. Method: a cluster of one with its state in memory.
+ * Goal: a checkpoint stays available while another member is fetching it, however slow the link,
+ * and is released once the transfer is abandoned. Method: a single-member cluster with in-memory
+ * storage.
  */
 
 import { expect, test } from 'vitest';
@@ -59,7 +60,7 @@ function raise(error: unknown): void {
   throw error;
 }
 
-/** As much of a log as counts here: what is behind a checkpoint goes when that is asked for. */
+/** Minimal fake log that only counts bytes. Trimming drops everything before the checkpoint. */
 class CountedLog {
   writtenBytes = 0;
   sizeBytes = 0;
@@ -95,7 +96,7 @@ async function setting(tuning: Partial<Tuning> = { checkpointEntries: 1 }) {
       client.write({ ...create, data: new Uint8Array(200_000), ttlMs: 0, acl: [] });
       solo.turn();
     },
-    /** Ends after what is begun. */
+    /** Starts a checkpoint if one is due, and waits for it to finish. */
     consider: async (): Promise<void> => {
       checkpointer.maybeCheckpoint(solo.core.parts, raise);
       for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve));

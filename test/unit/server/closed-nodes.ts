@@ -1,4 +1,7 @@
-/** A member with open nodes and one that only Ann may see, and clients of several identities. */
+/**
+ * Fixture for ACL tests: a member with world-readable nodes and one node that only Ann may read,
+ * plus helpers to connect clients with different identities.
+ */
 
 import type { AclEntry } from '../../../src/model/node.js';
 import type { Query } from '../../../src/server/query.js';
@@ -37,7 +40,10 @@ export function ask(solo: Solo, client: TestClient, query: Query): Delivery | un
   return client.deliveries.findLast((one) => 'id' in one && one.id === 901);
 }
 
-/** Everything that a client was handed, as text: for what must not be in it. */
+/**
+ * Serializes everything that a client received, so that a test can assert that a secret does not
+ * appear in it.
+ */
 export function everything(client: TestClient): string {
   return JSON.stringify(client.deliveries, (_, value: unknown) => {
     if (value instanceof NodeEvent) return eventWith(value);

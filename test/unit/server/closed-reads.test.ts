@@ -1,4 +1,7 @@
-/** Access lists at reads: what may not be read is refused when asked for by name, and left out of lists. */
+/**
+ * Tests ACL enforcement on reads: a direct read of an unreadable node is denied, and listings omit
+ * unreadable data.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Query } from '../../../src/server/query.js';
 import { create, register } from '../../support/state/driver.js';

@@ -1,4 +1,7 @@
-/** Goal: who differs from a majority is told so, nobody else, and what no majority decides is a split. */
+/**
+ * Goal: a member detects a mismatch only if its state digest differs from that of a majority. If no
+ * majority agrees, the cluster is reported as diverged.
+ */
 import { describe, expect, it } from 'vitest';
 import { asMemberId, asRevision } from '../../../src/model/ids.js';
 import { DIGEST_MISMATCH_WAIT_MS, DIGESTS_RETAINED } from '../../../src/model/limits.js';
@@ -9,7 +12,7 @@ const rev = asRevision;
 
 class Setting {
   readonly comparison: DigestComparison;
-  /** Those that live and have not said. */
+  /** Members that are alive and may still report a digest. */
   awaited = new Set([A!, B!, C!, D!, E!]);
   nowMs = 0;
 
@@ -18,7 +21,10 @@ class Setting {
     this.comparison = new DigestComparison({ self, voters: () => voters, canStillReport });
   }
 
-  /** `'a=x b=y'`: what each holds at a revision. */
+  /**
+   * Records the digests that members report at a revision. `'a=x b=y'` means that a reports x and b
+   * reports y.
+   */
   at(revision: number, text: string): this {
     for (const part of text.split(' ')) {
       const [name, digest] = part.split('=') as [string, string];

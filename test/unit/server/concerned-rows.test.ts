@@ -1,5 +1,6 @@
 /**
- * Goal: a restore that reads only the rows that it may change leaves the same state as one that reads all of them.
+ * Goal: a restore that loads only the rows it may change produces the same state as a restore that
+ * loads all rows.
  */
 import { expect, test } from 'vitest';
 import { asRevision, asTerm } from '../../../src/model/ids.js';
@@ -30,7 +31,10 @@ function load(tree: Tree, rows: readonly CheckpointRow[]): Tree {
   return loader.finish()!;
 }
 
-/** Names that sort between a node and what is below it, locks far down, and nothing that lasts only a session. */
+/**
+ * Test states. The first has names that sort between a node and its descendants, and deeply nested
+ * locks. The second has no ephemeral data.
+ */
 const STATES: Readonly<Record<string, () => Driver>> = {
   'with servers and locks': () => {
     const driver = createSampleState();

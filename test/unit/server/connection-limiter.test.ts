@@ -1,4 +1,7 @@
-/** Goal: when all places are taken, known clients keep theirs, and of the others a flood loses its own. */
+/**
+ * Goal: at the connection limit, authorized clients keep their slots, and a flood of unauthorized
+ * connections evicts its own connections first.
+ */
 import { expect, test } from 'vitest';
 import {
   type AdmittedConnection,

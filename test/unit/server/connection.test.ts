@@ -1,4 +1,7 @@
-/** One connection: what leaves it, in which order, and what waits when it is full (contract C5, W10). */
+/**
+ * Tests one client connection: what it sends, in which order, and what it holds back under
+ * backpressure (contract C5, W10).
+ */
 import { describe, expect, it } from 'vitest';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
 import {

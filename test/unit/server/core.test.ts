@@ -1,4 +1,7 @@
-/** What a connection sees of one member: order, limits, touches and staleness, over the whole core. */
+/**
+ * Tests the complete member core from a client's point of view: ordering, limits, touches and
+ * staleness.
+ */
 import { describe, expect, it } from 'vitest';
 import { asTerm } from '../../../src/model/ids.js';
 import {
@@ -9,7 +12,10 @@ import {
 import { create, Driver, remove, set } from '../../support/state/driver.js';
 import { OTHER_VOTER, SELF, Solo, VOTER } from './support.js';
 
-/** What another member applied, up to a request of this one. */
+/**
+ * Builds the state of another member at `revision`, which includes this member's first `number`
+ * requests.
+ */
 function laterState(revision: number, number: number) {
   const driver = new Driver();
   while (driver.tree.revision < revision - number) driver.execute(set('/'));
@@ -290,7 +296,8 @@ describe('a session', () => {
   it('whose client left a member that heard no leader does not: nobody else could take it', () => {
     const solo = Solo.led();
     const client = solo.connectSession(1, 500);
-    // The member stood still, and hears first of all that its clients have gone.
+    // The member was paused, and the first thing it notices afterwards is that its client
+    // disconnected.
     solo.nowMs += 5_000;
     client.attachment.close('peerClosed');
     solo.pass(1_000);
@@ -331,7 +338,7 @@ describe('a member without a quorum', () => {
     full.unsent = ATTACHMENT_UNSENT_BYTES_MAX + 1;
     full.read('/');
     solo.turn();
-    // Nobody reports to a core whose time stands still.
+    // Advance the clock without ticking, so that the core receives no quorum confirmation.
     solo.nowMs += 5_000;
     solo.core.tick();
     solo.turn();

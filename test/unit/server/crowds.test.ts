@@ -1,6 +1,6 @@
 /**
- * Goal: however many are to hear of a change, no turn of the member is long: ticks and heartbeats go on in
- * between, nobody is left out, and each is told in order.
+ * Goal: watch fan-out never blocks the event loop for long, however many watchers there are. Ticks
+ * and heartbeats run between slices, and every watcher receives every event in order.
  */
 import { expect, test } from 'vitest';
 import { SLICE_MS_MAX, WATCHES_NOTIFIED_AT_ONCE_MAX } from '../../../src/model/limits.js';
@@ -9,21 +9,24 @@ import { ClientConnection } from '../../../src/server/clients/connection.js';
 import { WatchHub } from '../../../src/server/watches/watch-hub.js';
 import { create, Driver, set } from '../../support/state/driver.js';
 
-/** What it costs to tell one watch. */
+/** Simulated cost of delivering one event to one watch. */
 const EACH_MS = 0.001;
 const TURN_MS = 0.1;
 
-/** Connections that each watch the same node so many times, on a clock that only their messages move. */
+/**
+ * A set of connections that each watch the same node a given number of times. The fake clock
+ * advances as messages are delivered.
+ */
 class Crowd {
   readonly driver = new Driver();
   readonly hub = new WatchHub(this.driver.tree);
-  /** By connection: the revisions that its watches were told. */
+  /** The revisions delivered to each connection's watches, indexed by connection. */
   readonly told: number[][] = [];
   readonly #flushing: ConnectionFlusher;
   #nowMs = 0;
   #isDue = false;
 
-  /** `lookMs`: what passes whenever somebody looks at the clock. */
+  /** `clockReadCostMs` is the time that elapses on every read of the clock. */
   constructor(connections: number, watches: number, lookMs = 0) {
     const nowMs = () => {
       this.#nowMs += lookMs;
@@ -42,7 +45,9 @@ class Crowd {
     this.hub.publish(this.driver.apply(body).events);
   }
 
-  /** How long the turn took; undefined: there was nothing to do. */
+  /**
+   * Runs one event-loop iteration and returns its duration, or undefined if no work was pending.
+   */
   turn(): number | undefined {
     if (!this.#isDue) return undefined;
     this.#isDue = false;

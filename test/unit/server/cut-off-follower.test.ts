@@ -1,6 +1,6 @@
 /**
- * A follower that is cut off from its leader but not from its clients (contract 8, P1): what it may say, what
- * it must not, and when.
+ * Tests a follower that is partitioned from its leader but still reachable by clients (contract 8,
+ * P1): which responses it may send, which it must not, and when.
  */
 import { describe, expect, it } from 'vitest';
 import { create } from '../../support/state/driver.js';
@@ -63,7 +63,7 @@ describe('a follower without its leader', () => {
     trio.pass(300);
     expect(client.take()).toContain('touched 1');
     trio.cut.add(trio.idOf(follower));
-    // What was reported before the cut is confirmed by then.
+    // Wait until touches reported before the partition have been confirmed.
     trio.pass(300);
     client.take();
     for (let number = 2; number < 12; number++) {
@@ -155,7 +155,8 @@ describe('a session that moves to a member behind it (contract W10)', () => {
     trio.pass(60);
     const floor = trio.leader.tree.revision;
     first.attachment.close('peerClosed');
-    // The member it moves to has none of that yet: watch from where it stood, read at what it has seen.
+    // The new member has not applied those writes yet. Resume the watch from the last delivered
+    // revision, and read at the latest revision that the client has seen.
     const moved = trio.connect(follower);
     moved.watch('/a', seen);
     moved.read('/a', { floor });

@@ -1,4 +1,7 @@
-/** Goal: a list of initial members that no longer counts is said to be ignored, and only then. Method: the words alone. */
+/**
+ * Goal: a member warns that `initial-members` is ignored when the list no longer matches the
+ * bootstrapped cluster, and only then. Method: checks only the warning text.
+ */
 import { expect, test } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asMemberId } from '../../../src/model/ids.js';

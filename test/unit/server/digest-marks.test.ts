@@ -1,4 +1,7 @@
-/** Goal: marks come often enough to find damage soon, and not for nothing. */
+/**
+ * Goal: the leader proposes digest markers often enough to detect corruption quickly, but not
+ * needlessly.
+ */
 import { beforeEach, expect, it } from 'vitest';
 import { decodeCommand } from '../../../src/codec/command.js';
 import {
@@ -26,7 +29,9 @@ beforeEach(() => {
   marks.applied(100, 0);
 });
 
-/** How many were proposed by then. */
+/**
+ * Ticks at the given time and revision, and returns the total number of markers proposed so far.
+ */
 function at(nowMs: number, revision: number, isDiverged = false): number {
   marks.tick({ nowMs, revision, isDiverged });
   return proposed.length;

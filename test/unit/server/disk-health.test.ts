@@ -1,4 +1,7 @@
-/** Goal: a write that does not end is noticed in time, and a disk is called well only on evidence. */
+/**
+ * Goal: a stalled disk write is detected in time, and the disk is declared healthy again only after
+ * fast probe writes.
+ */
 import { expect, it } from 'vitest';
 import { DiskHealth } from '../../../src/server/disk/log-disk.js';
 
@@ -9,7 +12,7 @@ class Disk {
   readonly health = new DiskHealth({ limitMs: LIMIT_MS, tickMs: TICK_MS });
   nowMs = 0;
   probes = 0;
-  /** How long a probe takes; undefined while the disk stalls. */
+  /** Duration of a probe write, or undefined while the disk is stalled. */
   probeMs: number | undefined = 5;
   #probeEndsMs: number | undefined;
 
@@ -29,7 +32,7 @@ class Disk {
     return this;
   }
 
-  /** Sick, with the write that stalled just ended. */
+  /** Creates an unhealthy disk whose stalled write has just completed. */
   static recovering(): Disk {
     const disk = new Disk().pass(TICK_MS);
     disk.probeMs = LIMIT_MS / 2;

@@ -1,4 +1,7 @@
-/** Goal: whoever writes without end waits for himself, and others pass; each connection's changes keep their order. */
+/**
+ * Goal: writes are fair-queued, so a client that floods the member delays only itself. Writes on
+ * each connection keep their order.
+ */
 import { expect, it } from 'vitest';
 import { create, set } from '../../support/state/driver.js';
 import { Solo, type TestClient } from './support.js';
@@ -13,7 +16,7 @@ function begin(): Solo {
   return solo;
 }
 
-/** At which revisions they were applied. */
+/** Returns the revisions at which the client's writes were applied. */
 function revisionsOf({ deliveries }: TestClient): readonly number[] {
   return deliveries.flatMap((each) => (each.type === 'outcome' ? [each.revision] : []));
 }

@@ -1,7 +1,9 @@
 /**
- * Every command and query there is, asked by whoever has no role, and asked from within a namespace.
+ * Runs every command and query as a client without a role, and as a client inside a namespace, to
+ * check that neither can change or read anything else.
  *
- * The examples stand in tables over the kinds themselves: one without an example does not compile, so nothing new is left out.
+ * The examples are tables keyed by kind, so a new kind without an example does not compile and
+ * cannot be forgotten.
  */
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/model/command.js';
@@ -25,7 +27,10 @@ type Examples<Each, Key extends keyof Each> = {
 
 const BY = { actor: 'ann', reason: '' };
 const OF = { service: 'web', id: 'a' };
-/** Stands in every name and every value of the default namespace, and in no example. */
+/**
+ * Marker that appears in the names and values of the default namespace, and in no example. A
+ * response that contains it is a leak.
+ */
 const SECRET = 'hidden';
 const [NONE, FIRST, TERM] = [asSessionId(0), asRevision(1), asTerm(1)];
 const PAGE = { after: '', limit: 0 };
@@ -129,7 +134,9 @@ const QUERIES: Examples<Query, 'type'> = {
   explain: { type: 'explain', identities: ['cert:root'], verb: 'read', path: '/config' },
 };
 
-/** A member with something of every sort in the default namespace, and two namespaces beside it. */
+/**
+ * Creates a member with data of every kind in the default namespace, plus several other namespaces.
+ */
 function furnished(): Solo {
   const solo = Solo.led();
   const root = solo.connect({ identities: ['cert:root'] });
@@ -161,14 +168,14 @@ function furnished(): Solo {
   return solo;
 }
 
-/** All that the default namespace and the cluster have, as an admin sees it. */
+/** Returns the state of the default namespace and the cluster as text, as an admin sees it. */
 function allOf(solo: Solo): string {
   const admin = solo.connect({ identities: ['cert:root'] });
-  // How many nodes a namespace has, the list of them may tell.
+  // Skip the namespace list, because it legitimately shows the node count of each namespace.
   const { namespaces: _, ...others } = QUERIES;
   for (const query of Object.values(others)) admin.ask(query);
   solo.turn();
-  // How far the member is says nothing of what it holds.
+  // Ignore the revision, which shows the member's progress and not its data.
   return JSON.stringify(
     admin.deliveries.map((one) => ({ ...one, revision: 0 })),
     asText,
@@ -179,7 +186,7 @@ function asText(_: string, value: unknown): unknown {
   return value instanceof Uint8Array ? new TextDecoder().decode(value) : value;
 }
 
-/** What this one is told of it. */
+/** Sends a request and returns everything that the client has received, as JSON. */
 function told(solo: Solo, client: TestClient, ask: (client: TestClient) => void): string {
   ask(client);
   solo.turn();
@@ -198,7 +205,8 @@ describe('whoever has no role', () => {
     enforce(solo);
     const before = allOf(solo);
     const eve = solo.connect({ identities: ['cert:eve'] });
-    // What concerns the session that he has not is answered in other words.
+    // Commands that act on the client's own session get a different error, because it has no
+    // session.
     const answer = told(solo, eve, (client) => client.write(body));
     if (!['closeSession', 'skip'].includes(body.kind)) expect(answer).toContain('DENIED');
     expect(allOf(solo)).toBe(before);
@@ -209,7 +217,7 @@ describe('whoever has no role', () => {
     enforce(solo);
     const eve = solo.connect({ identities: ['cert:eve'] });
     const answer = told(solo, eve, (client) => client.ask(query));
-    // Of his own session, which he has not, he may ask.
+    // A client may always ask about its own session, even if it has none.
     if (query.type !== 'owned') expect(answer).toMatch(/DENIED|denied/);
     expect(answer).not.toContain(SECRET);
   });

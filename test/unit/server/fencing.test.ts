@@ -1,4 +1,7 @@
-/** Goal: a member that is fenced begins anew, but not for ever; and the lead goes to somebody who can take it. */
+/**
+ * Checks that a fenced member restarts only a limited number of times, and that leadership is
+ * transferred to a member that can take it.
+ */
 import { expect, it } from 'vitest';
 import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
 import { FENCINGS_MAX, FENCINGS_WINDOW_MS } from '../../../src/model/limits.js';

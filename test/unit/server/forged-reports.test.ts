@@ -1,4 +1,7 @@
-/** Goal: one forged reporter has exactly the effect on a rollout that docs/guides/rollouts.md states. */
+/**
+ * Checks that one forging reporter has exactly the effect on a rollout that docs/guides/rollouts.md
+ * states.
+ */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { computeNextState, toRolloutFields } from '../../../src/catalog/rollout.js';
@@ -25,7 +28,10 @@ const ROWS = readFileSync(new URL('../../../docs/guides/rollouts.md', import.met
       .map((cell) => cell.trim()),
   );
 
-/** The honest callers see the opposite of what is forged. */
+/**
+ * Returns the outcome of a rollout step in which the honest callers report the opposite of the
+ * forged result.
+ */
 function outcome(isFailureForged: boolean, mayReport: boolean, honest: number): string {
   const state = createEnforcingDriver({
     'cert:forger': roleBinding(mayReport ? 'service' : 'caller'),

@@ -1,4 +1,7 @@
-/** Against a sorted list: whoever is taken is the least far, and nobody is lost. */
+/**
+ * Tests the index queue against a sorted list: it always yields the lowest index, and loses no
+ * item.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Slot } from '../../../src/server/clients/connection.js';

@@ -1,4 +1,4 @@
-/** Fetching the state of another member: how far it has come. */
+/** Tests the progress that a member reports while it fetches a snapshot from another member. */
 import { expect, test } from 'vitest';
 import { encodeCheckpointMeta, encodeRows } from '../../../src/codec/checkpoint.js';
 import { RollcallError } from '../../../src/model/errors.js';

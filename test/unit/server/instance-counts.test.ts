@@ -1,4 +1,7 @@
-/** Goal: a scrape of a full roll counts every instance and holds up nothing else that the member has to do. */
+/**
+ * Checks that a metrics scrape of a large catalog counts every instance without blocking the
+ * member's other work.
+ */
 import { expect, test } from 'vitest';
 import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../src/model/limits.js';
 import { countInstances } from '../../../src/server/metrics/scrape-snapshot.js';

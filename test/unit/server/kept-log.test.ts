@@ -9,7 +9,7 @@ function setting() {
   const log = { writtenBytes: 0 };
   const metaAt = (index: number) => ({ index: asIndex(index), term: asTerm(1) }) as SnapshotMeta;
   const kept = new LogRetention(log, KEPT_BYTES, metaAt(0));
-  /** A checkpoint at that index, `bytes` after the one before. */
+  /** Records a checkpoint at `index`, after `bytes` more bytes of log were written. */
   const take = (index: number, bytes: number): void => {
     log.writtenBytes += bytes;
     kept.recordCheckpoint(kept.currentPosition(metaAt(index)));
@@ -33,7 +33,7 @@ test('a quiet member with a checkpoint every moment remembers few of them', () =
   for (let i = 1; i <= 1_000; i++) take(i, 1);
   expect(point()).toBe(0);
   take(1_001, 400);
-  // Those an eighth of what is kept apart count.
+  // Only checkpoints that are at least one eighth of the retained bytes apart are trim points.
   expect(point()).toBe(375);
 });
 

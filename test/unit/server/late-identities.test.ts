@@ -1,4 +1,7 @@
-/** Who is behind a connection may be said late: it holds from the next request on, and for open watches. */
+/**
+ * Tests authentication after a connection is open: new identities apply from the next request on,
+ * and to open watches.
+ */
 import { describe, expect, it } from 'vitest';
 import { validateIdentities } from '../../../src/codec/command.js';
 import { IDENTITIES_MAX, TEXT_BYTES_MAX } from '../../../src/model/limits.js';

@@ -1,4 +1,6 @@
-/** Goal: a leader that is not fit to lead is soon rid of it. Method: three members in virtual time. */
+/**
+ * Checks that an unhealthy leader gives up leadership promptly. Uses three members in virtual time.
+ */
 import { expect, test } from 'vitest';
 import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
 import { Trio } from './trio.js';

@@ -1,4 +1,7 @@
-/** What only a leader does: ending sessions, each after a quorum round that began past its deadline (contract S4, S5). */
+/**
+ * Tests the leader-only work of expiring sessions. Each expiry requires a quorum round that began
+ * after the session's deadline (contracts S4 and S5).
+ */
 import { describe, expect, it } from 'vitest';
 import { decodeCommand } from '../../../src/codec/command.js';
 import type { CommandBody } from '../../../src/model/command.js';

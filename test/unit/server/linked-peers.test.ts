@@ -1,4 +1,7 @@
-/** Whom a member looks for, and where, while a newcomer stands in the place of the dead member that it replaces. */
+/**
+ * Tests which peers a member connects to while a joining member uses the address of the dead member
+ * that it replaces.
+ */
 import { expect, test } from 'vitest';
 import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
 import { Peers } from '../../../src/server/peers.js';

@@ -1,4 +1,4 @@
-/** Goal: whoever may ask other members through this one keeps nobody else from it. */
+/** Checks that one client that forwards requests through a member cannot starve other clients. */
 import { expect, test } from 'vitest';
 import { FORWARDED_REQUESTS_MAX } from '../../../src/model/limits.js';
 import { MemberForwarder } from '../../../src/server/member-forwarding.js';

@@ -1,4 +1,7 @@
-/** Goal: the leader takes nobody for dead whom it could not have heard. Method: its part alone, under a clock by hand. */
+/**
+ * Checks that the leader never treats a member as dead for a period in which the leader itself
+ * could not have heard from it. Tests the membership logic alone, with a manual clock.
+ */
 import { expect, test } from 'vitest';
 import { asMemberId } from '../../../src/model/ids.js';
 import type { MembershipRequest } from '../../../src/model/membership.js';
@@ -100,7 +103,7 @@ test('a removed name is let in again while its newcomer also asks members that a
   const add = { action: 'add', name: 'r4', isDryRun: true, by } as const;
   expect(ask(add)).toBe('INVALID_ARGUMENT');
   expect(ask({ action: 'join', member: member('r4'), by })).toBe('DENIED');
-  // It waits three seconds for each of them.
+  // The joining member waits three seconds for each dead member.
   pass(6_500, ['r2', 'r3']);
   expect(ask(add)).toBeUndefined();
   pass(60_000, ['r2', 'r3']);

@@ -1,4 +1,4 @@
-/** What the leader decides about the members, case by case. */
+/** Tests the leader's membership decisions, case by case. */
 import { expect, test } from 'vitest';
 import { asMemberId } from '../../../src/model/ids.js';
 import { LEARNERS_MAX } from '../../../src/model/limits.js';
@@ -24,7 +24,7 @@ interface Given extends Partial<Configuration> {
   readonly behind?: readonly string[];
 }
 
-/** As r1 sees it; `dead` and `behind` are ids. */
+/** Builds the cluster as the leader r1 sees it. `dead` and `behind` list member IDs. */
 function cluster({ dead = [], behind = [], ...configuration }: Given): ClusterView {
   return {
     self: member('r1').id,
@@ -39,7 +39,7 @@ function cluster({ dead = [], behind = [], ...configuration }: Given): ClusterVi
   };
 }
 
-/** The voters after the leader's own next step; undefined: it takes none. */
+/** Returns the voters after the leader's next automatic change, or `undefined` if it makes none. */
 function nextVoters(given: Given): string[] | undefined {
   const plan = planAutomaticChange(cluster(given));
   return plan?.type === 'change' ? plan.next.voters.map(({ id }) => id) : undefined;

@@ -1,4 +1,7 @@
-/** Goal: what somebody asks about the members costs nobody a link or a process. Method: the questions alone. */
+/**
+ * Checks that no membership request can break a peer link or crash a process. Tests the request
+ * forwarding alone.
+ */
 import { expect, test } from 'vitest';
 import { asMemberId } from '../../../src/model/ids.js';
 import {
@@ -50,7 +53,10 @@ test('a leader that has just been found is not taken for one of an older build',
   expect(codes).toEqual(['BEHIND']);
 });
 
-/** A newcomer asked a member that had just started again, was told "r3 leads", and took itself for a voter. */
+/**
+ * Regression test: a joining member asked a member that had just restarted, received the stale
+ * response "r3 leads", and assumed that it was a voter.
+ */
 test('an answer to the questions of an earlier life is none to those of this one', () => {
   const numbers: number[] = [];
   const ports = {

@@ -165,7 +165,10 @@ test('backups that a member takes by itself are as old, and as frequent, as thei
   ]);
 });
 
-/** "name | type | labels | help" of every metric of our own. */
+/**
+ * Returns one Markdown table row (name, type, labels, help) per Rollcall metric, excluding process
+ * and Node.js metrics.
+ */
 async function listed(): Promise<string[]> {
   const metrics = createMetrics();
   metrics.setSource(() => SAMPLE_SCRAPE);

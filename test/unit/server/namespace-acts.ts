@@ -1,4 +1,7 @@
-/** What a client of a namespace may do, drawn; and what it saw, so that it can be compared with what another saw. */
+/**
+ * Arbitraries for the actions of a client in a namespace, and a normalized form of what the client
+ * received, for comparison with another client.
+ */
 import fc from 'fast-check';
 import type { CommandBody, TreeOperation } from '../../../src/model/command.js';
 import type { NameList } from '../../../src/model/node.js';
@@ -105,7 +108,9 @@ const query: fc.Arbitrary<Query> = fc.oneof(
   ),
 );
 
-/** In a session, or outside of one. */
+/**
+ * Generates one client action: a write, a query or a watch. It can run with or without a session.
+ */
 export const act: fc.Arbitrary<Act> = fc.oneof(
   { weight: 6, arbitrary: change.map((write) => ({ write })) },
   { weight: 4, arbitrary: query.map((ask) => ({ ask })) },
@@ -125,7 +130,10 @@ export function perform(client: TestClient, wanted: Act, seq: number): void {
   else client.watch(wanted.watch, wanted.start, 1 + (seq % 3), wanted.scope);
 }
 
-/** What counts revisions, which all namespaces share. */
+/**
+ * Fields that hold revisions. All namespaces share one revision counter, so these values need
+ * normalizing.
+ */
 const REVISIONS = new Set([
   'revision',
   'createRevision',
@@ -139,8 +147,9 @@ const REVISIONS = new Set([
 ]);
 
 /**
- * Everything that a client was told, each revision by its place among those that it was told. Those up to `since` are of
- * before its namespace, where it sees none. How far its member was at an answer is the others' doing too.
+ * Returns everything that a client received, with each revision replaced by its rank among the
+ * revisions that the client saw. Revisions up to `since` predate the namespace and become 0. The
+ * member's revision in a response is zeroed too, because other clients advance it.
  */
 export function seenBy({ deliveries }: TestClient, since: number): unknown {
   const told = deliveries.flatMap((delivery): object[] => {
@@ -166,7 +175,10 @@ function isRevision(key: string, value: unknown): value is number {
   return REVISIONS.has(key) && typeof value === 'number';
 }
 
-/** Events look their fields up, names come in parts, and the id of a session is a revision. */
+/**
+ * JSON replacer that resolves the lazy fields of events, flattens chunked name lists, and renames
+ * session IDs so that they are treated as revisions.
+ */
 function withEvents(key: string, value: unknown): unknown {
   if (key === 'events') return (value as readonly object[]).map(shownEvent);
   if (value instanceof Uint8Array) return Buffer.from(value).toString();

@@ -1,4 +1,7 @@
-/** Namespaces at a member: each client sees what it would see alone, and nothing tells it that there are others. */
+/**
+ * Tests namespace isolation on a member: each client sees what it would see alone in the cluster,
+ * and nothing reveals that other namespaces exist.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../src/model/access.js';
@@ -17,7 +20,7 @@ const ENFORCE = setRule('', { kind: 'mode', mode: 'enforce' });
 class Shared {
   readonly solo = Solo.led();
   readonly #admin: TestClient;
-  /** Of the last namespace. */
+  /** The revision at which the last namespace was created. */
   readonly since: number;
 
   constructor(names: readonly string[] = ['a', 'b']) {
@@ -26,7 +29,10 @@ class Shared {
     this.since = this.solo.core.tree.revision;
   }
 
-  /** As the admin of the cluster, in the default namespace or another. */
+  /**
+   * Applies a write as the cluster admin, in the default namespace or the given one, and returns
+   * its outcome.
+   */
   do(body: CommandBody, namespace = ''): string {
     const who = { identities: ['cert:root'], namespace };
     const client = namespace === '' ? this.#admin : this.solo.connect(who);
@@ -39,7 +45,7 @@ class Shared {
     return this.solo.connect(options);
   }
 
-  /** The one answer to this, in short. */
+  /** Sends one request from `client` and returns its response in short form. */
   answer(client: TestClient, ask: (client: TestClient) => number): string {
     client.take();
     ask(client);
@@ -48,7 +54,7 @@ class Shared {
   }
 }
 
-/** With a session of its own, whose first change has the number 1. */
+/** Connects a client with its own session, whose first write has sequence number 1. */
 function begin(solo: Solo, secret: number, namespace: string): TestClient {
   const client = solo.connect({ namespace });
   client.open(secret);
@@ -62,10 +68,10 @@ interface Step {
 }
 
 const NAMES = ['a', 'b', ''];
-/** Each takes four clusters. */
+/** Number of property test runs. It is small because each run needs four clusters. */
 const RUNS = 10;
 
-/** What each of the three was told while all acted at one member. */
+/** Runs the steps of all three clients on one member, and returns what each client received. */
 function together(steps: readonly Step[]): unknown[] {
   const { solo, since } = new Shared();
   const clients = NAMES.map((name, i) => begin(solo, i, name));
@@ -79,7 +85,10 @@ function together(steps: readonly Step[]): unknown[] {
   return clients.map((client) => seenBy(client, since));
 }
 
-/** The same for one of them, in a cluster of its own that knows of no other. */
+/**
+ * Runs one client's steps in a separate cluster without the other clients, and returns what it
+ * received.
+ */
 function alone(steps: readonly Step[], who: number): unknown {
   const { solo, since } = new Shared(NAMES[who] === '' ? ['a', 'b'] : []);
   const client = begin(solo, who, '');
@@ -156,7 +165,7 @@ describe('a client of a namespace', () => {
     };
     refused();
     shared.do(setRule('cert:root', holder('admin')));
-    // Meant for the tokens of the default one.
+    // This wildcard applies only to tokens of the default namespace.
     shared.do(setRule('token:*', holder('admin')));
     shared.do(ENFORCE);
     refused();

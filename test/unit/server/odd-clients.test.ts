@@ -1,6 +1,7 @@
 /**
- * Goal: clients that do what ours does not (two sessions on one connection, floods of touches, a watch ended
- * before it began) harm nobody and leave nothing behind. Method: a cluster of one, turn by turn.
+ * Tests that clients that behave unlike the SDK (two sessions on one connection, floods of touches,
+ * a watch cancelled before it starts) cause no harm and leak nothing. Steps a single-member cluster
+ * one event-loop iteration at a time.
  */
 import { expect, test } from 'vitest';
 import { Solo } from './support.js';

@@ -1,4 +1,4 @@
-/** A cluster without rules of access. */
+/** Returns a read authorizer for a cluster without access rules, which allows every read. */
 import { ReadAuthorizer } from '../../../src/server/clients/read-authorizer.js';
 import { Tree } from '../../../src/state/state-machine.js';
 

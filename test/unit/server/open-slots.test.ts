@@ -1,4 +1,4 @@
-/** The list of open requests against a plain array. */
+/** Property test that compares the list of open requests with a plain array as the model. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { PendingSlotList } from '../../../src/server/clients/reads.js';

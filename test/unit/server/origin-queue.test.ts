@@ -1,4 +1,7 @@
-/** Changes on their way to the leader: every number exactly once in order, however often sending starts over. */
+/**
+ * Tests the origin queue, which holds writes on their way to the leader. Every request number must
+ * arrive exactly once and in order, however often sending restarts.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeCommand, encodeBody } from '../../../src/codec/command.js';

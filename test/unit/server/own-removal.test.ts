@@ -1,4 +1,7 @@
-/** A leader that is removed answers whoever asked for it, also the one to whom it hands over. */
+/**
+ * Tests that a leader that is removed still responds to the member that requested the removal, even
+ * if that member becomes the new leader.
+ */
 import { expect, test } from 'vitest';
 import type { MembershipResponse } from '../../../src/model/membership.js';
 import { Trio } from './trio.js';

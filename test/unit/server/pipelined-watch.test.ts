@@ -1,4 +1,6 @@
-/** A watch among other requests of a connection that are all under way (contract C5, W10). */
+/**
+ * Tests a watch that is pipelined with other requests on the same connection (contract C5, W10).
+ */
 import { expect, it } from 'vitest';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
 import { create } from '../../support/state/driver.js';

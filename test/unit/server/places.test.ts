@@ -1,4 +1,7 @@
-/** Sessions and watches are shared: one caller's token cannot take all of them, and no session is ended for another. */
+/**
+ * Tests fair shares of the session and watch limits: one token cannot take all slots, and no
+ * session is closed to make room for another.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../src/model/access.js';
 import { Solo } from './support.js';

@@ -1,4 +1,4 @@
-/** Every question about the state, its pages, and what it answers when there is nothing. */
+/** Tests every query against the state machine, including pagination and empty results. */
 
 import { describe, expect, it } from 'vitest';
 import { encodeInstance } from '../../../src/codec/instance.js';
@@ -238,7 +238,7 @@ describe('a service', () => {
       setting.reader('/services/web', 'subtree'),
       setting.reader('/services', 'subtree'),
       setting.reader('/', 'subtree'),
-      // Of one node only: every registration has that of its own.
+      // A watch on a single node is not a subscriber. Every registration has one on its own node.
       setting.reader('/services/web/a', 'node'),
       setting.reader('/services/web', 'node'),
       setting.reader('/services/other', 'children'),

@@ -1,4 +1,4 @@
-/** Reads that wait for a quorum that does not come. */
+/** Tests reads that wait for a quorum confirmation, including one that never arrives. */
 
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../src/model/ids.js';

@@ -1,4 +1,7 @@
-/** What the leader lets end by itself: emptied containers, idle ttl nodes, overrides whose time has come. */
+/**
+ * Tests the reaper, with which the leader expires empty containers, idle TTL nodes and timed
+ * overrides.
+ */
 import { describe, expect, it } from 'vitest';
 import type { CommandBody, SetOverride } from '../../../src/model/command.js';
 import { REAPS_PER_TICK_MAX } from '../../../src/model/limits.js';
@@ -15,7 +18,7 @@ class Setting {
   stampMs = 0;
   reaper = this.#create();
 
-  /** Whatever is proposed is applied at once, unless it is held. */
+  /** If true, proposals are held back. Otherwise each proposal is applied immediately. */
   isHeld = false;
 
   tick(elapsedMs = TICK_MS): void {
@@ -59,7 +62,7 @@ class Setting {
 
 const container = (path: string) => create(path, { nodeKind: 'container' });
 const ttl = (path: string, ttlMs: number) => create(path, { nodeKind: 'ttl', ttlMs });
-/** From one look at everything to the next. */
+/** Time between two full scans by the reaper. */
 const LOOK_MS = 1_100;
 
 describe('a container', () => {

@@ -1,4 +1,7 @@
-/** Goal: the one request that took long is seen by every scraper, and forgotten after a minute or two. */
+/**
+ * Tests that a single slow request stays visible to every scraper as the recent maximum, and is
+ * forgotten after one to two minutes.
+ */
 import { expect, test } from 'vitest';
 import { RecentMax } from '../../../src/server/metrics/custom-collector.js';
 

@@ -1,4 +1,7 @@
-/** Large changes that the rules of access refuse: what they cost the log, and what becomes of those who sent them. */
+/**
+ * Tests large writes that access rules deny: how much log space they use, and what their senders
+ * receive.
+ */
 import { expect, it } from 'vitest';
 import type { Rule } from '../../../src/model/access.js';
 import type { CommandBody } from '../../../src/model/command.js';
@@ -9,7 +12,7 @@ import { Trio } from './trio.js';
 const LARGE = 'x'.repeat(500_000);
 const holder = (...roles: string[]): Rule => ({ kind: 'holder', roles });
 
-/** Rules are enforced; ann may write /a and nothing else. */
+/** Starts a cluster with enforced rules, in which ann may write only /a. */
 function begin() {
   const solo = Solo.led();
   const admin = solo.connect({ identities: ['cert:root'] });
@@ -28,7 +31,7 @@ function begin() {
   return { solo, rule, ann };
 }
 
-/** Bytes of all entries written from now on. */
+/** Returns a function that reports the total bytes of all log entries written from now on. */
 function logged(solo: Solo): () => number {
   let bytes = 0;
   const settle = solo.core.settle.bind(solo.core);

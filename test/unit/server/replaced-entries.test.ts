@@ -1,4 +1,7 @@
-/** Goal: a follower never acknowledges an entry that its disk no longer holds. Method: one member, whose disk answers when told. */
+/**
+ * Tests that a follower never acknowledges an entry that is no longer on its disk. Uses one member
+ * whose disk completes operations only when the test allows it.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
@@ -26,7 +29,7 @@ const history = initialEpoch(asClusterId('c'.repeat(16)));
 const voters = [VOTER, OTHER_VOTER, { id: THIRD, name: 'r3', peerAddress: 'r3:1' }];
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
-/** The first entry of the log, from the leader of that term. */
+/** Returns an append message with the first log entry, from the leader of `term`. */
 function firstEntry(from: MemberId, term: number): PeerMessage {
   const place = { term: asTerm(term), first: asIndex(1), time: 0 };
   const behind = { prevIndex: NO_INDEX, prevTerm: NO_TERM, commitIndex: NO_INDEX, round: 0 };
@@ -36,7 +39,7 @@ function firstEntry(from: MemberId, term: number): PeerMessage {
 
 async function follower(schedule: (operation: unknown, complete: () => void) => void) {
   const random = { below: () => 0 };
-  // It never ticks, so it never campaigns.
+  // The clock never ticks, so the member never starts an election.
   const clock = { ...systemTime, every: () => () => {} };
   const disks = { disk: new MemoryDisk({ schedule }), databases: new MemoryStateDatabases() };
   const storage = await openMemoryStorage({ ...disks, random, clock });

@@ -1,4 +1,7 @@
-/** Goal: a list of services says how their instances are, and since when, without a question for each of them. */
+/**
+ * Tests the per-service instance counts, which let a service list report instance states and the
+ * time of their last change without a query per service.
+ */
 import { expect, it } from 'vitest';
 import { encodeInstance } from '../../../src/codec/instance.js';
 import { encodeSettings } from '../../../src/codec/settings.js';
@@ -90,7 +93,7 @@ it('a service is short since somebody said that there are to be more, not since 
   expecting({ expected: '3' });
   expect(counts.getCounts('web').since).toBe(driver.time);
   expect(driver.time).toBeGreaterThan(since);
-  // Also where it is asked for only now.
+  // The result is the same if the service is first queried only now.
   expect(new InstanceCounts(driver).getCounts('web').since).toBe(driver.time);
 });
 

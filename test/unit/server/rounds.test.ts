@@ -1,4 +1,7 @@
-/** Questions to a quorum: one at a time, and an answer counts for those who asked before it was asked for (rule R8). */
+/**
+ * Tests read index rounds. One round runs at a time, and its result counts only for reads that were
+ * requested before it started (rule R8).
+ */
 import { describe, expect, it } from 'vitest';
 import { asIndex } from '../../../src/model/ids.js';
 import { ReadIndexRounds } from '../../../src/server/clients/reads.js';

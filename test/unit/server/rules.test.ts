@@ -1,4 +1,7 @@
-/** Rules of access at a member: who is refused what, and what becomes of those who are connected when a rule changes. */
+/**
+ * Tests access rules on a member: which requests are denied, and what happens to connected clients
+ * when a rule changes.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../src/model/access.js';
 import type { CommandBody } from '../../../src/model/command.js';
@@ -10,7 +13,7 @@ const holder = (...roles: string[]): Rule => ({ kind: 'holder', roles });
 const mode = (name: 'open' | 'report' | 'enforce'): Rule => ({ kind: 'mode', mode: name });
 const ADMIN = { identities: ['cert:root'] };
 
-/** A node /a, an admin, and somebody who may read it. */
+/** Starts a cluster with a node /a, an admin, and a user (ann) who may read /a. */
 function begin() {
   const solo = Solo.led();
   const admin = solo.connect(ADMIN);

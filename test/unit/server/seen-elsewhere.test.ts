@@ -1,4 +1,7 @@
-/** What a member has answered, its clients should find at the other members too: they are told of it first. */
+/**
+ * Tests that a write acknowledged by one member is also visible on the others: the leader notifies
+ * them of the commit before it responds to the client.
+ */
 import { expect, test } from 'vitest';
 import { create } from '../../support/state/driver.js';
 import { Trio } from './trio.js';
@@ -11,7 +14,7 @@ test('a client is answered when the other members have been told that its change
   const writer = trio.connect(leader);
   writer.write(create('/a'));
   trio.settle(leader);
-  // Both followers have it on disk; neither knows yet that it is committed.
+  // Both followers have the entry on disk, but neither knows yet that it is committed.
   trio.deliver();
   for (const follower of followers) trio.settle(follower);
   trio.deliver();
@@ -44,7 +47,8 @@ test('a follower whose disk is slow hears of a commit before it has acknowledged
   trio.deliver();
   trio.settle(leader);
   trio.deliver();
-  // One turn for the write and what the leader says of it: no further round trip.
+  // The slow follower handles its disk write and the leader's commit notification without another
+  // round trip.
   trio.settle(slow!);
   trio.settle(slow!);
   expect(slow!.tree.get('/a')).toBeDefined();

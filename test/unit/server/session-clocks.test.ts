@@ -1,4 +1,7 @@
-/** The leader's countdowns (contract 5 and 6): never early, never for ever, and no mass leaving by mistake. */
+/**
+ * Tests the leader's session expiry timers (contract 5 and 6): a session never expires early, a
+ * silent session always expires, and a mass disconnect does not end sessions by mistake.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { asRevision, asSessionId } from '../../../src/model/ids.js';
@@ -26,7 +29,7 @@ function withSessions(count: number, options: Options = {}): SessionExpiryWheel 
   return clocks;
 }
 
-/** Lets time pass in whole ticks and answers everyone who was named on the way. */
+/** Advances time tick by tick and returns every session that became due for expiry. */
 function pass(clocks: SessionExpiryWheel, ms: number): DueSession[] {
   const named: DueSession[] = [];
   for (let left = ms; left > 0; left -= TICK_MS) {
@@ -274,7 +277,7 @@ describe('a mass disconnect', () => {
   });
 });
 
-// ---- Anything in any order ----
+// ---- Property test: random operations in random order ----
 
 type Step =
   | { readonly type: 'pass'; readonly ms: number }
@@ -295,7 +298,10 @@ function passing(): fc.Arbitrary<number> {
   return fc.oneof(fc.integer({ min: 1, max: 250 }), fc.constantFrom(100, 1_000, 30_000, -50));
 }
 
-/** Real time since a session was last heard from, and since its grace began. */
+/**
+ * The reference model's record of a session, with the real times of its last heartbeat and of the
+ * start of its grace period.
+ */
 interface Known {
   epoch: number;
   readonly timeoutMs: number;
@@ -366,7 +372,10 @@ class Slow {
     expect(isExpired || this.#nowMs - graceAtMs >= graceMs).toBe(true);
   }
 
-  /** Left alone, everyone is named within its timeout, two ticks and the wait of a suspect. */
+  /**
+   * Asserts that, without heartbeats, every session becomes due within its timeout plus two ticks
+   * plus the interval at which due sessions are reported again.
+   */
   expectAllNamed(): void {
     const named = new Set<number>();
     for (let i = 0; i < 2_500 / TICK_MS + 13; i++) {

@@ -1,4 +1,7 @@
-/** What a member tells the leader of its sessions, and when a client may believe that it was heard (contract S2). */
+/**
+ * Tests the session reports that a member sends to the leader, and when a client's heartbeat
+ * (touch) may be acknowledged (contract S2).
+ */
 import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { encodePeerMessage } from '../../../src/codec/peer.js';
@@ -35,7 +38,7 @@ class Setting {
     );
   }
 
-  /** One report that reaches the leader and comes back. */
+  /** Builds one session report and confirms it with the leader's reply. */
   roundTrip(nowMs: number, refused: readonly SessionId[] = []): SessionReport {
     const report = this.reports.build(nowMs)[0]!;
     this.reports.confirm(reply(report, refused));

@@ -1,4 +1,4 @@
-/** Sessions while leaders come and go (contract S2, S3, S5, S8, S10, S11). */
+/** Tests sessions across leader changes (contract S2, S3, S5, S8, S10, S11). */
 import { describe, expect, it } from 'vitest';
 import type { SessionId } from '../../../src/model/ids.js';
 import { create } from '../../support/state/driver.js';
@@ -30,7 +30,7 @@ function touching(trio: Trio, client: TestClient, ms: number): string[] {
 describe('a session that its client touches', () => {
   it('is ended by no change of leader, however many there are (S3)', () => {
     const trio = new Trio();
-    // The last of the three to stand for election: the lead goes to and fro between the others.
+    // This member has the longest election timeout, so leadership alternates between the other two.
     const stable = trio.cores[2]!;
     const client = openAt(trio, 1, stable);
     let changes = 0;
@@ -73,7 +73,7 @@ describe('a session that its client touches', () => {
 });
 
 describe('a session whose member is cut off before it can report', () => {
-  /** Each answers with what the client was told. */
+  /** Each function sends a request and returns the response that the client should receive. */
   const requests: readonly [what: string, ask: (client: TestClient, other: SessionId) => string][] =
     [
       ['a change', (client) => `${client.write(create('/late'), 2)} created`],

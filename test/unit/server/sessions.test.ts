@@ -1,4 +1,7 @@
-/** Sessions from the side of their connection: how they end, what a full window does, and ends in great number. */
+/**
+ * Tests sessions as seen from their connection: how they end, what happens when the result window
+ * is full, and mass expiry.
+ */
 import { describe, expect, it } from 'vitest';
 import { EXPIRIES_PER_TICK_MAX, SESSION_WINDOW_SEQS_MAX } from '../../../src/model/limits.js';
 import { create } from '../../support/state/driver.js';

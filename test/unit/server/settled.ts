@@ -2,7 +2,10 @@ import type { MemberId } from '../../../src/model/ids.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
 import type { Core, Effects } from '../../../src/server/core.js';
 
-/** What a member does before it answers its clients, as if it asked for all of it at once. */
+/**
+ * Runs the settle and apply steps that a member performs before it responds to clients, and returns
+ * their effects merged into one.
+ */
 export function settled(core: Core): Effects {
   const before = core.settle();
   const after = before.fence === undefined ? core.apply() : undefined;

@@ -1,4 +1,7 @@
-/** Goal: the past tells when a member fell silent and when it was back, also one that only hung. */
+/**
+ * Tests that a member logs when a peer becomes unreachable and when it recovers, including a peer
+ * that only hung.
+ */
 import { expect, test } from 'vitest';
 import type { MemberId } from '../../../src/model/ids.js';
 import { PeerReachabilityLogger } from '../../../src/server/condition-logger.js';

@@ -1,4 +1,7 @@
-/** Goal: a server that leaves waits for the slowest of its callers, and for nobody who asks no more. */
+/**
+ * Tests the shutdown delay of a server: it waits for its slowest polling caller, but not for
+ * callers that have stopped polling.
+ */
 import { expect, it } from 'vitest';
 import { POLLED_SERVICES_REPORTED_MAX } from '../../../src/model/limits.js';
 import type { PollerDelay } from '../../../src/model/peer-messages.js';

@@ -1,4 +1,7 @@
-/** Goal: what was slow is named by what it asked for, and a bad minute does not hide the others. */
+/**
+ * Tests the slow request log: each entry names the subject of its request, and one bad minute does
+ * not displace the entries of other minutes.
+ */
 import { expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
 import type { CommandBody } from '../../../src/model/command.js';

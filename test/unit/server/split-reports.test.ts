@@ -1,4 +1,7 @@
-/** Goal: only identities with `report` count in call statistics and split reports, and each counts once. */
+/**
+ * Tests that call statistics and traffic split reports count only identities with the `report`
+ * permission, and count each identity once.
+ */
 import { expect, test } from 'vitest';
 import { mergeCallPages } from '../../../src/api/call-stats.js';
 import { encodeSettings } from '../../../src/codec/settings.js';
@@ -18,7 +21,10 @@ import {
   setRule,
 } from '../../support/state/guarded.js';
 
-/** A member with a split service `web`. Each report has one failure and one client error. */
+/**
+ * Creates a member whose service `web` has a traffic split. Each report contains one failure and
+ * one client error.
+ */
 function memberWith(rules: Readonly<Record<string, Rule>>) {
   const state = createEnforcingDriver(rules);
   const fields = { 'split.tag': 'v=8', 'split.weight': '5', 'split.seed': 'x' };

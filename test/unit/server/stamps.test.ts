@@ -1,4 +1,7 @@
-/** Goal: stamps never run back, and never stand still, whatever is done to the clock. */
+/**
+ * Tests that the leader's timestamps never go backwards and never stall, however the wall clock is
+ * changed.
+ */
 import { expect, it } from 'vitest';
 import { MonotonicTimestamps } from '../../../src/server/leader/leading.js';
 

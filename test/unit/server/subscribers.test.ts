@@ -1,4 +1,7 @@
-/** Goal: callers that know less than they should are counted as such, and nobody else is a caller. */
+/**
+ * Tests that subscribers with outdated data are counted as behind or stale, and that only clients
+ * that watch services count as subscribers.
+ */
 import { expect, test } from 'vitest';
 import { countSubscribers, listSubscribers } from '../../../src/server/clients/subscribers.js';
 import { Setting } from './watch-setting.js';

@@ -1,4 +1,7 @@
-/** A cluster of one in one process, turn by turn: the real core with a clock that moves when told. */
+/**
+ * Test helpers for a single-member cluster that runs in-process, one event-loop iteration at a
+ * time: the real core with a manually advanced clock.
+ */
 import { encodeBody } from '../../../src/codec/command.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import {
@@ -35,11 +38,11 @@ export const OTHER_VOTER = { id: OTHER, name: 'r2', peerAddress: 'r2:1' };
 export const sid = (n: number) => asSessionId(n);
 export const rev = (n: number) => asRevision(n);
 
-/** What one connection was handed, in order. */
+/** A test client that records, in order, everything delivered to its connection. */
 export class TestClient {
   readonly deliveries: Delivery[] = [];
   attachment!: Attachment;
-  /** What its kernel has not taken. */
+  /** Simulated number of bytes in the connection's send buffer. */
   unsent = 0;
   #next = 1;
 
@@ -98,7 +101,7 @@ export class TestClient {
     return id;
   }
 
-  /** Everything since the last call, in short. */
+  /** Returns a short description of each delivery since the last call. */
   take(): string[] {
     return this.deliveries.splice(0).map(shortly);
   }
@@ -137,9 +140,9 @@ export class Solo {
   nowMs = 1_000;
   readonly core: Core;
   readonly ended: string[] = [];
-  /** Grants that somebody was without. */
+  /** Access denials that the member has recorded. */
   readonly lacks: AccessDenial[] = [];
-  /** Off: nothing becomes durable, so nothing commits. */
+  /** When false, nothing becomes durable, so nothing commits. */
   isPersisting = true;
   #unpersisted: number[] = [];
 
@@ -183,7 +186,7 @@ export class Solo {
     });
   }
 
-  /** Elected, and open for changes. */
+  /** Creates a single-member cluster that has elected its leader and accepts writes. */
   static led(tuning: Partial<Tuning> = {}): Solo {
     const solo = new Solo(tuning);
     solo.pass(2_000);
@@ -197,7 +200,7 @@ export class Solo {
     return client;
   }
 
-  /** Settles until nothing is left to do. */
+  /** Runs the core and completes its disk writes until no work is left. */
   turn(): Effects {
     let effects = this.settle();
     for (let i = 0; i < 10; i++) {
@@ -206,12 +209,12 @@ export class Solo {
       for (const token of tokens) this.core.raft.persisted(token);
       effects = this.settle();
     }
-    // There may be more to do than one turn of a test does.
+    // Work may remain after the last iteration; keep its pending writes for the next call.
     this.#unpersisted.push(...effects.persists.map(({ token }) => token));
     return effects;
   }
 
-  /** One turn, as a member does it. */
+  /** Runs one event-loop iteration of the core, as a real member does. */
   settle(): Effects {
     const effects = settled(this.core);
     if (effects.fence === undefined) this.core.respondToClients();
@@ -226,7 +229,7 @@ export class Solo {
     }
   }
 
-  /** A connection that speaks for a new session. */
+  /** Opens a new session and returns the client that is attached to it. */
   connectSession(
     secret: number,
     graceMs = 0,
@@ -243,7 +246,10 @@ export class Solo {
   }
 }
 
-/** A connection alone, and what it asks of its host. */
+/**
+ * Creates a client connection without a member, and records the calls that it makes to its
+ * dependencies.
+ */
 export function loneConnection(ordered = true) {
   const client = new TestClient();
   const handled: Request[] = [];

@@ -1,4 +1,7 @@
-/** The leader's monitor on a real state machine, with many suspects and with late commits. */
+/**
+ * Tests the leader's suspect monitor against a real state machine, with many suspects and with
+ * delayed commits.
+ */
 import { describe, expect, it, vi } from 'vitest';
 import type { ExpireSession, UpdateSuspect } from '../../../src/model/command.js';
 import { asTerm, type SessionId } from '../../../src/model/ids.js';
@@ -13,7 +16,7 @@ const WEB = '/services/web';
 
 function createDriver(): Driver {
   const driver = new Driver();
-  // The check walks the whole tree after every entry.
+  // Disable the invariant check, which walks the whole tree after every entry.
   driver.checksInvariants = false;
   return driver;
 }
@@ -34,7 +37,7 @@ function expire(driver: Driver, session: SessionId, suspects: ExpireSession['sus
   return driver.apply({ kind: 'expireSession', ...at, cause: 'expiry', suspects });
 }
 
-/** A member that has just become the leader. It expires no session by itself. */
+/** Simulates a member that has just become the leader. It does not expire sessions by itself. */
 function lead(driver: Driver) {
   const sessions = new SessionExpiryWheel(TICK_MS);
   sessions.startAll(driver.tree.sessions());
@@ -126,7 +129,8 @@ describe('a mass timeout', () => {
     const session = start(driver, web(count));
     const { time } = driver;
     start(driver, web(count).fill('billing'));
-    // The driver's clock advances with every entry, but the ports were taken at once.
+    // The driver's clock advances with every entry. Reset it, because the ports were all reused at
+    // the same moment.
     driver.time = time;
     expire(driver, session, 'listed');
     lead(driver).pass(3 * TICK_MS);

@@ -1,4 +1,7 @@
-/** The suspect rule (guarantees M1 to M5) on one real member, in virtual time. */
+/**
+ * Tests when timed-out instances are still served as suspects (guarantees M1 to M5), on one real
+ * member in virtual time.
+ */
 import { describe, expect, it } from 'vitest';
 import { applySpecDefaults } from '../../../src/catalog/spec.js';
 import { decodeInstance, encodeInstance, servicePath } from '../../../src/codec/instance.js';
@@ -16,7 +19,7 @@ import { Solo, type TestClient } from './support.js';
 const TIMEOUT_MS = 2_000;
 const STEP_MS = 50;
 const STEPS_PER_HEARTBEAT = 12;
-/** Until a session has expired and the leader has acted on it. */
+/** Time needed for a session to expire and for the leader to act on the expiry. */
 const SETTLE_MS = TIMEOUT_MS + 600;
 const NEW = { tags: { version: '8' } };
 
@@ -36,7 +39,9 @@ class Fleet {
   #step = 0;
   #sessions = 0;
 
-  /** Registers one instance for each character of `ids`, by default at a port that follows from it. */
+  /**
+   * Registers one instance for each character of `ids`. The port defaults to the character's code.
+   */
   start(service: string, ids: string, options: StartOptions = {}): Server[] {
     const { namespace, graceMs = 0, ...fields } = options;
     return [...ids].map((id) => {

@@ -1,4 +1,7 @@
-/** Who is told where the members are: a stream of the SDK, once and when that changes, unless it is a stranger's. */
+/**
+ * Tests which clients receive the members' addresses: an SDK stream gets them once and on every
+ * change, unless its client is unauthorized.
+ */
 import { expect, test } from 'vitest';
 import type { Rule } from '../../../src/model/access.js';
 import { Solo, type TestClient } from './support.js';

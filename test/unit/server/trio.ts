@@ -1,4 +1,7 @@
-/** Three members in one process, in virtual time: the real cores, and links between them that can be cut. */
+/**
+ * A three-member cluster for tests, in one process and in virtual time: the real cores, connected
+ * by links that can be partitioned.
+ */
 
 import { asMemberId, type MemberId, NO_INDEX, NO_TERM } from '../../../src/model/ids.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
@@ -20,9 +23,12 @@ export class Trio {
   nowMs = 1_000;
   readonly ended: string[] = [];
   readonly cores: readonly Core[];
-  /** Members that nobody hears and that hear nobody; their clients still reach them. */
+  /**
+   * Members that can neither send to nor receive from their peers. Their clients can still reach
+   * them.
+   */
   readonly cut = new Set<MemberId>();
-  /** Members that are heard, and hear nobody. */
+  /** Members that can send to their peers but receive nothing (an asymmetric partition). */
   readonly deaf = new Set<MemberId>();
   #mail: { readonly from: MemberId; readonly to: MemberId; readonly messages: PeerMessage[] }[] =
     [];
@@ -58,7 +64,7 @@ export class Trio {
     }
   }
 
-  /** Until nothing is under way. */
+  /** Runs all members and delivers their messages until nothing is in flight. */
   turn(): void {
     for (let i = 0; i < 30; i++) {
       for (const core of this.cores) {
@@ -69,7 +75,7 @@ export class Trio {
     }
   }
 
-  /** What has been sent arrives. */
+  /** Delivers all in-flight peer messages that are not blocked by a partition. */
   deliver(): void {
     const mail = this.#mail;
     this.#mail = [];
@@ -81,7 +87,7 @@ export class Trio {
     return !this.cut.has(from) && !this.cut.has(to) && !this.deaf.has(to);
   }
 
-  /** A turn of one member, without what it has for its clients. */
+  /** Runs one event-loop iteration of one member, without responding to its clients. */
   settle(core: Core): Effects {
     const from = this.idOf(core);
     const effects = settled(core);

@@ -1,4 +1,4 @@
-/** Goal: whoever asks for an upgrade is answered by what became of his own. */
+/** Tests that each cluster upgrade request receives the result of its own log entry. */
 import { expect, test } from 'vitest';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { asMemberId, asRevision } from '../../../src/model/ids.js';

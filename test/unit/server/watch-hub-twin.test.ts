@@ -1,4 +1,7 @@
-/** The watch hub against a slow twin: whatever happens in whatever order, nothing is missed or told twice. */
+/**
+ * Model-based test of the watch hub: for any sequence of operations, no event is missed or
+ * delivered twice.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/model/command.js';
@@ -12,7 +15,7 @@ import { type EventsDelivery, Setting } from './watch-setting.js';
 const PATHS = ['/a', '/a/b', '/a/c', '/d'];
 const SCOPES: readonly WatchScope[] = ['node', 'children', 'subtree'];
 
-/** What a client that believes every delivery knows. */
+/** Reference model of a client: the state that it builds by applying every delivery. */
 class Belief {
   nodes = new Map<string, number>();
   revision = 0;

@@ -198,7 +198,7 @@ describe('a state that was replaced', () => {
     other.do(create('/x'), create('/y'), create('/a'), create('/a/new'));
     const loader = Tree.load(rev(4));
     const { puts } = other.driver.tree.takeDirty().next(100)!;
-    // In the order of their keys, as a disk gives them.
+    // Sort the rows by key, which is the order in which they are read from disk.
     loader.add([...puts].sort((a, b) => Buffer.compare(a.key, b.key)));
     setting.driver.tree = loader.finish()!;
     setting.hub.replaceTree(setting.driver.tree);
@@ -209,7 +209,7 @@ describe('a state that was replaced', () => {
   });
 });
 
-// ---- Snapshots of many pages ----
+// ---- Multi-page snapshots ----
 
 describe('a large snapshot', () => {
   const count = 3_500;
@@ -222,7 +222,10 @@ describe('a large snapshot', () => {
     return { setting, reader: setting.reader('/a', scope, 'snapshot') };
   }
 
-  /** What a client puts together, up to the first complete part, and after it. */
+  /**
+   * Builds the state that a client assembles from the snapshot pages and the events during and
+   * after them.
+   */
   function putTogether(deliveries: readonly Delivery[]) {
     let nodes = new Map<string, number>();
     let isComplete = false;

@@ -1,6 +1,7 @@
 /**
- * The promises about watches that concern a whole connection (contract W3–W5, W7, W9, W10): one order of
- * revisions, nothing lost silently, nothing held for who does not read.
+ * Tests the watch guarantees that apply to a whole connection (contract W3–W5, W7, W9, W10):
+ * revisions arrive in one order, no event is lost silently, and nothing is buffered for a client
+ * that does not read.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -11,7 +12,10 @@ import { bytes, create, remove, set } from '../../support/state/driver.js';
 import { Solo, shortly } from './support.js';
 import { Setting } from './watch-setting.js';
 
-/** Of what a client was handed: the revisions that its events and snapshots are of, in order. */
+/**
+ * Returns the revisions of the event batches and snapshots that a client received, in delivery
+ * order.
+ */
 function revisionsOf(deliveries: readonly Delivery[]): number[] {
   return deliveries.flatMap((delivery) => {
     if (delivery.type === 'events') return [delivery.batch.revision as number];
@@ -124,7 +128,10 @@ describe('the watches of one connection, whatever is changed, blocked and draine
   });
 });
 
-/** The revision of a node's latest change, as a client knows it that believes what it was told. */
+/**
+ * Returns the revision of a node's latest change, according to the deliveries that a client
+ * received.
+ */
 function lastKnown(deliveries: readonly Delivery[], watch: number, path: string): number {
   let known = 0;
   for (const one of deliveries) {
@@ -205,7 +212,7 @@ describe('what history has dropped', () => {
     reader.drain();
     reader.flush();
     const told = reader.client.deliveries.filter(({ type }) => type !== 'bookmark').map(shortly);
-    // The first was pushed before the connection was known to be full.
+    // The first event was pushed before the hub noticed that the send buffer was full.
     expect(told.at(-1)).toBe('marked complete [/a/1 /a/2 /a/3]');
     expect(told.filter((text) => text.startsWith('marked'))).toHaveLength(1);
     expect(told.filter((text) => text.startsWith('created /b'))).toHaveLength(4);

@@ -1,4 +1,7 @@
-/** A watch hub over a real tree, and connections that can be full: what they are told, turn by turn. */
+/**
+ * Test fixture: a watch hub on a real tree, with connections whose send buffers can be filled. It
+ * records what each connection receives in each event-loop iteration.
+ */
 
 import type { CommandBody } from '../../../src/model/command.js';
 import type { TreeEvent } from '../../../src/model/event.js';
@@ -38,7 +41,10 @@ class Reader {
     });
   }
 
-  /** As at the end of a turn. */
+  /**
+   * Catches up lagging watches and flushes the connection, as a member does at the end of an
+   * event-loop iteration.
+   */
   flush(): void {
     if (this.connection.laggingCount > 0 && !this.connection.isBlocked)
       this.#hub.catchUp(this.connection);

@@ -1,6 +1,7 @@
 /**
- * Goal: a client that was told of the first members only is served when none of those is there any more, though it never had
- * to connect anew before. Method: whole members in virtual time; others join, and an operator removes the first ones.
+ * Tests that a client configured only with the initial members is still served after all of them
+ * are replaced, even though it never had to reconnect before. Runs complete members in virtual
+ * time: new members join, then an operator removes the initial ones.
  */
 import { expect, test } from 'vitest';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
@@ -19,7 +20,7 @@ const CALM = {
   linksDiffer: false,
 };
 
-/** Its process ends as soon as it hears of it. */
+/** Removes a member from the cluster. Its process exits as soon as it learns of the removal. */
 async function remove(sim: SimMember, cluster: Cluster): Promise<void> {
   const request = {
     action: 'remove',

@@ -1,11 +1,14 @@
 /**
- * Goal: a leader that leaves hands over to a follower that is awake. Method: a whole cluster in virtual time, in
- * which the one or the other follower stands still.
+ * Tests that a departing leader transfers leadership to a responsive follower. Runs a complete
+ * cluster in virtual time and pauses each of the two followers in turn.
  */
 import { expect, test } from 'vitest';
 import { DamagedCluster } from '../../sim/damage.js';
 
-/** Far less than what it costs to hand over to nobody and wait for an election. */
+/**
+ * Time allowed for the transfer. It is far less than a failed transfer followed by an election
+ * would take.
+ */
 const HANDED_OVER_WITHIN_MS = 200;
 
 test('a leader that leaves hands over to the follower that does not hang', async () => {

@@ -1,6 +1,7 @@
 /**
- * Goal: what a member did in the event that it died of is seen, as what it did before. Method: a cluster in virtual
- * time whose leader dies while it answers, so that after the event there is no member to look at.
+ * Tests that the simulator observes what a member did in the very event in which it crashed. Runs a
+ * cluster in virtual time and kills the leader while it responds, so that the member can no longer
+ * be inspected after the event.
  */
 import { expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';

@@ -1,6 +1,7 @@
 /**
- * Goal: a change of the members that goes wrong halfway costs nothing: it is done or it is not, everywhere alike.
- * Method: rows of the fault table in virtual time, each at the moment that matters.
+ * Tests that a membership change that fails halfway does no harm: it takes effect on all members or
+ * on none. Runs rows of the fault table in virtual time, injecting each fault at the critical
+ * moment.
  */
 import { expect, test } from 'vitest';
 import type { MembershipRequest, MembershipResponse } from '../../../src/model/membership.js';
@@ -71,7 +72,7 @@ test('H2: of two that believe to lead, only the one with a majority changes the 
   const done = ask(leads()!, act('remove', old.name));
   await cluster.until('it is answered', () => done.told !== undefined);
   expect(done.told!.code).toBeUndefined();
-  // What came of the other, nobody can say yet; that it was done, least of all.
+  // The outcome of the old leader's request is still unknown. It must not be reported as a success.
   expect(inVain.told === undefined || inVain.told.code !== undefined).toBe(true);
   for (const { id } of [one, other]) {
     network.heal(old.id, id);
@@ -83,7 +84,10 @@ test('H2: of two that believe to lead, only the one with a majority changes the 
   expect([cluster.problems, world.nowMs() > WAIT_MS]).toEqual([[], true]);
 });
 
-/** From before anybody has heard of the change until all have it on disk. */
+/**
+ * Delays after the request at which the leader crashes. They range from before any follower has
+ * received the change to after all members have it on disk.
+ */
 const MOMENTS_MS = [0, 1, 2, 3, 5, 8];
 
 test.each(MOMENTS_MS)(
@@ -101,7 +105,7 @@ test.each(MOMENTS_MS)(
     await cluster.until('somebody leads', () => cluster.leader?.member?.core.raft.isReady === true);
     await cluster.pass(WAIT_MS);
     expect(new Set(staying.map(votersAt)).size).toBe(1);
-    // Asked again it is done, if it was not.
+    // Repeating the request completes the removal if the first attempt did not.
     const again = await answerOf(cluster, act('remove', gone.name));
     expect([undefined, 'INVALID_ARGUMENT']).toContain(again.code);
     await cluster.until('it hears of it', () => gone.failure !== undefined);

@@ -1,6 +1,7 @@
 /**
- * Goal: a member whose disk was put back from an old copy may have voted and acknowledged what it no longer knows:
- * it takes part only when it has fetched that again. Method: copies of disks in virtual time, put back later.
+ * Tests members whose disk was restored from an old copy. Such a member may have lost votes and
+ * acknowledged entries, so it may participate only after it has fetched the state again. Copies
+ * disks in virtual time and restores them later.
  */
 import { expect, test } from 'vitest';
 import { copyDisk, DamagedCluster, type DiskCopy, putBack } from '../../sim/damage.js';

@@ -1,7 +1,7 @@
 /**
- * Goal: clients of the SDK go over to a cluster that takes the place of theirs, in virtual time, whatever the order in
- * which its members come. Method: every member dies, and starts again without its disk and under another cluster's id,
- * while one client follows the roll, and others are on it.
+ * Tests that SDK clients switch to a new cluster that replaces theirs, in whatever order its
+ * members start. In virtual time, every member crashes and restarts with an empty disk and a new
+ * cluster ID, while one client watches a service and two others are registered in it.
  */
 import { expect, test } from 'vitest';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
@@ -52,7 +52,7 @@ test.each([21, 22, 23, 24])('with seed %i', async (seed) => {
   }
   await pass(20_000);
   expect(seen.at(-1)).toBe('LIVE other stays');
-  // What was known of the former never passes for the roll of the other.
+  // Instances known from the old cluster must never appear in the new cluster's instance list.
   expect(
     seen.filter((each) => /^(LIVE|CONFIRMED_EMPTY) other/.test(each) && each.includes('leaves')),
   ).toEqual([]);

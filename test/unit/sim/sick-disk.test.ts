@@ -1,13 +1,17 @@
 /**
- * Goal: a leader whose disk stalls gives up the lead, the others serve on, and it does not stand again before its
- * disk has been well for a while; what is not the disk's fault costs nobody the lead. Method: whole
- * clusters in virtual time, with syncs that do not end.
+ * Tests that a leader whose disk stalls gives up leadership, that the other members keep serving,
+ * and that it does not campaign again until its disk has been healthy for a while. Delays that are
+ * not a disk stall must not cause a step-down. Runs complete clusters in virtual time with fsyncs
+ * that hang.
  */
 import { expect, test } from 'vitest';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 
-/** From the stall to another leader: twice the shortest election timeout, and what a handover takes. */
+/**
+ * Maximum time from the stall until a new leader exists: twice the minimum election timeout, plus
+ * the time for a leadership transfer.
+ */
 const GIVEN_UP_WITHIN_MS = 1_300;
 const WELL_AFTER_MS = 2_000;
 
@@ -38,7 +42,8 @@ test('a leader whose disk stalls hands over, and does not stand before it is wel
   expect(diskOf(leader)).toBe('stalled');
   await serves(cluster, cluster.leader!);
 
-  // The one that leads now goes: of the two that are left, only one may stand.
+  // Kill the new leader. Of the two remaining members, only the one with a healthy disk may
+  // campaign.
   const [fit] = others(cluster, leader).filter((one) => one !== cluster.leader) as [SimMember];
   await cluster.until('the stall is over', () => cluster.world.nowMs() > stalledAtMs + 8_100);
   cluster.leader!.stop('kill');

@@ -1,4 +1,7 @@
-/** Whole clusters in virtual time, from fixed seeds. A failure prints the command that repeats it. */
+/**
+ * Simulates complete clusters in virtual time from fixed seeds. A failure prints the command that
+ * reproduces it.
+ */
 import { range, testDeterminism, testSeeds } from '../../sim/range.js';
 import { FIXED_SEED } from '../../tiers.mjs';
 

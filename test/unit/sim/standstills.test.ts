@@ -1,6 +1,7 @@
 /**
- * Goal: no client hangs while others write, however late everything comes. Method: a cluster in virtual time that loses
- * a member while all processes stand still by turns, and clients whose calls end about when their answers come.
+ * Tests that no client starves while others write, however long the delays are. Runs a cluster in
+ * virtual time that loses a member while all processes are paused in turn, with client deadlines
+ * that expire at about the time the responses arrive.
  */
 import { expect, test } from 'vitest';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';

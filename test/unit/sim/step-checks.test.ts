@@ -1,6 +1,6 @@
 /**
- * Goal: the checks that look inside a cluster can fail. Method: each is shown a situation that must not be, beside the
- * nearest one that may, and its words are read.
+ * Tests that the simulator's invariant checks can fail. Each check is given a forbidden state and
+ * the closest allowed one, and the test verifies its violation message.
  */
 import { describe, expect, it } from 'vitest';
 import { asIndex, asSessionId, asTerm } from '../../../src/model/ids.js';

@@ -1,6 +1,7 @@
 /**
- * Goal: the truth that histories are judged by is what the committed log comes to, and notices a state machine that
- * breaks its own rules. Method: a log made by hand.
+ * Tests the ground truth against which client histories are checked: it is the result of applying
+ * the committed log, and it detects a state machine that violates its own invariants. Uses a
+ * hand-written log.
  */
 import { describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
@@ -49,7 +50,7 @@ describe('the truth', () => {
     truth.add(entry(3, encodeEntry({ kind: 'closeSession' }, { ...asking, seq: 2 })));
     expect(problems.join()).toBe('');
     expect([...truth.ended]).toEqual([[1, 3]]);
-    // A state machine that forgets a node of the session that it ends.
+    // Simulate a state machine that fails to delete an ephemeral node when its session ends.
     const forgetful = new TruthLog((text) => problems.push(text));
     const apply = forgetful.tree.apply.bind(forgetful.tree);
     forgetful.tree.apply = (command, context) => {

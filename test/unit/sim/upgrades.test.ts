@@ -1,7 +1,8 @@
 /**
- * Goal: the cluster version of a cluster that runs rises when its operator says so and every member knows the next, and
- * until then each member goes back to the build that it had. Method: clusters in virtual time whose members know versions
- * of their own: this build's, and the one after it.
+ * Tests that the version of a running cluster rises only when the operator requests it and every
+ * member supports the next version. Until then, each member can be rolled back to its previous
+ * build. Runs clusters in virtual time whose members support either this build's version or the
+ * next.
  */
 import { expect, test } from 'vitest';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
@@ -24,7 +25,7 @@ async function exchange(cluster: DamagedCluster, sim: SimMember, known: number):
   await cluster.until('it is back', () => cluster.leader !== undefined && sim.isUp);
   await cluster.write(20);
   await cluster.untilEqual();
-  // Long enough for whoever would raise the version.
+  // Wait long enough for the leader to raise the version, if it were going to.
   await cluster.pass(1_200);
 }
 
@@ -85,7 +86,7 @@ test('where the operator wants no more questions it rises with the last upgrade,
   expect(versions(cluster)).toEqual([NOW, NOW, NOW]);
   await exchange(cluster, three, NEXT);
   expect(versions(cluster)).toEqual([NEXT, NEXT, NEXT]);
-  // The last word counts.
+  // The most recent request wins, so this manual upgrade turns automatic upgrades off again.
   expect((await askUpgrade(cluster)).text).toContain('`rollcall upgrade`');
   for (const sim of cluster.members) await exchange(cluster, sim, NEXT + 1);
   expect(versions(cluster)).toEqual([NEXT, NEXT, NEXT]);

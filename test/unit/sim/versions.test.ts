@@ -1,7 +1,7 @@
 /**
- * Goal: members of two builds live in one cluster until all are upgraded, and one that is too old for what the
- * others write stops before it misreads anything, and loses nothing. Method: clusters in virtual time whose
- * members know cluster versions of their own.
+ * Tests that members of two builds coexist in one cluster until all are upgraded, and that a member
+ * too old for what the others write stops before it misreads anything, without losing data. Runs
+ * clusters in virtual time whose members support different cluster versions.
  */
 import { expect, test } from 'vitest';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
@@ -10,11 +10,11 @@ import type { SimMember } from '../../sim/sim-member.js';
 import { askUpgrade } from '../../sim/upgrading.js';
 import { redact } from '../../support/redact.js';
 
-/** This build's, and the one after it. */
+/** The cluster version that this build supports, and the next one. */
 const [NOW, NEXT] = [MAX_SUPPORTED_VERSION, MAX_SUPPORTED_VERSION + 1];
 const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
 
-/** Three members, the last of which is of the older build, and an operator who wants no questions. */
+/** Starts three members, the last of which runs the older build, and enables automatic upgrades. */
 async function mixed(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
   const cluster = new DamagedCluster(7, { ...tuning, maxSupportedVersion: NOW });
   const [one, two, old] = cluster.members as [SimMember, SimMember, SimMember];
@@ -35,7 +35,10 @@ function restart(sim: SimMember, maxSupportedVersion: number): void {
 const versions = ({ members }: DamagedCluster) =>
   members.map(({ member }) => member?.core.tree.version);
 
-/** Of the build of tomorrow, until the others write what only that can read; then down, and back with the old build. */
+/**
+ * Upgrades the old member just long enough to report the new version, then stops it. The others
+ * raise the cluster version and write entries that the old build cannot read.
+ */
 async function left(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
   const [cluster, old] = await mixed(tuning);
   restart(old, NEXT);
@@ -68,7 +71,10 @@ async function untilRefused(cluster: DamagedCluster, old: SimMember): Promise<st
   return message;
 }
 
-/** The others decide without it; as the newer build it has everything. */
+/**
+ * Asserts that the others commit writes without the stopped member, and that it catches up
+ * completely once it runs the newer build.
+ */
 async function carriesOn(cluster: DamagedCluster, old: SimMember): Promise<void> {
   await cluster.write(20);
   expect(await cluster.change(cluster.leader!)).toMatchObject({ type: 'outcome' });

@@ -1,4 +1,7 @@
-/** Access lists: who may do what, by which identity, and what setting a list makes of it. */
+/**
+ * Tests ACLs: which operations each permission allows, which identities an entry matches, and how
+ * setting an ACL behaves.
+ */
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/model/command.js';
 import type { Revision } from '../../../src/model/ids.js';
@@ -18,7 +21,7 @@ import {
 const ANN = 'digest:ann:hash';
 const ann = (permissions: number): AclEntry => ({ scheme: 'digest', id: 'ann:hash', permissions });
 
-/** Ann has just these permissions on the node; its parent is open. */
+/** Creates a node /p on which Ann has exactly these permissions. Its parent is open to everyone. */
 function withPermissions(permissions: number): Driver {
   const driver = new Driver();
   driver.execute(create('/p'));
@@ -212,7 +215,7 @@ describe('setting a list', () => {
     driver.execute(create('/b'));
     const nobody = driver.execute(setAcl('/b', [auth]), { identities: ['ip:10.0.0.1'] });
     expect(nobody).toMatchObject({ code: 'INVALID_ARGUMENT' });
-    // Before anything is said of the place, as in ZooKeeper.
+    // As in ZooKeeper, the ACL is validated before the path is looked up.
     for (const body of [create('/c', { acl: [auth] }), create('/none/c', { acl: [auth] })])
       expect(driver.executeForCode(body)).toBe('INVALID_ARGUMENT');
   });
@@ -226,7 +229,7 @@ describe('setting a list', () => {
 });
 
 describe('the roll under access lists', () => {
-  /** Nobody but Ann may change the service or the instance in it. */
+  /** Registers an instance and sets ACLs so that only Ann may change it or its service. */
   function withInstance() {
     const driver = new Driver();
     const holder = driver.open({ secret: 1 });

@@ -1,4 +1,7 @@
-/** Goal: nobody wipes the traces of others, or those of an act that matters, by doing something harmless very often. */
+/**
+ * Tests that an actor cannot evict other actors' audit entries, or security-relevant entries, by
+ * repeating a harmless action many times.
+ */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { AuditRow } from '../../../src/codec/row.js';
@@ -42,7 +45,7 @@ it('keeps what others did, and who changed access, while somebody drains and und
   log.act('bob as token:web', 'access', 5);
   log.act('ann as cert:ann', 'memberRemove', 3);
   log.act('ann as cert:ann', 'drain', 40);
-  // He may call himself anything.
+  // The actor can choose any display name, so eviction must go by its token.
   for (let i = 0; i < 12_000; i++) log.act(`name ${i} as token:web`, i % 2 ? 'drain' : 'undrain');
   expect(log.log.size).toBe(AUDIT_ENTRIES_MAX);
   expect(log.countOf('bob as token:web', 'access')).toBe(5);

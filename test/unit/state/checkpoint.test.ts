@@ -1,6 +1,7 @@
 /**
- * A checkpoint holds the state of its revision, whatever is applied while it is encoded, and a tree loaded
- * from it cannot be told from one that applied everything.
+ * Tests that a checkpoint contains exactly the state at its revision, even if entries are applied
+ * while it is being encoded, and that a tree loaded from it is indistinguishable from one that
+ * applied every entry.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -26,7 +27,9 @@ import {
 } from '../../support/state/driver.js';
 import { anyWideScript, type Step } from './scripts.js';
 
-/** A store of rows: applies slices, hands everything out in key order. */
+/**
+ * In-memory row store for tests. It applies checkpoint slices and returns all rows in key order.
+ */
 class Store {
   readonly #rows = new Map<string, Row>();
   deleted = 0;
@@ -63,10 +66,14 @@ class Store {
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 const everything = { limit: 1e6, bytesMax: 1e9 };
-/** What each member says of them: access lists have numbers of its own, and are shown as they are. */
+/**
+ * Applies the steps and returns results that can be compared across trees. ACL ids are local to
+ * each tree, so they are replaced with the ACLs themselves.
+ */
 const run = (driver: Driver, steps: readonly Step[]) =>
   steps.map(({ body, asking }) => {
-    // Who left is told with records of nodes, which say where each tree keeps them.
+    // Departed instances carry node records with tree-specific storage offsets, so only their paths
+    // are compared.
     const { events, departures = [], ...result } = driver.apply(body, asking);
     const shown = events.map((event) => {
       const { aclId, ...rest } = eventWith(event);

@@ -1,4 +1,4 @@
-/** The ordered list of children against a plain sorted array. */
+/** Compares the ordered child list with a plain sorted array as the reference model. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NameList } from '../../../src/model/node.js';

@@ -1,4 +1,7 @@
-/** Claims on the roll: who may have an id, who keeps it, and what an operator may say. */
+/**
+ * Tests instance id claims in the catalog: which session may claim an id, which one keeps it, and
+ * the effect of operator overrides.
+ */
 import { describe, expect, it } from 'vitest';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import type { Register, SetOverride } from '../../../src/model/command.js';

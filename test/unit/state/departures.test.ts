@@ -1,4 +1,7 @@
-/** Why an instance vanished: every way of leaving is remembered, for as long as there is room. */
+/**
+ * Tests departure records: every way in which an instance can leave is recorded with its reason, up
+ * to the retention limits.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Departure } from '../../../src/model/audit-records.js';
 import type { CommandBody } from '../../../src/model/command.js';

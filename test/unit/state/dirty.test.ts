@@ -1,4 +1,4 @@
-/** Rows that a checkpoint has taken are nobody's to hold. */
+/** Tests that the dirty tracker keeps no reference to rows once a checkpoint has taken them. */
 import { expect, it } from 'vitest';
 import { asRevision } from '../../../src/model/ids.js';
 import { DirtyTracker } from '../../../src/state/dirty-tracking.js';
@@ -10,7 +10,7 @@ function drain(tracker: DirtyTracker): void {
   while (rows.next(100) !== undefined);
 }
 
-/** In a function of its own, so that no register keeps the row. */
+/** Creates and removes a row in a separate function, so that no V8 register keeps the row alive. */
 function comeAndGo(tracker: DirtyTracker): WeakRef<QuotaRecord> {
   const row = new QuotaRecord('q/gone', {
     table: 'quota',
@@ -27,7 +27,7 @@ function comeAndGo(tracker: DirtyTracker): WeakRef<QuotaRecord> {
 it('a removed row is let go of with the checkpoint that says so, not with the next', async () => {
   const tracker = new DirtyTracker();
   const gone = comeAndGo(tracker);
-  // What a WeakRef was made for lives until the end of the turn.
+  // The target of a new WeakRef stays alive until the current event-loop iteration ends.
   await new Promise((resolve) => setImmediate(resolve));
   collectGarbage();
   expect(gone.deref()).toBeUndefined();

@@ -1,4 +1,7 @@
-/** The recent past: complete above its floor, bounded, and never silently short (contract 7). */
+/**
+ * Tests the event history: it is complete above the compact revision, bounded in size, and never
+ * omits events silently (contract 7).
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { TreeEvent } from '../../../src/model/event.js';

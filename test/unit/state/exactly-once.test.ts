@@ -1,4 +1,7 @@
-/** Order and exactly-once: by origin for what members forward, by session for what clients repeat. */
+/**
+ * Tests ordering and exactly-once application: by origin number for requests that members forward,
+ * and by session sequence number for requests that clients retry.
+ */
 import { describe, expect, it } from 'vitest';
 import { asRevision, asTerm } from '../../../src/model/ids.js';
 import {

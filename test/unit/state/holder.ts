@@ -1,4 +1,4 @@
-/** Somebody who has a row, and nothing else. */
+/** Minimal `RowHolder` for row store tests: it references a row and has no other state. */
 import { NO_SLAB, type RowOwner } from '../../../src/state/row-store.js';
 
 export class Holder implements RowOwner {
@@ -12,5 +12,5 @@ export class Holder implements RowOwner {
   }
 }
 
-/** What stands in front of the data; the store does not look into it. */
+/** Header bytes that precede a row's data. The row store treats them as opaque. */
 export const HEAD = new Uint8Array(40).fill(0xee);

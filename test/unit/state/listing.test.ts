@@ -1,4 +1,7 @@
-/** Pages are bounded, complete and in order, even when the place where one ended is gone. */
+/**
+ * Tests paginated listings: pages are bounded, complete and ordered, even when the node at which
+ * the previous page ended has been deleted.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { SUBTREE_WALK_NODES_MAX } from '../../../src/model/limits.js';

@@ -1,9 +1,11 @@
-/** Create, set and delete: ZooKeeper's model, one row for each rule. */
+/**
+ * Tests create, set and delete according to ZooKeeper's data model, with one table row per rule.
+ */
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/model/command.js';
 import { bytes, create, Driver, remove, set } from '../../support/state/driver.js';
 
-/** A small tree: /a (with /a/b), /e (ephemeral of the session), /empty. */
+/** Creates a small tree: /a with the child /a/b, the ephemeral node /e, and /empty. */
 function planted() {
   const driver = new Driver();
   const session = driver.open();

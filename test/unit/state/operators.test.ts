@@ -1,4 +1,7 @@
-/** What operators do: revoking, settings, overrides that end; and that it can be read back who did it. */
+/**
+ * Tests operator actions (revoking sessions, service settings, expiring overrides) and the audit
+ * log that records who performed them.
+ */
 import { describe, expect, it } from 'vitest';
 import { encodeSettings } from '../../../src/codec/settings.js';
 import type { SetOverride, SetSettings } from '../../../src/model/command.js';

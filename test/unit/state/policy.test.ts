@@ -1,4 +1,7 @@
-/** Roles: what they let somebody do, that they say nothing of what is there, and that nobody is locked out for ever. */
+/**
+ * Tests RBAC roles: what they permit, that a denial does not reveal whether a node exists, and that
+ * the last admin cannot be locked out.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../src/model/access.js';
 import type { CommandBody } from '../../../src/model/command.js';
@@ -174,7 +177,10 @@ describe('whoever may register', () => {
   const container = (path: string) => create(path, { nodeKind: 'container' });
   const acl = [{ scheme: 'digest', id: 'nobody:x', permissions: 31 }];
 
-  /** With that grant alone, and a session of his own. */
+  /**
+   * Creates a cluster in which `cert:me` has only the grant `register web-*`, with one session for
+   * that client and one for another.
+   */
   function registrant(): {
     readonly driver: RbacDriver;
     readonly own: number;
@@ -366,7 +372,8 @@ it('whoever may register takes off what is his, and neither that of another nor 
   claim('mine', own);
   claim('theirs', others);
   claim('static', own, true);
-  // What the number of a claim is, everybody reads who may read the roll.
+  // Any client that may read the catalog can read an instance's incarnation, so knowing it proves
+  // nothing.
   const numberOf = (id: string) => driver.tree.get(`/services/web/${id}`)!.stat.incarnation;
   const { data } = register('web', 'theirs');
   const update = { kind: 'updateInstance', service: 'web', id: 'theirs', data } as const;

@@ -1,4 +1,7 @@
-/** Quotas: what they refuse, what they never refuse, and that their counts are those of a walk. */
+/**
+ * Tests quotas: which writes they reject, which they never reject, and that their usage counts
+ * match a walk of the subtree.
+ */
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/model/command.js';
 import { OVERRIDES_MAX, QUOTAS_MAX } from '../../../src/model/limits.js';
@@ -16,7 +19,7 @@ import {
 const usage = (driver: Driver, path: string) =>
   driver.tree.quotas().find((quota) => quota.path === path);
 
-/** Three nodes and five bytes stand under /q already. */
+/** Sets a quota on /q, whose subtree already contains three nodes and five bytes. */
 function withQuota(limits: { nodes?: number; bytes?: number }): Driver {
   const driver = new Driver();
   driver.execute(create('/q', { data: bytes('12') }));

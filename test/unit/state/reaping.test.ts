@@ -1,4 +1,4 @@
-/** Nodes that go by themselves, and subtrees that go at once. */
+/** Tests reaping of empty containers and TTL nodes, recursive deletes, and transaction guards. */
 import { describe, expect, it } from 'vitest';
 import type { CommandBody, Guard } from '../../../src/model/command.js';
 import type { Reapable } from '../../../src/state/state-machine.js';

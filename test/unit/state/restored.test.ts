@@ -1,6 +1,7 @@
 /**
- * Goal: after a restore nobody holds what he held before, and yet callers find everybody: servers claim their places
- * again, and who does not come back leaves as restored.
+ * Tests the state after a restore from backup: no client keeps its session or locks, but callers
+ * still find all instances. Servers reclaim their registrations, and an instance that does not come
+ * back departs with the reason "restored".
  */
 import { expect, test } from 'vitest';
 import { decodeInstance } from '../../../src/codec/instance.js';

@@ -1,4 +1,6 @@
-/** What the leader takes from whoever has lost the right to it. */
+/**
+ * Tests what the leader removes when a rule change takes away a client's permission to register.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../src/model/access.js';
 import { mentioning } from '../../support/errors.js';
@@ -11,7 +13,7 @@ import {
 } from '../../support/state/guarded.js';
 
 describe('a change of rules', () => {
-  /** A server of its own session, with a role that allows nothing else. */
+  /** Registers an instance in its own session, as an identity whose role allows nothing else. */
   function registered(as = 'cert:web') {
     const role: Rule = { kind: 'role', grants: ['register web'] };
     const driver = createEnforcingDriver({

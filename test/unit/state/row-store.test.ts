@@ -1,4 +1,7 @@
-/** Values side by side in slabs: each keeps its bytes, and the dead do not pin the memory of the living. */
+/**
+ * Tests the row store, which packs values into slabs: each value keeps its bytes, and deleted rows
+ * do not cause mostly empty slabs to be retained.
+ */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { bytesInSlab, RowStore, readRowData, type Slab } from '../../../src/state/row-store.js';
@@ -12,7 +15,10 @@ function filled(length: number, seed: number): Uint8Array {
 
 const isSame = (a: Uint8Array, b: Uint8Array) => Buffer.compare(a, b) === 0;
 
-/** Memory that the holders keep reachable, and what of it they need. */
+/**
+ * Returns the bytes of the slabs that the row holders keep reachable, and the bytes that their rows
+ * actually need.
+ */
 function reachable(holders: Iterable<Holder>): { held: number; needed: number } {
   const slabs = new Set<Slab>();
   let needed = 0;

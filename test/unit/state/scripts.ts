@@ -1,4 +1,7 @@
-/** Random histories in a world small enough that commands meet: few paths, few sessions, few ids. */
+/**
+ * fast-check generators of random command sequences. They use few paths, sessions and ids, so that
+ * the commands often interact.
+ */
 import fc from 'fast-check';
 import type {
   AdvanceCounters,
@@ -40,12 +43,17 @@ const path = fc.constantFrom(
 );
 const version = fc.constantFrom(-1, -1, -1, 0, 1);
 const data = fc.constantFrom('', 'x', 'longer than the other one');
-/** Ids are revisions of opens, which stand near the start. */
+/**
+ * A session id is the revision that opened the session, and sessions are opened early in a script.
+ */
 const session = fc.integer({ min: 0, max: 6 });
 const epoch = fc.constantFrom(1, 1, 1, 1, 2, 2, 3);
 const smallRevision = fc.integer({ min: 1, max: 60 }).map(asRevision);
 
-/** Nobody may do all of it but Ann; some of it anyone may. */
+/**
+ * ACLs under which Ann has permissions that other clients lack. Under one of them, anyone may read
+ * and create.
+ */
 const acl: fc.Arbitrary<readonly AclEntry[]> = fc.constantFrom(
   [],
   [{ scheme: 'digest', id: 'ann', permissions: 31 }],
@@ -147,7 +155,10 @@ const catalogCommand: fc.Arbitrary<CommandBody> = fc.oneof(
     ),
 );
 
-/** With numbers that seldom fit: a test may put in those that do. */
+/**
+ * A reap command with random revisions, which rarely match the node. A test may replace them with
+ * matching ones.
+ */
 const reap: fc.Arbitrary<CommandBody> = fc.record({
   kind: fc.constant('reap' as const),
   path,
@@ -156,7 +167,10 @@ const reap: fc.Arbitrary<CommandBody> = fc.record({
   createCount: fc.nat(2),
 });
 
-/** The planted instance times out at revision 8 in some scripts, so updates often match it. */
+/**
+ * In some scripts the initial instance times out at revision 8, so updates often use that revision
+ * to match it.
+ */
 const suspectCommand: fc.Arbitrary<CommandBody> = fc.oneof(
   fc.record({
     kind: fc.constant('updateSuspect' as const),
@@ -260,7 +274,7 @@ const command: fc.Arbitrary<CommandBody> = fc.oneof(
 const identities = fc.constantFrom<readonly string[]>([], ['digest:ann']);
 const asking: fc.Arbitrary<EnvelopeOptions> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ identities }) },
-  // The sessions opened at the start, as they are while nothing happened to them.
+  // The sessions that are opened at the start of the script, with their initial epoch.
   {
     weight: 5,
     arbitrary: fc.record({
@@ -293,7 +307,7 @@ const timeOut = (suspects: 'listed' | 'unlisted'): Step => {
   return { body: { kind: 'expireSession', ...at, cause: 'expiry', suspects }, asking: {} };
 };
 
-/** In half of the scripts, the planted instance is a suspect from the start. */
+/** In half of the scripts, the initial instance is a suspect from the start. */
 const firstTimeout: fc.Arbitrary<readonly Step[]> = fc.oneof(
   fc.constant([]),
   fc.constantFrom(
@@ -303,7 +317,10 @@ const firstTimeout: fc.Arbitrary<readonly Step[]> = fc.oneof(
   ),
 );
 
-/** Starts with opens and a few nodes, so that most of what is spoken of exists. */
+/**
+ * A random script. It first opens sessions and creates a few nodes, so that most of the targets of
+ * its commands exist.
+ */
 export const anyScript: fc.Arbitrary<Step[]> = fc
   .tuple(
     firstTimeout,
@@ -321,7 +338,10 @@ export const anyScript: fc.Arbitrary<Step[]> = fc
     ...steps,
   ]);
 
-/** The same with what the twin does not know: origins that number their requests. */
+/**
+ * Like `anyScript`, but some requests also carry origin numbers, which the reference model does not
+ * implement.
+ */
 export const anyWideScript: fc.Arbitrary<Step[]> = anyScript.chain((steps) =>
   fc.array(fc.boolean(), { minLength: 70, maxLength: 70 }).map((forwarded) => {
     let number = 0;

@@ -1,4 +1,7 @@
-/** The life of a session (contract 5, 6), and what goes with it. */
+/**
+ * Tests the lifecycle of a session (contract 5, 6), and the deletion of its ephemeral nodes when it
+ * ends.
+ */
 import { describe, expect, it } from 'vitest';
 import type { ExpireSession } from '../../../src/model/command.js';
 import { asRevision, asTerm, type SessionId } from '../../../src/model/ids.js';

@@ -1,4 +1,7 @@
-/** Slabs under values that come, change and go: each holds what was put, and counts what stands. */
+/**
+ * Tests slabs while values are added, changed and removed: each value keeps its bytes, and each
+ * slab counts its live bytes correctly.
+ */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { bytesInSlab, RowStore, readRowData, type Slab } from '../../../src/state/row-store.js';

@@ -1,4 +1,4 @@
-/** The state machine's side of suspects: what begins, lists, unlists and ends one. */
+/** Tests suspects in the state machine: which commands create, list, unlist and remove them. */
 import { describe, expect, it } from 'vitest';
 import { decodeInstance, encodeInstance } from '../../../src/codec/instance.js';
 import type { Row } from '../../../src/codec/row.js';

@@ -1,4 +1,7 @@
-/** All or nothing, at one revision, guards first (contract 10). */
+/**
+ * Tests transactions: they are atomic, take effect at one revision, and evaluate their guards first
+ * (contract 10).
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { validateBody } from '../../../src/codec/command.js';

@@ -1,4 +1,4 @@
-/** What the slow obvious tree is made of. */
+/** Types and helpers of the reference model against which the production tree is tested. */
 import type { AdvanceCounters, CommandBody, Guard } from '../../../src/model/command.js';
 import type { AclEntry } from '../../../src/model/node.js';
 
@@ -19,7 +19,7 @@ export interface TwinNode {
   aclVersion: number;
 }
 
-/** As every node begins, at the revision `at`. */
+/** Returns the initial state of a node that is created at the given revision. */
 export function blank(data: string, at: number): TwinNode {
   const revisions = { createRevision: at, modifyRevision: at, childrenRevision: at };
   const counts = { version: 0, createCount: 0, ordinal: 0, sequence: 0, incarnation: 0 };
@@ -46,7 +46,7 @@ export interface TwinSession {
   lastRevision: number;
   acked: number;
   answers: Map<number, string>;
-  /** Nobody speaks for it. */
+  /** True for a placeholder session, to which no client is attached. */
   isKeeper?: boolean;
 }
 
@@ -55,12 +55,15 @@ export interface TwinSuspect extends Pick<TwinNode, 'data' | 'address' | 'acl'> 
   revision: number;
 }
 
-/** Of data kept as text. */
+/** Parses node data as JSON. The reference model stores data as comma-separated byte values. */
 export function jsonOf(data: string): Record<string, unknown> {
   return JSON.parse(Buffer.from(data.split(',').map(Number)).toString());
 }
 
-/** The data of a listed suspect, or with `down` that of an unlisted one whose probe timed out. */
+/**
+ * Returns the data of a listed suspect or, with `down`, of an unlisted suspect whose probe timed
+ * out.
+ */
 export function asSuspect(data: string, how: TwinSuspect['source'] | 'down'): string {
   const mark = how === 'down' ? { state: 'DOWN', timedOut: true } : { suspect: how };
   const json = { ...jsonOf(data), enabled: false, ...mark };
@@ -71,12 +74,12 @@ export function plain(body: CommandBody): unknown {
   return JSON.parse(JSON.stringify(body));
 }
 
-/** Of data kept as text. */
+/** Returns the length in bytes of node data that is stored as comma-separated byte values. */
 export function lengthOf(data: string): number {
   return data === '' ? 0 : data.split(',').length;
 }
 
-/** Whether some quota allows neither these nodes nor these bytes more at the last of them. */
+/** Returns true if adding these nodes and bytes at the given path would exceed any quota. */
 export function isOver(
   nodes: ReadonlyMap<string, TwinNode>,
   quotas: ReadonlyMap<string, { readonly nodes: number; readonly bytes: number }>,

@@ -1,4 +1,7 @@
-/** The tree against its slow obvious twin, over random histories, with every invariant checked on the way. */
+/**
+ * Compares the production tree with a simple reference model over random command sequences,
+ * checking every invariant after each step.
+ */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../src/model/command.js';
@@ -30,7 +33,10 @@ it('answers and holds what the twin does', () => {
   );
 });
 
-/** Reaps as the leader proposes them, most of the time: of what stands there. */
+/**
+ * Fills most reap commands with the node's current revisions and counters, as the leader would
+ * propose them.
+ */
 function fitting(body: CommandBody, driver: Driver): CommandBody {
   const stat = body.kind === 'reap' ? driver.tree.get(body.path)?.stat : undefined;
   if (body.kind !== 'reap' || stat === undefined || body.createCount === 2) return body;

@@ -1,6 +1,7 @@
 /**
- * The slow obvious tree: one map of plain nodes, everything found by looking at all of it, transactions by
- * copying all of it. What it has in common with the real one is only the types.
+ * Reference model of the state machine, written to be obviously correct instead of fast. It keeps
+ * plain nodes in one map, scans the whole map for every lookup, and rolls back a transaction by
+ * restoring a full copy. It shares only types with the production tree.
  */
 import type { CommandBody, Envelope, TransactOperation } from '../../../src/model/command.js';
 import {
@@ -26,7 +27,7 @@ export class Twin {
   overrides = new Map<string, { action: string; who: string; until: number; revision: number }>();
   suspects = new Map<string, TwinSuspect>();
   departures: TwinDeparture[] = [];
-  /** Revision, action and subject. */
+  /** Audit entries as tuples of revision, action and subject. */
   audit: [number, string, string][] = [];
   #revision = 0;
   #ordinal = 0;
@@ -36,7 +37,7 @@ export class Twin {
     this.nodes.set('/', blank('', 0));
   }
 
-  /** The type of the outcome, or the code of the refusal. */
+  /** Applies a command and returns the type of its outcome, or the error code if it is rejected. */
   apply(
     envelope: Pick<Envelope, 'session' | 'epoch' | 'seq' | 'ackedSeq' | 'identities'>,
     body: CommandBody,
@@ -103,7 +104,7 @@ export class Twin {
         const secret = String(body.secretHash);
         for (const known of this.sessions.values()) {
           if (known.secret !== secret) continue;
-          // Whoever asks for other times gets them.
+          // Reopening a session replaces its grace period with the requested one.
           known.graceMs = graceMs;
           return this.#attach(known);
         }
@@ -138,7 +139,7 @@ export class Twin {
         if (body.cause === 'grace' && !known.detached) return 'done';
         const begun = body.suspects === 'none' || known.isKeeper ? [] : this.#timeOut(body.session);
         if (body.suspects === 'listed') this.#keep(begun);
-        // What is left of it.
+        // End the session and delete the nodes that it still owns.
         const end = body.cause === 'grace' ? 'disconnected' : 'expired';
         this.#end(body.session, end);
         for (const [path, suspect] of begun) this.suspects.set(path, suspect);
@@ -184,7 +185,7 @@ export class Twin {
         );
         if (within.length === 0) return 'NO_NODE';
         if (within.some((p) => !this.#may(this.#parentOf(p), 8))) return 'DENIED';
-        // Of all orders only that of what is remembered shows.
+        // The deletion order is observable only in the departure records.
         const reversed = within.sort((x, y) =>
           x.split('/').join('\0') < y.split('/').join('\0') ? 1 : -1,
         );
@@ -316,7 +317,7 @@ export class Twin {
     }
   }
 
-  /** A new version counts as a write of the instance. */
+  /** Advances a node's counters. Raising the version counts as a write to the instance. */
   #raise(node: TwinNode, op: Extract<TransactOperation, { kind: 'raise' }>): string {
     const { version } = node;
     const may = (bit: number) => this.#may(node, bit);
@@ -376,7 +377,10 @@ export class Twin {
     return answer;
   }
 
-  /** The nodes above (and, for settings, at) `last`; or why not. */
+  /**
+   * Creates `/services` and the service node if they are missing, after checking that the node
+   * `last` may be created too. Returns an error code on failure.
+   */
   #make(service: string, last: string, bytes: number): string | undefined {
     const paths = ['/services', `/services/${service}`];
     const missing = [...new Set([...paths, last])].filter((path) => !this.nodes.has(path));
@@ -441,7 +445,7 @@ export class Twin {
     return 'attached';
   }
 
-  /** The suspects that the instances of a session become. */
+  /** Returns the suspects that a session's instances become when it times out. */
   #timeOut(session: number): [string, TwinSuspect][] {
     return [...this.nodes]
       .filter(
@@ -468,7 +472,7 @@ export class Twin {
     return this.sessions.get(this.nodes.get(path)?.owner ?? 0)?.isKeeper === true;
   }
 
-  /** The nodes pass to a placeholder session. */
+  /** Transfers the suspects' nodes to a new placeholder session. */
   #keep(suspects: readonly [string, TwinSuspect][]): void {
     if (suspects.length === 0) return;
     const owner = this.#keeper();
@@ -520,7 +524,7 @@ export class Twin {
     this.suspects.delete(path);
   }
 
-  /** Ends the suspects with the instance's id or address. */
+  /** Removes the suspects that have the same id or address as the instance at `path`. */
   #registered(path: string): void {
     this.suspects.delete(path);
     const { address } = this.nodes.get(path)!;

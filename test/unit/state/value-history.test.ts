@@ -1,4 +1,7 @@
-/** Goal: what people set is there again when it was overwritten or deleted, and what programs write all day costs nothing. */
+/**
+ * Tests the value history: a value that a person set remains available after it is overwritten or
+ * deleted, while values that a program rewrites constantly are not retained.
+ */
 import { describe, expect, it } from 'vitest';
 import { asRevision } from '../../../src/model/ids.js';
 import {
@@ -25,7 +28,7 @@ const ANN = { identities: ['ip:10.0.0.1', 'token:ann'] };
 const BOB = { identities: ['ip:10.0.0.2', 'token:bob'] };
 
 class People extends Driver {
-  /** Between two changes. */
+  /** Time by which the clock advances between two writes. */
   stepMs = 0;
 
   override apply(...[body, asking]: Parameters<Driver['apply']>) {
@@ -45,7 +48,7 @@ class People extends Driver {
     this.time += ms;
   }
 
-  /** The latest first. */
+  /** Returns the past values of a path as text, newest first. */
   had(path: string): string[] {
     return this.past(path).map(({ data }) => Buffer.from(data).toString());
   }
@@ -249,7 +252,7 @@ describe('when all that fits is taken', () => {
   const MEGABYTE = 1024 * 1024;
   const data = new Uint8Array(250 * 1024).fill(120);
 
-  /** Nodes that a program makes and removes. */
+  /** Creates and deletes `count` large nodes, as a busy program would. */
   function churn(people: People, folder: string, count: number): void {
     for (let i = 0; i < count; i++) {
       people.execute(create(`${folder}/${i}`, { data }), ANN);

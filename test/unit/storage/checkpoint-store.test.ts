@@ -16,7 +16,7 @@ import {
   settleAll,
 } from '../../support/storage/wal-support.js';
 
-/** The keys, one after the other. */
+/** Creates a fake digest that is the comma-separated list of the first byte of each key. */
 function createDigest(): RowDigest {
   const keys: number[] = [];
   return {
@@ -25,7 +25,10 @@ function createDigest(): RowDigest {
   };
 }
 
-/** Disk and state directories that stop for good after so many operations in all. */
+/**
+ * Creates a disk and state databases that stop completing operations after a given total number, to
+ * simulate a crash at that point.
+ */
 function createStoppingMachine() {
   let left = Number.POSITIVE_INFINITY;
   const schedule = (_: unknown, complete: () => void): void => {

@@ -1,4 +1,7 @@
-/** Torn or damaged: what was never acknowledged is cut, everything else that is wrong is fenced. */
+/**
+ * Tests how log recovery tells a torn write from corruption: data that was never acknowledged is
+ * truncated, and any other damage fences the member.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Random } from '../../../src/lib/environment.js';
 import type { MemoryDisk } from '../../../src/storage/memory-disk.js';
@@ -20,7 +23,11 @@ import {
 
 const LAST = makeBatchFromEntries(5, [Uint8Array.of(5, ...new Uint8Array(1400).fill(9))]);
 
-/** Preamble, mark, 1-2, 3-4 with a vote, and 5 in three sectors; the process died, the disk did not. */
+/**
+ * Writes a log segment with the preamble, a marker frame, entries 1-2, entries 3-4 with a vote, and
+ * entry 5, which spans three sectors. The log is not closed, as after a process crash without power
+ * loss.
+ */
 async function writeLog(): Promise<{ bytes: Uint8Array; name: string; lastFrame: number }> {
   const disk = newDisk();
   const { log } = await openTestWal(disk);
@@ -159,7 +166,10 @@ it('a lost segment is missed, also when a crash had kept the seal from the one b
 });
 
 describe('the newest frame, written to another place', () => {
-  /** Where it should be, there is what was there before. */
+  /**
+   * Moves the newest frame by `shiftBytes`, leaving the previous contents at its intended offset,
+   * and recovers the log.
+   */
   async function misdirected(by: number) {
     const { bytes, name, lastFrame } = await writeLog();
     const after = new Uint8Array(bytes.length + 1024);
@@ -226,7 +236,9 @@ describe('a read of the log that ends early', () => {
 describe('a log with one write gone astray', () => {
   const SECTOR = 512;
 
-  /** Six frames of one to four sectors, and what the log held after each. */
+  /**
+   * Writes six frames of one to four sectors each, and records the log's entries after each frame.
+   */
   async function writeHistory() {
     const disk = newDisk();
     const { log } = await openTestWal(disk);

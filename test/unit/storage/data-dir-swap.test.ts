@@ -1,6 +1,7 @@
 /**
- * Goal: new data take the place of a member's former as a whole, wherever a crash comes between. Method: each state that one
- * can leave, made by the same renames on a real disk, is opened.
+ * Tests that new data replaces a member's old data atomically, wherever a crash interrupts the
+ * swap. The test reproduces each intermediate state with the same renames on a real disk, then
+ * opens it.
  */
 import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -28,7 +29,7 @@ async function idOf(directory: string): Promise<string> {
 interface Disk {
   readonly directory: string;
   readonly made: string;
-  /** Of the former member, and of the new one. */
+  /** The member IDs of the old data and of the new data. */
   readonly ids: readonly [string, string];
 }
 
@@ -37,7 +38,8 @@ async function prepare(): Promise<Disk> {
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const made = join(directory, 'unfinished-1');
   await storeMember(await openStorage(directory), { trim: false });
-  // After the former was opened: that removes what nobody has finished.
+  // Create the new data after opening the old, because opening removes unfinished staging
+  // directories.
   await storeMember(await openStorage(made), { trim: false });
   const storage = await openStorage(made);
   const own = storage.identity!;
@@ -59,7 +61,10 @@ test('the former data stay in a folder, and what is none of a member stays where
   expect(await replaceData(join(directory, 'backups'), before!, STAMP)).toBeUndefined();
 });
 
-/** The renames in their order, as often as a crash lets them happen. */
+/**
+ * Performs the steps of the swap one at a time, so that a test can stop after any of them to
+ * simulate a crash.
+ */
 function* steps({ directory, made }: Disk): Generator<void> {
   const [next, arriving, before] = ['next', 'arriving', 'before'].map((kind) =>
     join(directory, `${kind}-${STAMP}`),

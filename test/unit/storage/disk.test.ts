@@ -25,7 +25,7 @@ const KEEP = always(0);
 const LOSE = always(1);
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 
-/** One value is durable, and the next under way. */
+/** Writes `value` durably, then starts a write of `value + 1` that is still in flight on return. */
 async function written(disk: MemoryDisk, value: number): Promise<void> {
   const file = await disk.open('a', 'create');
   await file.write(0, [bytes(value)]);
@@ -166,7 +166,7 @@ describe('the memory disk after a crash', () => {
 describe('the memory disk that lies', () => {
   const sector = (value: number) => new Uint8Array(512).fill(value);
 
-  /** Three sectors, the second of which goes where `place` says. */
+  /** Writes three sectors. The second write is misdirected to the offset `target`, or lost. */
   async function threeSectors(place: number | 'nowhere', count = 3) {
     const disk = new MemoryDisk({
       faults: { misplace: ({ offset }) => (offset === 512 ? place : undefined) },

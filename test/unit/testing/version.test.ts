@@ -1,4 +1,7 @@
-/** Goal: a cluster for tests can do all that its build can. Method: one member in memory, of a build that knows one version more. */
+/**
+ * Tests that a test cluster can use every feature of its build. Starts one in-memory member whose
+ * build supports one more cluster version.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';

@@ -1,4 +1,7 @@
-/** Goal: a newcomer that nobody could reach is told so, rather than waited for. Method: the answer alone. */
+/**
+ * Tests the response to a join request, without a network. A joining member with an unreachable
+ * address gets an error instead of being waited for.
+ */
 import { status } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';

@@ -1,6 +1,6 @@
 /**
- * The network of the simulator under faults, with time in the test's hands: the same seed gives the same run, and
- * each fault does what its name says.
+ * Tests the simulator's in-memory network under faults, in virtual time: the same seed gives the
+ * same result, and each fault behaves as its name says.
  */
 
 import { describe, expect, it } from 'vitest';
@@ -22,7 +22,7 @@ import {
   Recorder,
 } from '../../support/contract/transport.js';
 
-/** Runs what is due in order of time, then of scheduling. */
+/** Runs scheduled callbacks in time order, and in scheduling order for equal times. */
 class Timeline {
   now = 0;
   #due: { at: number; fn: () => void }[] = [];

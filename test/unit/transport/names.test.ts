@@ -1,4 +1,4 @@
-/** Names of members, while name servers do not answer. */
+/** Tests resolving the host names of members while DNS servers do not respond. */
 import { beforeEach, expect, test } from 'vitest';
 import { type NameResolvers, resolveHostName } from '../../../src/transport/address.js';
 import { advanceUntilSettled, useVirtualTimers } from '../../support/virtual-timers.js';

@@ -1,4 +1,7 @@
-/** Goal: whoever floods the port for members is in nobody's way but its own. Method: connections without a network. */
+/**
+ * Tests that a host that floods the peer port displaces only its own connections. Uses fake sockets
+ * instead of a network.
+ */
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';

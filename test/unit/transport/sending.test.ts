@@ -1,6 +1,6 @@
 /**
- * Frames, the queue of a peer and its outlet, without sockets: what goes first, what is cut, what is dropped, and
- * how much a heartbeat can find ahead of it.
+ * Tests peer link framing, the per-peer send queue and the link writer, without sockets: message
+ * priority, chunking, dropping, and how much bulk data can be queued ahead of a heartbeat.
  */
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
@@ -36,7 +36,10 @@ import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 const A = memberId('a');
 const B = memberId('b');
 
-/** Takes what is written and lets the test say when the system has it, and when the other side has read it. */
+/**
+ * Fake socket that collects the written frames. The test decides when the OS has accepted them and
+ * when the peer has read them.
+ */
 class SlowSink {
   readonly frames: Frame[] = [];
   bytes = 0;
@@ -53,12 +56,14 @@ class SlowSink {
     if (written !== undefined) this.#waiting.push(written);
   }
 
-  /** Everything handed over so far has left. */
+  /** Completes all pending writes, as if the OS had accepted them. */
   settle(): void {
     for (const written of this.#waiting.splice(0)) written();
   }
 
-  /** The other side reads, and says so, until nothing more comes. */
+  /**
+   * Simulates a peer that reads and acknowledges bytes until the writer has nothing more to send.
+   */
   readAll(outlet: LinkWriter): void {
     for (let before = -1; before < this.bytes; ) {
       before = this.bytes;
@@ -91,7 +96,10 @@ function read(frames: readonly Frame[]): PeerMessage[] {
   return messages;
 }
 
-/** What a reader makes of the bytes, in pieces of that size. */
+/**
+ * Feeds the bytes to a frame reader in chunks of `size`, and returns the parsed frames and the
+ * first error.
+ */
 function cut(bytes: Uint8Array, size = bytes.length): { frames: Frame[]; problem?: string } {
   const frames: Frame[] = [];
   const reader = new FrameReader((frame) => void frames.push(frame));
@@ -103,7 +111,10 @@ function cut(bytes: Uint8Array, size = bytes.length): { frames: Frame[]; problem
   return { frames };
 }
 
-/** What is free is given back by another thread, a moment after it was found. Tests before this one may hold some too. */
+/**
+ * Polls the memory held in array buffers until `check` passes. Another thread frees collected
+ * buffers shortly after garbage collection, and earlier tests may still hold some.
+ */
 function heldBuffers(check: (bytes: number) => void): Promise<void> {
   return vi.waitFor(
     () => {

@@ -1,4 +1,6 @@
-/** The undici Dispatcher of `rollcall/http`, with the policy that it has by default. */
+/**
+ * Lab contender: the undici Dispatcher of `rollcall/http`, with its default load-balancing policy.
+ */
 import { request } from 'undici';
 import { createDispatcher } from '../../../../dist/integrations/http/index.js';
 import { countAttempts, placeOf } from './http.mjs';

@@ -1,6 +1,7 @@
 /**
- * grpc-js: its round_robin over a list that was written down, and over the roll by the resolver of `rollcall/grpc`.
- * It has retries and one deadline for all of them, but none for each.
+ * Lab contenders for grpc-js: its round_robin over a static address list, and over the live
+ * instance list from the resolver of `rollcall/grpc`. grpc-js has retries with one overall
+ * deadline, but no per-attempt timeout.
  */
 import { credentials, makeGenericClientConstructor } from '@grpc/grpc-js';
 import { connect } from '../../../../dist/client/index.js';
@@ -52,7 +53,10 @@ function ask(caller, sent) {
   });
 }
 
-/** A call knows its peer once it was sent; of several attempts, that of the last. */
+/**
+ * Counts attempts per server. A call's peer is only known after it was sent, and with retries it is
+ * that of the last attempt.
+ */
 function sentTo(places, { attemptFromNow }) {
   const byPort = new Map(places.map(({ place, grpcPort }) => [String(grpcPort), place]));
   return () => {

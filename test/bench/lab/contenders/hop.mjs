@@ -1,4 +1,7 @@
-/** A balancer between caller and servers: one origin, whose place of service the answer tells. */
+/**
+ * Lab contender: a proxy load balancer between the client and the servers. The client sees one
+ * origin, and the response identifies the server.
+ */
 import { Pool } from 'undici';
 import { placeOf } from './http.mjs';
 import { TIMEOUT_MS } from './names.mjs';

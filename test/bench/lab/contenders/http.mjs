@@ -1,9 +1,12 @@
-/** What all HTTP contenders share: what counts as an answer, and where undici has sent an attempt. */
+/**
+ * Helpers shared by all HTTP contenders: what counts as a successful response, and which server
+ * undici sent each attempt to.
+ */
 import { subscribe } from 'node:diagnostics_channel';
 
 const byPort = (places) => new Map(places.map(({ place, port }) => [port, place]));
 
-/** Told the place of each request that a client of undici takes on. */
+/** Calls `attempt` with the server index of each request that an undici client creates. */
 export function countAttempts(places, attempt) {
   const known = byPort(places);
   subscribe('undici:request:create', ({ request }) => {
@@ -12,7 +15,10 @@ export function countAttempts(places, attempt) {
   });
 }
 
-/** Told the place to which a request went, where its origin does not say: none when no connection was to be had. */
+/**
+ * Calls `attempt` with the server index of each request that is sent, for pools whose origin does
+ * not identify the server. Requests that got no connection are not counted.
+ */
 export function countSent(places, attempt) {
   const known = byPort(places);
   subscribe('undici:client:sendHeaders', ({ socket }) => {
@@ -21,7 +27,7 @@ export function countSent(places, attempt) {
   });
 }
 
-/** The place that answered. */
+/** Returns the index of the server that responded. Throws unless the status is 200. */
 export async function placeOf({ statusCode, headers, body }) {
   await body.dump();
   if (statusCode === 200) return Number(headers['x-place']);

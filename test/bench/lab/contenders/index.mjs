@@ -1,4 +1,7 @@
-/** Everything that the lab compares: by name, how a load process opens it. */
+/**
+ * The load balancers that the lab compares (contenders), with the function that opens each in a
+ * load process.
+ */
 import { openDispatcher } from './dispatcher.mjs';
 import { openFixedGrpc, openRollGrpc } from './grpc.mjs';
 import { openHop } from './hop.mjs';
@@ -16,8 +19,10 @@ const OTHERS = {
 };
 
 /**
- * Resolves with `ask(n)`, which resolves with the place that answered. `told.attempt(place)` counts what was sent
- * where, `told.attemptFromNow()(place)` what is only known later, `told.note(text)` what else there was to see.
+ * Opens a contender. Resolves with `ask(n)`, which sends a request and resolves with the index of
+ * the server that responded. `reporter.attempt(index)` counts an attempt on a server,
+ * `reporter.attemptFromNow()(index)` counts one whose server is only known later, and
+ * `reporter.note(text)` records any other event.
  */
 export async function open(config, told) {
   if (!NAMES.includes(config.contender)) throw new Error(`no contender ${config.contender}`);

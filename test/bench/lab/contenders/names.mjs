@@ -1,4 +1,7 @@
-/** The contenders' names, for whoever must not load them. */
+/**
+ * Names of the contenders, in a separate module so that they can be used without loading the
+ * contenders.
+ */
 export const POLICIES = [
   'p2c',
   'p2c-ewma',
@@ -21,8 +24,8 @@ export const NAMES = [
   HOP,
 ];
 
-/** All attempts together, and each of them where that can be said. */
+/** Timeout for all attempts together, and for each attempt where the contender supports that. */
 export const TIMEOUT_MS = 3_000;
 export const ATTEMPT_MS = 500;
-/** The first and two more. */
+/** Maximum attempts per request: the first plus two retries. */
 export const ATTEMPTS_MAX = 3;

@@ -1,10 +1,13 @@
-/** A policy of the SDK: `discovery.run` over a pool of keep-alive connections an instance. */
+/**
+ * Lab contender: a load-balancing policy of the SDK, using `discovery.run` with one keep-alive
+ * connection pool per instance.
+ */
 import { Pool } from 'undici';
 import { countAttempts, placeOf } from './http.mjs';
 import { ATTEMPT_MS, TIMEOUT_MS } from './names.mjs';
 import { openView } from './view.mjs';
 
-/** For the policies that go by one. */
+/** Number of distinct request keys, for the consistent-hash policies. */
 const KEYS = 1000;
 
 export async function openPolicy(config, told) {
@@ -29,7 +32,7 @@ function poolFor(pools, { url }) {
   return pool;
 }
 
-/** Of those that left. */
+/** Closes the pools of instances that have left. */
 function retire(pools, instances) {
   const there = new Set(instances.map(({ url }) => url));
   for (const [url, pool] of pools) {

@@ -1,7 +1,7 @@
 /**
- * What undici has by itself, over a list that was written down: BalancedPool, and RoundRobinPool, which balances over
- * the connections of one origin; here each of them is opened to the next server, as a name with many addresses
- * would have it. Both with undici's own interceptor for retries.
+ * Lab contenders built into undici, over a static address list: BalancedPool and RoundRobinPool.
+ * RoundRobinPool balances over the connections of one origin, so each connection is opened to the
+ * next server, as with a DNS name that has many addresses. Both use undici's retry interceptor.
  */
 import { BalancedPool, buildConnector, interceptors, RoundRobinPool } from 'undici';
 import { countAttempts, countSent, placeOf } from './http.mjs';
@@ -14,7 +14,7 @@ const RETRY = {
   errorCodes: ['ECONNRESET', 'ECONNREFUSED', 'UND_ERR_SOCKET', 'UND_ERR_HEADERS_TIMEOUT'],
 };
 const TIMEOUTS = { headersTimeout: ATTEMPT_MS };
-/** Of the round robin: as many to each server as a busy one has at once. */
+/** Connections per server for RoundRobinPool. It matches the concurrency of a busy server. */
 const CONNECTIONS_EACH = 10;
 
 export async function openBalanced({ fixed }, told) {

@@ -1,4 +1,7 @@
-/** A view of the lab's service, and what it has to say for itself: its states, and whom it shut off. */
+/**
+ * Opens a discovery view of the lab's service, and reports its state changes and instance
+ * ejections.
+ */
 import { connect } from '../../../../dist/client/index.js';
 
 export async function openView({ endpoints, cacheDir, balancing, living }, terms) {

@@ -1,6 +1,7 @@
 /**
- * Where the door answers otherwise than ZooKeeper on purpose, as narrow as it can be said. Each has a row with its
- * reason in docs/compatibility/zookeeper.md, under its name.
+ * The cases in which the ZooKeeper adapter deliberately responds differently from ZooKeeper, each
+ * defined as narrowly as possible. docs/compatibility/zookeeper.md has a row with the reason for
+ * each, under the same name.
  */
 import type { Value } from '../../../support/zookeeper/answers.js';
 import { getOpcode, OPCODES, type ZkRequest } from '../../../support/zookeeper/asks.js';
@@ -84,7 +85,7 @@ const isChange = (ask: ZkRequest): boolean =>
   'data' in ask || 'version' in ask || ask.op === 'multi';
 const isCount = (value: Value): value is number => typeof value === 'number' && value >= 0;
 const isRefusal = (value: Value): boolean => typeof value === 'number' && value < 0;
-/** The libraries of ZooKeeper let nobody ask for these. */
+/** Returns true for paths that ZooKeeper's client libraries reject before sending a request. */
 function isImpossible(path: string | null | undefined, ask: ZkRequest): boolean {
   if (path === undefined) return false;
   if (path === null) return getOpcode(ask) === OPCODES.addWatch;
@@ -93,7 +94,10 @@ function isImpossible(path: string | null | undefined, ask: ZkRequest): boolean 
   return /\/\.\.?(\/|$)|[\u0000-\u001f\u007f-\u009f\ud800-\uf8ff\ufff0-\uffff]/.test(path);
 }
 
-/** What the differing part of the answer speaks of. */
+/**
+ * Returns the node path of the request, or of the transaction operation, that the differing
+ * response field belongs to.
+ */
 function pathAt(place: string, ask: ZkRequest): string | null | undefined {
   if (ask.op === 'cut') return pathAt(place, ask.of);
   if ('path' in ask) return ask.path;

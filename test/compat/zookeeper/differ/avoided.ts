@@ -1,7 +1,7 @@
 /**
- * What the two answer differently on purpose, and what would go on to make a difference everywhere behind it: drawn
- * sequences keep away from it. Played here, each must still be one. The names are those of the table in
- * docs/compatibility/zookeeper.md.
+ * Deliberate differences from ZooKeeper that would cause further differences in all later steps, so
+ * random sequences avoid them. Replaying each of them must still produce a difference. The names
+ * match the table in docs/compatibility/zookeeper.md.
  */
 import type { ZkRequest } from '../../../support/zookeeper/asks.js';
 import { ALICE } from './draw-access.js';

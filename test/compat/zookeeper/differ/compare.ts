@@ -1,6 +1,7 @@
 /**
- * Compares what two servers told the same clients: value by value, connection by connection, in order. Of zxids the
- * order and the equality are compared, across everything that was heard, never the numbers.
+ * Compares the responses and events that two servers sent to the same clients: value by value, per
+ * connection, in order. Zxids are compared only by their order and equality across all received
+ * messages, never by their numeric values.
  */
 import type { Value } from '../../../support/zookeeper/answers.js';
 import { getOpcode, OPCODES } from '../../../support/zookeeper/asks.js';
@@ -10,7 +11,7 @@ import { ZxidPairs } from './zxid-pairs.js';
 export interface Difference {
   readonly client: number;
   readonly step: number;
-  /** Where in the entry, as in "body.result.stat.version". */
+  /** Path of the differing field within the entry, such as "body.result.stat.version". */
   readonly place: string;
   readonly expected: Value;
   readonly found: Value;
@@ -76,16 +77,22 @@ const CHANGES: ReadonlySet<string> = new Set([
   'setAcl',
 ]);
 
-/** Its answer speaks of the change itself, not only of a state that has it. */
+/**
+ * Returns true for the response to a successful write. Its zxid identifies the write itself, not
+ * just a state that includes it.
+ */
 function isChange(entry: Entry | undefined): entry is Entry & { readonly what: 'answer' } {
   return entry?.what === 'answer' && entry.kind === 0 && CHANGES.has(entry.ask.op);
 }
 
-/** The state that an answer speaks of: as new, compared with every change that anybody was told of. */
+/**
+ * Compares the zxids in two response headers. Both must be equally recent relative to every write
+ * that any client has seen.
+ */
 function headerDifference(place: Place, pairs: ZxidPairs): Difference[] {
   const { expected, found } = place;
   if (expected?.what !== 'answer' || found?.what !== 'answer') return [];
-  // These speak of no state: who somebody is, and that there is no such operation.
+  // Responses to auth requests and to unknown operations do not refer to any state.
   if (getOpcode(expected.ask) === OPCODES.auth || expected.zxid < 0n) return [];
   if (pairs.isSamePoint(expected.zxid, found.zxid)) return [];
   return [differenceAt(place, 'zxid', expected.zxid, found.zxid)];
@@ -107,7 +114,7 @@ function bodyOf(entry: Entry | undefined): Value {
   return entry !== undefined && 'body' in entry ? entry.body : null;
 }
 
-/** Lists are compared like records: by position. */
+/** Returns true for objects and arrays. Arrays are compared like records, by index. */
 function isFields(value: Value): value is { readonly [name: string]: Value } {
   return typeof value === 'object' && value !== null;
 }

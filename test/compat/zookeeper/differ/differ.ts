@@ -1,6 +1,7 @@
 /**
- * Plays the same sequences at two servers until they differ, and then looks for the shortest that still shows it.
- * Each sequence has clients and nodes of its own, so that it can be played again.
+ * Runs the same sequences against two servers until their responses differ, then shrinks the
+ * sequence to the shortest one that still shows a difference. Each sequence has its own clients and
+ * nodes, so it can be replayed.
  */
 import { createSeededRandom } from '../../../../src/testing/cluster.js';
 import { isAllowed } from './allowed.js';
@@ -9,14 +10,14 @@ import { drawSequence } from './draw.js';
 import { play, type Recording } from './player.js';
 import { requestsOf, type Step } from './steps.js';
 
-/** Ports on this machine. */
+/** Local ports of the reference server (`expected`) and of the server under test (`found`). */
 export interface Systems {
   readonly expected: number;
   readonly found: number;
 }
 
 export interface Finding {
-  /** As short as they could be made in a while. */
+  /** The steps that reproduce the difference, shrunk as far as the time limit allowed. */
   readonly steps: readonly Step[];
   readonly difference: Difference;
 }
@@ -30,7 +31,9 @@ export class Differ {
   readonly #systems: Systems;
   requests = 0;
   interruptions = 0;
-  /** What was heard how often, as in "create -110" or "event 2". */
+  /**
+   * How often each kind of message was received, keyed by names such as "create -110" or "event 2".
+   */
   readonly heard = new Map<string, number>();
   #played = 0;
 
@@ -38,7 +41,7 @@ export class Differ {
     this.#systems = systems;
   }
 
-  /** One of the sequences that a seed gives. */
+  /** Generates and runs sequence `number` of the given seed. */
   draw(seed: number, number: number): Promise<Finding | undefined> {
     const random = createSeededRandom(seed * SEQUENCES_MAX + number);
     return this.try(drawSequence(random, STEPS, number % ENDS_EVERY === 0));
@@ -52,14 +55,18 @@ export class Differ {
     return this.#shorten(steps.slice(0, difference.step + 1), difference);
   }
 
-  /** A member that hears nothing of a leader, as when the machine stands still, ends connections: that passes. */
+  /**
+   * Returns true if a difference was a transient disconnect that a replay does not show. A member
+   * closes its connections when it loses contact with the leader, for example when the machine
+   * stalls.
+   */
   async #wasInterrupted(steps: readonly Step[], { foundEntry }: Difference): Promise<boolean> {
     const passes = foundEntry?.what === 'closed' && (await this.compare(steps)) === undefined;
     if (passes) this.interruptions++;
     return passes;
   }
 
-  /** The first that is not allowed. */
+  /** Runs `steps` against both servers and returns the first difference that is not allowed. */
   async compare(steps: readonly Step[]): Promise<Difference | undefined> {
     const root = `/s${++this.#played}`;
     const { expected, found } = this.#systems;
@@ -76,7 +83,10 @@ export class Differ {
     }
   }
 
-  /** Leaves out what is not needed for some difference to stay: many steps at a time, then single requests. */
+  /**
+   * Shrinks a sequence while some difference remains: first by removing blocks of steps, then
+   * single requests.
+   */
   async #shorten(steps: readonly Step[], difference: Difference): Promise<Finding> {
     let best: Finding = { steps, difference };
     const deadline = performance.now() + SHORTEN_MS;
@@ -102,7 +112,10 @@ export class Differ {
   }
 }
 
-/** For people: the steps as they can be played again, and what was heard. */
+/**
+ * Formats a finding for a failure message: the replayable steps, and the differing messages of both
+ * servers.
+ */
 export function explain({ steps, difference }: Finding): string {
   const { place, expected, found, expectedEntry, foundEntry } = difference;
   const lines = [
@@ -118,7 +131,7 @@ function show(value: unknown): string {
   return JSON.stringify(value, (_, one) => (typeof one === 'bigint' ? `zxid ${one}` : one)) ?? '-';
 }
 
-/** Of a burst that can be made smaller. */
+/** Returns the number of requests in a step that has several and can be shrunk, or 0 otherwise. */
 function sizeOf(step: Step | undefined): number {
   return step !== undefined && 'asks' in step && step.asks.length > 1 ? step.asks.length : 0;
 }

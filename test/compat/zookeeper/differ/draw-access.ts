@@ -1,4 +1,4 @@
-/** Users and access lists of the differential test. */
+/** Users and ACLs for the differential test. */
 import { createHash } from 'node:crypto';
 import type { Random } from '../../../../src/lib/environment.js';
 import type { ZkAclEntry, ZkRequest } from '../../../support/zookeeper/asks.js';
@@ -14,7 +14,10 @@ const access = (perms: number, scheme: string | null, id: string | null): ZkAclE
   scheme,
   id,
 });
-/** Whoever else is kept out, the sweeper is not. */
+/**
+ * ACL entry of the cleanup client. Restrictive ACLs include it, so that their nodes can still be
+ * deleted.
+ */
 const JANITOR = digestOf('janitor', 31);
 export const ALICE = digestOf('alice', 31);
 
@@ -41,8 +44,8 @@ const ODD_LISTS: readonly (readonly ZkAclEntry[] | null)[] = [
 ];
 
 /**
- * Not everybody may read what is below here, and nobody watches it: what a watch could not tell, ZooKeeper has told
- * all the same, and the watch is gone.
+ * Returns true for paths that may get a restrictive ACL. No client watches them, because ZooKeeper
+ * consumes a watch even when the client is not allowed to see the event.
  */
 export const isClosed = (path: string | null): boolean => path?.startsWith('~/s') === true;
 

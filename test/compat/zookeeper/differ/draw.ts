@@ -1,6 +1,7 @@
 /**
- * Draws sequences for the differential test: few names, so that clients meet at them; mostly sensible requests, and
- * some of every kind of nonsense. What two runs of the same server would answer differently is not drawn.
+ * Generates random sequences for the differential test. It uses few paths, so that clients interact
+ * on them, and mostly valid requests with some of every invalid kind. It avoids requests that two
+ * runs against the same server could respond to differently.
  */
 import type { Random } from '../../../../src/lib/environment.js';
 import type { ZkRead, ZkRequest, ZkWrite } from '../../../support/zookeeper/asks.js';
@@ -44,9 +45,9 @@ const ODD_PATHS = [
   '~/\ufff0',
   '~/a/b/c/d/e',
 ];
-/** There from the start. */
+/** Nodes that exist from the start. */
 const FIRST_PATHS = ['/zookeeper', '/zookeeper/quota', '/zookeeper/config'];
-/** A container with a child that stays, so that it is not for its time to decide when it goes. */
+/** A container node with a permanent child, so that its deletion does not depend on timing. */
 const BOX = '~/box';
 const KEPT = '~/box/kept';
 const HOUR_MS = 3_600_000;
@@ -126,11 +127,14 @@ const drawPaths = (random: Random, paths: readonly string[]): string[] =>
   Array.from({ length: random.below(4) }, () => pick(random, paths));
 
 const WATCHED = PATHS.filter((path) => !isClosed(path));
-/** Of persistent watches: at each path of one kind. */
+/** Paths for persistent watches. Each path gets only one watch mode. */
 const RECURSIVE = ['~/a', '~/q'];
 const PERSISTENT = ['~', '~/b', '~/a/b', '~/a/b/c'];
 
-/** Those that come back have missed nothing: here they would be told, and there it is forgotten. */
+/**
+ * Generates a request about persistent watches. Restored watches claim to have missed nothing,
+ * because Rollcall would deliver missed events and ZooKeeper would drop them.
+ */
 const drawPersistent: Draw<ZkRequest> = (random) =>
   weighted<ZkRequest>(random, [
     [3, () => ({ op: 'addWatch', path: pick(random, RECURSIVE), mode: 1 })],
@@ -205,18 +209,18 @@ const GREETINGS: readonly Greeting[] = [
   'short timeout',
   'long timeout',
 ];
-/** Operations that are not there, and one that is not allowed. */
+/** Requests with unknown opcodes, and one operation that is not allowed. */
 const UNKNOWN = [
   { opcode: 999, body: '' },
   { opcode: -5, body: '00' },
   { opcode: 16, body: 'ff'.repeat(20) },
 ];
-/** Lengths that no frame has, and a frame without a header. */
+/** Invalid frame lengths, and a frame without a header, in hex. */
 const SPOILT = ['ffffffff', '7fffffff', '00100000', '00000000', '0000000400000001'];
 
 /**
- * The first client sets persistent watches and no others: where one connection has both at one path, ZooKeeper
- * forgets the first.
+ * Returns a request generator for `client`. Client 0 sets only persistent watches, because
+ * ZooKeeper forgets the first watch when one connection has both kinds on the same path.
  */
 function drawAskOf(client: number): Draw<ZkRequest> {
   return (random) => {
@@ -245,9 +249,9 @@ const drawStep = (random: Random, client: number): Step =>
     ],
     [40, () => ({ do: 'ask', client, asks: drawAsks(random, client, 2 + random.below(12)) })],
     [6, () => ({ do: 'ask', client, asks: drawBox(random) })],
-    // Alone, because ZooKeeper answers it before what was asked earlier.
+    // Send auth on its own, because ZooKeeper responds to it ahead of earlier requests.
     [8, () => ({ do: 'ask', client, asks: [drawAuth(random)] })],
-    // Alone, because Rollcall answers it when the leader has heard of it.
+    // Send a ping on its own, because Rollcall responds only after the leader has acknowledged it.
     [2, () => ({ do: 'ask', client, asks: [{ op: 'ping' }] })],
     [1, () => ({ do: 'ask', client, asks: [{ op: 'raw', ...pick(random, UNKNOWN) }] })],
     [8, () => ({ do: 'drop', client })],
@@ -257,7 +261,10 @@ const drawStep = (random: Random, client: number): Step =>
     [1, () => ({ do: 'spoil', client, bytes: pick(random, SPOILT) })],
   ]);
 
-/** What servers end by themselves: a session, and a node past its time. An emptied container stands for a minute. */
+/**
+ * Generates steps in which the server expires something on its own: a session and a TTL node. Empty
+ * containers are not covered, because they last a minute.
+ */
 const drawEnds = (random: Random, client: number): readonly Step[] => {
   const path = '~/brief';
   const brief: ZkRequest = { op: 'createTtl', path, data: '', acl: OPEN, flags: 5, ttl: 300 };
@@ -267,7 +274,7 @@ const drawEnds = (random: Random, client: number): readonly Step[] => {
   ];
 };
 
-/** `withEnds` takes seconds. */
+/** Generates a random sequence. `withExpiries` adds steps that take several seconds. */
 export function drawSequence(random: Random, steps: number, withEnds: boolean): readonly Step[] {
   const clients = 2 + random.below(3);
   const first = ['~/a', '~/a/b', '~/b', '~/q', '~/s'].map(

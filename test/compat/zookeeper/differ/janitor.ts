@@ -1,6 +1,7 @@
 /**
- * The client beside those that are compared: makes the node below which a sequence plays, looks whether something is
- * there, and sweeps up. It is every user at once, so that hardly an access list keeps it out.
+ * A helper client outside the comparison. It creates the root node of a sequence, checks whether
+ * nodes exist, and cleans up. It authenticates as all test users, so that almost no ACL keeps it
+ * out.
  */
 import type { Fields, Value } from '../../../support/zookeeper/answers.js';
 import type { ZkAclEntry, ZkRequest } from '../../../support/zookeeper/asks.js';
@@ -37,7 +38,7 @@ export class Janitor {
     });
   }
 
-  /** Whether the server takes clients in. */
+  /** Returns whether the server accepts new sessions. */
   static async isWelcome(port: number): Promise<boolean> {
     const janitor = new Janitor(port);
     const welcome = await janitor.#connection.sendHandshake(HANDSHAKE);
@@ -45,11 +46,14 @@ export class Janitor {
     return welcome !== undefined;
   }
 
-  /** Whether null is told from empty data: a new cluster writes it once all members are known to read it. */
+  /**
+   * Returns whether the server distinguishes null from empty data. A new cluster stores null only
+   * once all members are known to support it.
+   */
   static async keepsNull(port: number): Promise<boolean> {
     const janitor = new Janitor(port);
     await janitor.#connection.sendHandshake(HANDSHAKE);
-    // Where it does not count among the children of the root.
+    // Use a path that does not change the root's child counter.
     const path = '/zookeeper/quota/null';
     await janitor.#ask({ op: 'create', path, data: null, acl: OPEN, flags: 0 });
     const { result } = await janitor.#ask({ op: 'getData', path, watch: false });
@@ -72,7 +76,7 @@ export class Janitor {
     return (await this.#ask({ op: 'exists', path, watch: false })).error === 0;
   }
 
-  /** And leaves. */
+  /** Deletes all nodes except /zookeeper, then closes the session. */
   async cleanUp(): Promise<void> {
     const top = await this.#children('/');
     for (const name of top) if (name !== 'zookeeper') await this.#delete(`/${name}`);

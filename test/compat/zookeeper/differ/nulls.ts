@@ -1,6 +1,7 @@
 /**
- * Null in the place of every text and list that a request has, alone and in transactions: some libraries write it
- * where they mean an empty text. Few requests are drawn with it, so that each is asked here once.
+ * Test cases with null in every string and list field of a request, both standalone and in
+ * transactions. Some client libraries send null for an empty string. Random sequences rarely
+ * contain null, so each case is sent here once.
  */
 import type { ZkAclEntry, ZkRequest, ZkWrite } from '../../../support/zookeeper/asks.js';
 import { credentialOf, OPEN } from './janitor.js';
@@ -11,7 +12,7 @@ const IDS: readonly (readonly [string | null, string | null])[] = [
   [null, 'anyone'],
 ];
 const entryOf = ([scheme, id]: (typeof IDS)[number]): ZkAclEntry => ({ perms: 31, scheme, id });
-/** What is wrong with the first that is wrong decides. */
+/** ACLs with null fields. If several entries are invalid, the first one determines the error. */
 const LISTS: readonly (readonly ZkAclEntry[] | null)[] = [
   null,
   ...IDS.map((one) => [entryOf(one)]),
@@ -19,7 +20,10 @@ const LISTS: readonly (readonly ZkAclEntry[] | null)[] = [
   [entryOf([null, null]), entryOf(['digest', null])],
 ];
 const NO_PATHS = { data: [], exist: [], child: [], persistent: [], recursive: [] };
-/** Persistent ones at null would break ZooKeeper's later answers, to others too. */
+/**
+ * The `setWatches2` lists to test. Persistent watches on a null path would break ZooKeeper's later
+ * responses, even to other clients.
+ */
 const NAMED = ['data', 'exist', 'child'] as const;
 
 const create = (path: string | null, acl: readonly ZkAclEntry[] | null): ZkWrite => {
@@ -41,7 +45,8 @@ const ALONE: readonly ZkRequest[] = [
   ...CHANGES,
   ...LISTS.map((acl): ZkRequest => ({ op: 'setAcl', path: '~/a1', acl, version: -1 })),
   { op: 'setAcl', path: null, acl: OPEN, version: -1 },
-  // With two things wrong, that which ZooKeeper looks at first decides.
+  // When both the path and the ACL are invalid, the one that ZooKeeper validates first determines
+  // the error.
   ...[null, 'a', '/a//b'].flatMap((path): ZkRequest[] => [
     create(path, [entryOf(['ip', null])]),
     { op: 'setAcl', path, acl: [entryOf(['ip', null])], version: -1 },

@@ -1,7 +1,7 @@
 /**
- * Plays a sequence at one server, each step after the answers of the one before, and writes down what every client
- * hears. Where the order of events is nobody's promise (the end of a session with several ephemeral nodes) they are
- * sorted; everywhere else they stay as they came.
+ * Runs a sequence against one server, each step after the responses to the previous one, and
+ * records what every client receives. Events are sorted where their order is not guaranteed (the
+ * end of a session with several ephemeral nodes). Otherwise they stay in arrival order.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Value } from '../../../support/zookeeper/answers.js';
@@ -20,26 +20,28 @@ export type Entry = { readonly step: number } & (
   | { readonly what: 'welcome'; readonly body: Value }
 );
 
-/** What was heard on one connection, in order. */
+/** The messages received on one connection, in order. */
 export interface Log {
   readonly client: number;
   entries: readonly Entry[];
 }
 
-/** In the order in which the connections were made. */
+/** The logs of all connections, in the order in which the connections were opened. */
 export type Recording = readonly Readonly<Log>[];
 
 interface Client {
   readonly number: number;
   connection: RawClient | undefined;
   session: Pick<Handshake, 'session' | 'password'>;
-  /** Of all its answers. */
+  /** The zxids of all responses that the client has received. */
   zxids: bigint[];
 }
 
 const NO_SESSION = { session: 0n, password: Buffer.alloc(16) };
 const TIMEOUT_MS = 60_000;
-/** Long enough that its few requests are answered while it lives. */
+/**
+ * Timeout of a session that is meant to expire: long enough for its few requests to complete first.
+ */
 const MORTAL_TIMEOUT_MS = 4_000;
 const POLL_MS = 50;
 const STATELESS: ReadonlySet<number> = new Set([OPCODES.auth, OPCODES.ping]);
@@ -61,7 +63,7 @@ class Player {
   readonly #root: string;
   readonly #clients = new Map<number, Client>();
   readonly #logs: Log[] = [];
-  /** What they are called in the recording. */
+  /** Stable names for session IDs, used in the recording. */
   readonly #sessions = new Map<bigint, string>([[0n, 'none']]);
   #janitor!: Janitor;
   #step = 0;
@@ -125,11 +127,14 @@ class Player {
     await connection.ask(asks, (ask) => lastSeen(client, ask));
   }
 
-  /** With the session that it had; with a new one when that is over. */
+  /**
+   * Returns the client's connection. Reconnects with the previous session if needed, or with a new
+   * one if that has expired.
+   */
   async #connected(client: Client): Promise<RawClient> {
     if (client.connection !== undefined && !client.connection.isClosed) return client.connection;
     const hadSession = client.session !== NO_SESSION;
-    // As with every library: who begins a session has seen nothing.
+    // As in every client library, a new session starts with no last-seen zxid.
     if (!hadSession) client.zxids = [];
     const welcome = await this.#greet(client, { ...client.session });
     if (welcome !== undefined) client.session = welcome.session === 0n ? NO_SESSION : welcome;
@@ -199,7 +204,10 @@ class Player {
     client.session = NO_SESSION;
   }
 
-  /** A node that the session owns tells when it has ended. */
+  /**
+   * Lets a short session expire. The deletion of an ephemeral marker node shows when that has
+   * happened.
+   */
   async #expire(client: Client, asks: readonly ZkRequest[]): Promise<void> {
     await this.#close(client);
     const welcome = await this.#greet(client, { timeoutMs: MORTAL_TIMEOUT_MS });
@@ -220,7 +228,10 @@ class Player {
     while (await this.#janitor.exists(path)) await sleep(POLL_MS);
   }
 
-  /** On a connection of its own; whoever is let in leaves at once. */
+  /**
+   * Tries an unusual handshake on a separate connection. If the server accepts it, the session is
+   * closed immediately.
+   */
   async #greetAs(client: Client, greeting: Greeting): Promise<void> {
     await this.#connected(client);
     await this.#drop(client);
@@ -240,7 +251,10 @@ class Player {
     await connection.sendInvalidBytes(Buffer.from(bytes, 'hex'));
   }
 
-  /** Every event of what was answered has come when this is answered. */
+  /**
+   * Sends a sync from each connected client. Once it completes, all events caused by earlier
+   * requests have arrived.
+   */
   async #settle(clients: readonly Client[]): Promise<void> {
     const open = clients.filter(({ connection }) => connection?.isClosed === false);
     await Promise.all(open.map((client) => this.#ask(client, [{ op: 'sync', path: '/' }])));
@@ -258,12 +272,15 @@ class Player {
   }
 }
 
-/** Clients take a zxid from no other answers: ZooKeeper puts none into them. */
+/**
+ * Returns whether a response carries a zxid that clients track. ZooKeeper puts none in auth, ping
+ * and "unimplemented" responses.
+ */
 function showsState({ ask, kind }: Extract<ClientObservation, { what: 'answer' }>): boolean {
   return !STATELESS.has(getOpcode(ask)) && kind !== UNIMPLEMENTED;
 }
 
-/** Events take each other's places, never those of answers. */
+/** Sorts the events among themselves and leaves the responses in their positions. */
 function eventsSorted(entries: readonly Entry[]): Entry[] {
   const events = entries.filter(({ what }) => what === 'event');
   const byBody = (entry: Entry): string => ('body' in entry ? JSON.stringify(entry.body) : '');

@@ -1,11 +1,17 @@
-/** What real clients said to a real ZooKeeper once, as steps that can be played at any server. */
+/**
+ * Converts requests recorded from real clients of a real ZooKeeper into steps that can be replayed
+ * against any server.
+ */
 
 import { type CapturedFrame, readCapture } from '../../../support/protocols/zookeeper/jute/said.js';
 import { OPCODES, type ZkRequest } from '../../../support/zookeeper/asks.js';
 import { WireReader } from '../../../support/zookeeper/wire.js';
 import type { Step } from './steps.js';
 
-/** They name zxids of the server that was there. */
+/**
+ * Opcodes that cannot be replayed, because their requests contain zxids of the server used for the
+ * recording.
+ */
 const BOUND: ReadonlySet<number> = new Set([OPCODES.setWatches, OPCODES.setWatches2]);
 
 const READS = ['exists', 'getData', 'getChildren', 'getChildren2'] as const;
@@ -25,7 +31,10 @@ function stepOf({ connection, frame }: CapturedFrame): Step {
   return { do: 'ask', client, asks: [askOf(opcode, frame.subarray(8))] };
 }
 
-/** Reads are understood, because what they may find differently depends on their path. */
+/**
+ * Decodes read requests, because the differences allowed for them depend on their path. Other
+ * requests are replayed as raw bytes.
+ */
 function askOf(opcode: number, body: Buffer): ZkRequest {
   const op = READS.find((one) => OPCODES[one] === opcode);
   if (op === undefined) return { op: 'raw', opcode, body: body.toString('hex') };

@@ -1,21 +1,26 @@
 /**
- * A sequence of steps of several clients, as plain data: what the differential test draws, plays at two servers,
- * shortens and prints.
+ * A sequence of steps by several clients, as plain data. The differential test generates such
+ * sequences, runs them against two servers, shrinks them and prints them.
  */
 import type { ZkRequest } from '../../../support/zookeeper/asks.js';
 
-/** Texts that begin with "~" are paths below a node of the sequence's own. */
+/**
+ * One step of a sequence. Strings that start with "~" are paths below the sequence's own root node.
+ */
 export type Step =
-  /** In one write; whoever has no connection makes one first, with the session it had. */
+  /**
+   * Sends the requests in one socket write. A disconnected client first reconnects with its
+   * previous session.
+   */
   | { readonly do: 'ask'; readonly client: number; readonly asks: readonly ZkRequest[] }
-  /** The connection ends without a word, the session goes on. */
+  /** Drops the connection without closing the session. */
   | { readonly do: 'drop'; readonly client: number }
-  /** A second connection takes the session over while the first is open. */
+  /** A second connection takes over the session while the first is still open. */
   | { readonly do: 'take over'; readonly client: number }
   | { readonly do: 'close'; readonly client: number }
-  /** In a new short session, which then expires. */
+  /** Sends the requests in a new session with a short timeout, then lets the session expire. */
   | { readonly do: 'expire'; readonly client: number; readonly asks: readonly ZkRequest[] }
-  /** Asks, and waits until the server has taken the node away by itself. */
+  /** Sends the requests and waits until the server has deleted the node at `path` on its own. */
   | {
       readonly do: 'outlive';
       readonly client: number;
@@ -23,10 +28,10 @@ export type Step =
       readonly path: string;
     }
   | { readonly do: 'greet'; readonly client: number; readonly as: Greeting }
-  /** Hexadecimal, past all framing. */
+  /** Writes raw bytes, given in hex, without any framing. */
   | { readonly do: 'spoil'; readonly client: number; readonly bytes: string };
 
-/** Handshakes that are refused, or are not what today's clients send. */
+/** Handshakes that the server rejects, or that differ from those of current clients. */
 export type Greeting =
   | 'wrong password'
   | 'unknown session'

@@ -1,6 +1,7 @@
 /**
- * The two that are compared: a real ZooKeeper, and a member of a cluster of one with ZooKeeper's door; or, to prove
- * the comparison, another real ZooKeeper.
+ * Starts the two servers to compare: a real ZooKeeper, and a single-member Rollcall cluster with
+ * the ZooKeeper adapter. To validate the comparison itself, the second server can be another real
+ * ZooKeeper.
  */
 import { TestCluster } from '../../../support/cluster.js';
 import { until } from '../../../support/drill.js';
@@ -23,7 +24,8 @@ export async function startSystems(onEnd: OnEnd): Promise<Systems> {
 async function startZooKeeper(onEnd: OnEnd): Promise<number> {
   const { port, stop } = await startStandalone();
   onEnd(stop);
-  // The node that it has from the start is not counted among those created below the root. With this one it is.
+  // ZooKeeper does not count its built-in /zookeeper node among the root's created children. Create
+  // and delete one node to align the counter with Rollcall's.
   const janitor = await Janitor.hire(port, '/counted');
   await janitor.cleanUp();
   return port;

@@ -1,12 +1,15 @@
-/** Which zxid of one server is which of the other: each has one partner, and both are in the same order. */
+/**
+ * Maps the zxids of one server to those of the other. The mapping must be one-to-one and preserve
+ * order.
+ */
 
 export class ZxidPairs {
-  /** Ascending on both sides. */
+  /** The known pairs, in ascending order on both sides. */
   readonly #pairs: (readonly [bigint, bigint])[] = [];
 
-  /** False: they contradict what was joined before. */
+  /** Records that `a` corresponds to `b`. Returns false if that contradicts the existing pairs. */
   join(a: bigint, b: bigint): boolean {
-    // What was there before the first change.
+    // Zxid 0 stands for the state before the first write and matches only 0.
     if (a === 0n || b === 0n) return a === b;
     const at = this.#after(0, a - 1n);
     const next = this.#pairs[at];
@@ -16,12 +19,15 @@ export class ZxidPairs {
     return isBetween;
   }
 
-  /** Both have the same pairs behind them. */
+  /**
+   * Returns whether `a` and `b` come after the same recorded pairs, and so denote the same point in
+   * history.
+   */
   isSamePoint(a: bigint, b: bigint): boolean {
     return this.#after(0, a) === this.#after(1, b);
   }
 
-  /** The first position whose zxid is newer. */
+  /** Returns the index of the first pair whose zxid on `side` is greater than `zxid`. */
   #after(side: 0 | 1, zxid: bigint): number {
     let [low, high] = [0, this.#pairs.length];
     while (low < high) {

@@ -1,6 +1,7 @@
 /**
- * Goal: the state of an instance follows its health check, for servers that are wrapped, elsewhere, or static.
- * Method: real servers that fall ill in every way, and what the roll says of them.
+ * Tests that an instance's state follows its health check, for wrapped commands, external servers
+ * and static instances. Uses real servers that fail in different ways, and checks their state in
+ * the catalog.
  */
 import type { ServerResponse } from 'node:http';
 import { createServer } from 'node:net';
@@ -74,10 +75,11 @@ describe('a server that runs already', () => {
     await until('http', 'DOWN');
     answer = (response) => response.end('well');
     await until('http', 'UP');
-    // It takes the question and says nothing.
+    // Accept the request but never respond.
     answer = () => undefined;
     await until('http', 'DOWN');
-    // It says so only when the cluster has answered, and the signal would end that call.
+    // Wait for the log line before sending the signal. It is printed only after the cluster
+    // responds, and the signal would cancel that call.
     await expect.poll(() => registrar.err, PATIENCE).toMatch(/DOWN\b.*\b200ms\b.*\n$/);
     registrar.kill('SIGINT');
     const { code, err } = await registrar.ended;

@@ -1,4 +1,7 @@
-/** Goal: a server of the demonstration leaves in order whenever it is asked to, also while it joins. */
+/**
+ * Tests that a demo server shuts down gracefully whenever it is stopped, even while it is
+ * registering.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { dirname, join } from 'node:path';

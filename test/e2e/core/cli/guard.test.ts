@@ -1,4 +1,7 @@
-/** Goal: the wrapped command's end is told as a shell would tell it. Method: real, short-lived shells. */
+/**
+ * Tests that a wrapped command's exit status is reported as a shell would report it. Uses real,
+ * short-lived shells.
+ */
 import { expect, it } from 'vitest';
 import { startGuarded } from '../../../../src/cli/exec/run.js';
 

@@ -1,6 +1,7 @@
 /**
- * Goal: what the command line promises about the roll, with real processes and real signals: joins in
- * order, leaves in time and with their reason, places kept, ids guarded.
+ * Tests the CLI's guarantees about the catalog with real processes and signals: instances join in
+ * order, leave on time with the right reason, keep their position across a restart, and have their
+ * IDs protected.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TestCluster } from '../../../support/cluster.js';
@@ -16,7 +17,10 @@ interface Line {
   readonly reason?: string;
 }
 
-/** Its registrar is started again in time; the grace of the others is the default. */
+/**
+ * The instance whose `register` process is restarted within its grace period. The other instances
+ * use the default grace period.
+ */
 const PATIENT = 'c';
 const GRACE_MS = 6_000;
 
@@ -55,7 +59,8 @@ function linesAbout(id: string, after: number): string[] {
 
 function register(id: string, port: number): Process {
   const options = ['--id', id, '--port', String(port)];
-  // A command takes its time to start on a busy machine, and one of these has to start within its grace.
+  // Use a longer grace period, because the restarted process must start within it even on a busy
+  // machine.
   if (id === PATIENT) options.push('--grace', `${GRACE_MS}ms`);
   return processes.start('register', 'web', ...options, '--', 'sleep', '600');
 }
@@ -99,7 +104,7 @@ describe('the roll', () => {
     registrars.get(PATIENT)!.kill('SIGKILL');
     registrars.set(PATIENT, register(PATIENT, ports[2]!));
     await seen((line) => line.type === 'change' && line.instance?.id === PATIENT, before);
-    // Past the grace of the first: nothing may follow.
+    // Wait until the first process's grace period has passed. No further event may follow.
     const leftMs = killed + GRACE_MS + 500 - performance.now();
     await new Promise((resolve) => setTimeout(resolve, leftMs));
     expect(linesAbout(PATIENT, before)).toEqual(['change']);

@@ -1,6 +1,6 @@
 /**
- * Goal: `serve` and `dev` as a person meets them, and what they leave behind, which is nothing. The
- * built command, real processes, free ports.
+ * Tests `rollcall serve` and `rollcall dev` as a user runs them, and that they leave nothing
+ * behind. Uses the built CLI, real processes and free ports.
  */
 import {
   existsSync,
@@ -27,7 +27,10 @@ function temporaryFolder(): string {
   return folder;
 }
 
-/** Its temporary folders are below `cwd`, so that what is left of them can be seen. */
+/**
+ * Starts the CLI with its temporary directories under `cwd`, so that the test can see any
+ * leftovers.
+ */
 function start(cwd: string, ...args: string[]): Process {
   const started = new Process(args, { ...process.env, TMPDIR: cwd, NO_COLOR: '1' }, { cwd });
   onTestFinished(async () => {

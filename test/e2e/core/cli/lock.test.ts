@@ -1,6 +1,7 @@
 /**
- * Goal: of those who run something behind `rollcall lock`, one runs it at a time, and it has ended before the next one
- * begins, whatever happens to the cluster or to the one that holds. Method: real processes, members that stand still.
+ * Tests that commands run under `rollcall lock` are mutually exclusive: each has exited before the
+ * next starts, whatever happens to the cluster or to the lock holder. Uses real processes and
+ * paused members.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
@@ -8,7 +9,7 @@ import { useSingleMemberCluster } from '../../../support/one-member.js';
 import { normalizeOutput } from '../../../support/process-output.js';
 import type { Process } from '../../../support/processes.js';
 
-/** Of the session that a lock belongs to. */
+/** Timeout of the session that holds a lock. */
 const SESSION_MS = 10_000;
 
 const rig = useSingleMemberCluster();
@@ -17,7 +18,10 @@ const { processes } = rig;
 const said = (process: Process, text: string): Promise<string> =>
   process.until(({ lines }) => lines.find((line) => line.includes(text)));
 
-/** With `onTerm` the command runs that script at SIGTERM, from the moment in which it says that it holds the lock. */
+/**
+ * Starts a command under the lock and waits until it prints that it holds the lock. If `onTerm` is
+ * given, the command runs that script on SIGTERM from then on.
+ */
 const holding = async (name: string, onTerm?: string): Promise<Process> => {
   const script =
     onTerm === undefined

@@ -1,4 +1,7 @@
-/** Goal: `rollcall render` writes what is true, only when it differs, and whoever reads it is told until he has taken it. */
+/**
+ * Tests that `rollcall render` writes the current state, only when the output differs, and retries
+ * the reload command until it succeeds.
+ */
 import {
   chmodSync,
   existsSync,
@@ -29,11 +32,17 @@ beforeEach(() => {
 
 const at = (name: string): string => join(folder, name);
 const read = (name: string): string => (existsSync(at(name)) ? readFileSync(at(name), 'utf8') : '');
-/** Each at a port of its own: two at one are one server. */
+/**
+ * Registers each instance on its own port, because two instances at the same address count as one
+ * server.
+ */
 const register = (service: string, id: string) =>
   rig.client.register(service, { address: '10.0.0.1', port: id.charCodeAt(0) }, { id });
 
-/** Lists the ids of a service in a file beside it; the answer is what the command takes. */
+/**
+ * Writes a template that lists a service's instance IDs, and returns the TEMPLATE:OUT argument for
+ * the command.
+ */
 function template(service: string): string {
   writeFileSync(at(`${service}.in`), `{{#service ${service}}}{{id}} {{/service ${service}}}`);
   return `${at(`${service}.in`)}:${at(service)}`;
@@ -61,7 +70,7 @@ it('tells nobody of a change that no file shows', async () => {
   processes.start('render', template('calm'), '--exec', tell);
   await expect.poll(() => read('told'), PATIENCE).toBe('told\n');
   await server.set({ tags: { version: '2' } });
-  // Longer than it waits for further changes.
+  // Wait longer than the debounce interval.
   await sleep(500);
   await register('calm', 'b');
   await expect.poll(() => read('calm'), PATIENCE).toBe('a b ');

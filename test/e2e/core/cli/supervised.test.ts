@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { type SupervisedOptions, SupervisedProcess } from '../../../../src/cli/local-cluster.js';
 
-/** Lines and exits of a program given as text, in the order of their coming. */
+/** Supervises a program given as source text, and records its output lines and exits in order. */
 function supervise(program: string, options: Partial<SupervisedOptions> = {}) {
   const seen: string[] = [];
   const waiting: (() => void)[] = [];

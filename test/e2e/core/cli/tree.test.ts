@@ -1,6 +1,6 @@
 /**
- * Goal: the commands of the tree against a real cluster: data byte for byte, every kind of node, subtrees of
- * any size removed, changes as they happen, bounds and access lists in the way of who they should stop.
+ * Tests the `rollcall tree` commands against a real cluster: byte-exact data, every node kind,
+ * removal of subtrees of any size, live watches, and enforcement of quotas and ACLs.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -162,7 +162,8 @@ describe('nodes', () => {
     await processes.run('sessions', 'revoke', String(owner), '--reason', 'drill');
     const { code, err } = await holder.ended;
     expect(code).toBe(1);
-    // The cause depends on whether it first sees the node or the session end.
+    // The reported cause depends on whether the CLI first sees the node's deletion or the end of
+    // the session.
     expect(normalizeOutput(err, { cause: /(?<=\/held[^:\n]*: ).*/g })).toMatchInlineSnapshot(`
       "rollcall: created /held; it exists until this command exits
       error: /held is gone: <cause>"
@@ -186,7 +187,8 @@ describe('what stood before', () => {
     const set = (...args: string[]) => lines('set', path, ...args);
     const client = connect(cluster.endpoints);
     onTestFinished(() => client.close());
-    // Somebody else overwrites it, so that nobody has to wait.
+    // Overwrite the value from a different client, so that the test does not have to wait for the
+    // old value to enter the value history.
     await set('{\n"rps": 1\n}', '--create', '--reason', 'first guess');
     const written = await client.set(path, '{\n"rps": 2\n}');
     const values = async () => JSON.parse((await tree('history', path, '-o', 'json')).out);
@@ -319,7 +321,7 @@ describe('bounds', () => {
 describe('a copy of a subtree into itself', () => {
   it('ends, whether it comes as lines or from the door for ZooKeeper’s clients', async () => {
     await lines('set', '/self/a', 'x', '--create');
-    // More than one page, and more than is written at once.
+    // Create more nodes than fit in one listing page or in one write batch.
     await using client = connect(cluster.endpoints);
     for (const half of ['x', 'y']) {
       await client.transact((t) => {

@@ -1,4 +1,7 @@
-/** Goal: a command is told everything and its end is reported, whatever kind of end. Method: real commands. */
+/**
+ * Tests that a `watch` hook command receives the full event and that its exit status is reported,
+ * however it exits. Runs real commands.
+ */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Goal: each command of docs/compatibility/consul.md does what the page says. */
+/** Tests that each command in docs/compatibility/consul.md behaves as documented. */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';

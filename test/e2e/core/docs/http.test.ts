@@ -1,4 +1,7 @@
-/** Goal: each command of docs/reference/http.md does what the page says, and its list of routes is that of the member. */
+/**
+ * Tests that each command in docs/reference/http.md behaves as documented, and that the documented
+ * route list matches the member's routes.
+ */
 import { execFile } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -14,7 +17,7 @@ import { Harness } from '../../../support/protocols/grpc/harness.js';
 const PAGE = new URL('../../../../docs/reference/http.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;
 const LIST = /```text\n(.*?)```/s;
-/** Streams have no end of their own. */
+/** Contents of `.curlrc`. The time limit is needed because watch streams never end on their own. */
 const SETTINGS = 'max-time = 2\nwrite-out = "\\n%{http_code}"\n';
 const OUT_OF_TIME = 28;
 

@@ -1,4 +1,7 @@
-/** The programs of `docs/guides/integrations.md`, as a reader would run them, beside a service that answers. */
+/**
+ * Runs the example programs of `docs/guides/integrations.md` as a reader would, against a running
+ * service.
+ */
 import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';

@@ -1,4 +1,7 @@
-/** Servers in processes of their own, killed under load, while the roll still says they are UP. */
+/**
+ * Tests HTTP retries when server processes are killed under load while the catalog still lists them
+ * as UP.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -33,7 +36,10 @@ async function startChild(name: string): Promise<ChildProcess> {
   return child;
 }
 
-/** `at` once each, of `total` requests, twenty at a time. */
+/**
+ * Sends `total` requests, twenty at a time, and returns the failures. Runs `actions[n]` once, just
+ * before request number `n`.
+ */
 async function load(
   ask: () => Promise<unknown>,
   total: number,

@@ -1,4 +1,6 @@
-/** Programs that call through what the package plugs into: what they load, and that they end. */
+/**
+ * Tests programs that use the integrations: which modules they load, and that they exit cleanly.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,7 @@
-/** Served servers as processes of their own: how they end, and what they load. */
+/**
+ * Tests applications started with `serve()` in separate processes: graceful shutdown, and which
+ * modules they load.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -17,7 +20,7 @@ async function start(service: string, slowMs: number, ...habit: string[]) {
   return { child, ended, url: String(line).trim() };
 }
 
-// Ctrl-C reaches what npm started twice: from the terminal, and from npm.
+// A process started by npm receives Ctrl-C twice: once from the terminal and once from npm.
 test.each(['SIGTERM', 'SIGINT'] as const)(
   '%s, once or twice: it answers what is under way, leaves and ends by itself',
   async (signal) => {

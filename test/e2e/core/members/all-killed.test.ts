@@ -1,6 +1,7 @@
 /**
- * Goal: every member killed at once, under load, and started in another order: what was acknowledged is
- * there once, sessions that live go on, and watches go on or say that they began anew.
+ * Kills all members at once under load and restarts them in a different order. Every acknowledged
+ * write must be present exactly once, live sessions must survive, and watches must either resume or
+ * report a resync.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';

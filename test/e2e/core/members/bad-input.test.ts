@@ -1,6 +1,6 @@
 /**
- * Goal: whatever arrives at the client's or the peers' port of a member, by mistake or by malice, the
- * member lives, nothing changes on the roll, and others are served meanwhile.
+ * Tests that malformed or malicious input on a member's client or peer port does not crash the
+ * member, change the catalog, or disrupt other clients.
  */
 import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
@@ -53,7 +53,7 @@ const field = (number: number, value: Buffer): Buffer => {
   return Buffer.concat([Buffer.from(head), value]);
 };
 
-/** Writes and hangs up, whatever the answer. */
+/** Connects, writes `garbage` and disconnects, ignoring any response. */
 async function throwAt(address: string, garbage: Buffer): Promise<void> {
   const [host, port] = address.split(':');
   const socket = connectTcp(Number(port), host);
@@ -61,7 +61,7 @@ async function throwAt(address: string, garbage: Buffer): Promise<void> {
   socket.resume();
   await once(socket, 'connect');
   socket.write(garbage);
-  // Not `once`: a reset is one of the answers, and it would reject.
+  // Do not use `once` here: it would reject on a connection reset, which is an acceptable outcome.
   const closed = new Promise((resolve) => socket.once('close', resolve));
   await Promise.race([closed, sleep(100)]);
   socket.destroy();
@@ -74,7 +74,7 @@ function dial(address: string): GrpcClient {
   return dialled;
 }
 
-/** The status code, or OK. */
+/** Makes a unary gRPC call with a raw body and returns its status code. */
 function call(to: GrpcClient, path: string, body: Buffer): Promise<status> {
   return new Promise((resolve) => {
     const deadline = Date.now() + 5_000;
@@ -96,7 +96,10 @@ function stream(to: GrpcClient, path: string, frames: readonly Buffer[]): Promis
   });
 }
 
-/** Does it while writes go on, then looks whether anyone was harmed. */
+/**
+ * Runs `action` under write load, then checks that no write was lost, no member restarted and no
+ * instance was deregistered.
+ */
 async function withoutHarm(parent: string, act: () => Promise<unknown>): Promise<void> {
   const load = await WriteLoad.start(client, { parent });
   onTestFinished(() => load.stop());

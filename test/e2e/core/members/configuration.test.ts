@@ -1,6 +1,6 @@
 /**
- * Goal: a member's configuration can be looked at without starting it, a good one starts it, and nonsense
- * ends it at once with the reason and a code of its own.
+ * Tests member configuration: it can be checked without starting the member, a valid one starts the
+ * member, and an invalid one makes it exit immediately with the reason and a distinct exit code.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -11,7 +11,8 @@ test('a caller whose connection is gone before it is accepted has no address, an
   const request = 'PUT /v1/agent/maintenance?enable=true HTTP/1.1\r\nhost: localhost\r\n\r\n';
   const hasty = `const socket = require('node:net').connect(${new URL(own.base).port}, '127.0.0.1');
     socket.write(${JSON.stringify(request)}, () => socket.resetAndDestroy());`;
-  // The member shares this process, so it accepts nothing until the caller has ended.
+  // The member runs in this process, so it accepts no connection until the child process has
+  // exited.
   execFileSync(process.execPath, ['--eval', hasty]);
   const codes = () =>
     counted.mock.calls.filter(([name]) => name.includes('maintenance')).map(([, code]) => code);

@@ -1,4 +1,7 @@
-/** Goal: whatever ends a member or a local cluster, it says why and leaves nothing behind. Method: real signals. */
+/**
+ * Tests that a member or a local cluster logs the cause and cleans up, whichever signal stops it.
+ * Sends real signals.
+ */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -33,7 +36,8 @@ it.each(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGUSR2'] as const)(
       `${http}`,
     );
     await member.until(({ lines }) => lines.find((line) => line.startsWith('ready')));
-    // As npm does with Ctrl-C: it passes on what the terminal has sent already.
+    // Send the signal twice, as happens with Ctrl-C under npm, which forwards a signal that the
+    // terminal has already sent.
     member.kill(name);
     member.kill(name);
     const { code, err } = await member.ended;

@@ -1,6 +1,6 @@
 /**
- * Goal: a leader that dies, hangs or is told to go costs a pause and nothing else. Every write that was
- * acknowledged is there once, and nobody who lives leaves the roll.
+ * Tests that a leader that crashes, hangs or is shut down causes only a pause. Every acknowledged
+ * write is present exactly once, and no live instance is deregistered.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -19,9 +19,12 @@ import { WriteLoad } from '../../../support/write-load.js';
 
 const REGISTRARS = 6;
 const NONE = { lost: [], twice: [], unwanted: [] };
-/** What correctness needs: well within the sessions' 10 s. The figures say how fast it really is. */
+/**
+ * Longest write pause that correctness allows: well within the 10 s session timeout. The reported
+ * measurements show the actual failover time.
+ */
 const GAP_MS_MAX = 8_000;
-/** After a blow, before anything else disturbs the measurement. */
+/** How long to keep measuring after a fault, before anything else disturbs the cluster. */
 const AFTERMATH_MS = scaled(700, 2_000);
 const REST_MS = scaled(300, 2_000);
 const HANG_MS = scaled(3_000, 5_000);
@@ -31,7 +34,7 @@ let client: Client;
 let roll: LiveInstances;
 const closings: (() => Promise<void>)[] = [];
 
-/** One cluster for all blows: it must be none the worse for the ones before. */
+/** All faults share one cluster, which must have recovered fully from the earlier ones. */
 beforeAll(async () => {
   const onEnd = (close: () => Promise<void>) => void closings.push(close);
   cluster = await TestCluster.start({ onEnd });
@@ -63,7 +66,10 @@ async function check(load: WriteLoad): Promise<void> {
   expect(roll.size).toBe(REGISTRARS);
 }
 
-/** The longest pause between two acknowledgements around a blow. */
+/**
+ * Injects a fault and returns the longest pause between two write acknowledgements around it, in
+ * milliseconds.
+ */
 async function gapAround(load: WriteLoad, blow: () => Promise<unknown>): Promise<number> {
   const startMs = performance.now();
   const count = load.count;
@@ -122,7 +128,10 @@ test('a leader that hangs: no write lost or doubled, no session ends, nothing st
   expect(Math.max(...gaps)).toBeLessThan(GAP_MS_MAX);
 }, 120_000);
 
-/** How a read ended that the leader found waiting when it woke: what others had acknowledged, or not at all. */
+/**
+ * Suspends the leader, writes through the other members, sends the leader a read and resumes it.
+ * The read must return the acknowledged value or fail. Returns a description of the outcome.
+ */
 async function hang(leader: string, text: string): Promise<string> {
   const pinned = connect(cluster.member(leader).clientAddress, { learnMembers: false });
   onTestFinished(() => pinned.close());

@@ -1,4 +1,7 @@
-/** Goal: clients that come by the thousand while a member is busy are connected, not told to try later. */
+/**
+ * Tests the listen backlog: thousands of clients that connect while a member is busy are queued
+ * instead of having to retry.
+ */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
@@ -7,7 +10,10 @@ import { createFakeMemberContext } from '../../../support/protocols/member.js';
 
 const CLIENTS = 1_000;
 
-/** How many of them the system has let in, when all are or too long after the first. */
+/**
+ * Script that opens the connections and prints how many the kernel accepted, once all are connected
+ * or after 5 s.
+ */
 const CONNECT = `
   const [port, clients] = process.argv.slice(1).map(Number);
   let connected = 0;
@@ -33,7 +39,7 @@ test('a thousand clients are connected while the member is busy with something e
   });
   onTestFinished(() => listening.close());
   const port = listening.address.slice(listening.address.lastIndexOf(':') + 1);
-  // Nothing else happens in this process meanwhile.
+  // `spawnSync` blocks this process's event loop while the clients connect.
   const { stdout } = spawnSync(process.execPath, ['-e', CONNECT, port, String(CLIENTS)]);
   expect(Number(stdout)).toBe(CLIENTS);
 });

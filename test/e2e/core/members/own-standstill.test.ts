@@ -1,6 +1,6 @@
 /**
- * Goal: a member that stood still itself does not take the others for silent. Method: real processes that answer at once, while
- * this one sleeps past its own patience.
+ * Tests that a member whose own event loop stalled does not treat its peers as timed out. Real
+ * child processes respond immediately while this process blocks for longer than its timeouts.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -28,7 +28,10 @@ const helloOf = (name: string): PeerHello => {
 };
 const PEER_HELLO = Buffer.concat([PREFACE, helloFrame(helloOf('b'))]);
 
-/** At each connection it says the first bytes, and the second whenever it is told something. */
+/**
+ * Script for a fake peer. It writes the greeting on each connection, and writes the response
+ * whenever it receives data.
+ */
 const SPEAKER = `
 const [port, first, answer] = process.argv.slice(1);
 const speak = (socket) => {
@@ -52,7 +55,10 @@ function speaker(port: number, first: Buffer, answer: Buffer = Buffer.alloc(0)):
   return child;
 }
 
-/** A connection from another process, which says that and then answers with a pong. */
+/**
+ * Returns a connection accepted from a child process, which sends `greeting` and then responds to
+ * any data with a pong.
+ */
 async function caller(first: Buffer): Promise<Socket> {
   const server: Server = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
@@ -86,7 +92,7 @@ function accept(socket: Socket) {
   return { link, seen };
 }
 
-/** Nothing of this process goes on meanwhile. */
+/** Blocks this process's event loop for `ms` milliseconds. */
 function standStill(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

@@ -1,6 +1,7 @@
 /**
- * Real processes that die, hang and refuse: what the detector says of each, and what a transport then reports.
- * The children are plain scripts; they are killed by their handle.
+ * Tests peer failure detection with real processes that die, hang or refuse connections: the
+ * probe's result for each, and the event that the transport then reports. The child processes are
+ * plain scripts and are killed through their handles.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -29,7 +30,9 @@ const LISTENER = `
 const server = require('node:net').createServer();
 server.listen({ host: '127.0.0.1', port: 0, backlog: 1 }, () => console.log(server.address().port));`;
 
-/** Answers every link with the bytes in argv, as a member would. */
+/**
+ * Script that responds to every peer connection with the bytes given in argv, as a member would.
+ */
 const MEMBER = `
 const server = require('node:net').createServer((socket) => {
   socket.on('error', () => {});

@@ -1,6 +1,6 @@
 /**
- * Goal: a member that must not start says why and what to do, and the others do not notice: an emptied
- * disk, a directory in use, a port in use.
+ * Tests that a member that must not start explains why and what to do, without affecting the other
+ * members. Covers a wiped disk, a data directory in use and a port in use.
  */
 import { readdirSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -34,7 +34,10 @@ afterAll(async () => {
   await closeCluster?.();
 });
 
-/** A founder by itself: it never meets anybody. */
+/**
+ * Runs `rollcall serve` as the only initial member of its own cluster, so that it never contacts a
+ * peer.
+ */
 function serve(flags: Record<string, string | number>): Promise<ProcessResult> {
   const args = Object.entries(flags).flatMap(([flag, value]) => [flag, String(value)]);
   const started = new Process(['serve', ...args], { ...process.env, NO_COLOR: '1' });
@@ -124,7 +127,7 @@ test('C17: an emptied disk keeps its member out, and the other two serve on', as
   await Promise.all(['r1', 'r3'].map((name) => cluster.untilReady(name)));
   expect(await client.members()).toHaveLength(3);
 
-  // Trying again does not wear the refusal down, and it never acts as the member it was.
+  // A second start is rejected too, so the process never acts as its former member identity.
   expect(readdirSync(dataDir)).not.toEqual([]);
   cluster.start('r2');
   expect((await cluster.exited('r2')).code).toBe(4);

@@ -1,7 +1,7 @@
 /**
- * Goal: who reads slowly harms only himself. A raw watch that reads nothing gets a marked snapshot when it
- * reads again, a subscription the latest of each instance; the member's memory stays bounded, and those who
- * read are told as before.
+ * Tests that a slow client affects only itself. When it resumes reading, a raw watch receives a
+ * resync snapshot and a subscription receives the latest state of each instance. The member's
+ * memory stays bounded, and other watchers are notified as promptly as before.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,12 +17,18 @@ import { faultyMemberLaunch } from '../../../support/strace.js';
 const INSTANCES = 10;
 const CHANGES = scaled(1_500, 100_000);
 const PER_SECOND = scaled(500, 2_500);
-/** Of the members; in a short run less than production's, so that it is soon full. */
+/**
+ * Size of each member's event history. A short run uses less than the production limit, so that the
+ * history fills up quickly.
+ */
 const HISTORY_BYTES = scaled(8 * 1024 * 1024, HISTORY_BYTES_MAX);
-/** Together more than the history keeps. */
+/** Padding per change, chosen so that all changes together exceed the event history. */
 const BYTES = Math.ceil((1.3 * HISTORY_BYTES) / CHANGES);
 const SERVICE = 'slow';
-/** What a machine that is too slow for the rate is left with. */
+/**
+ * Maximum number of writes in flight. Limits the backlog on a machine that is too slow for the
+ * target rate.
+ */
 const OPEN_MAX = 200;
 
 const WATCH = {
@@ -42,7 +48,10 @@ function client(endpoints: string | readonly string[]): Client {
   return made;
 }
 
-/** Sets what the instances say, over and over, at a steady rate; each change says when it was asked for. */
+/**
+ * Updates the instances' tags `count` times at a steady rate. Each update carries the time at which
+ * it was requested.
+ */
 async function change(writer: Client, count: number): Promise<void> {
   const pad = '.'.repeat(BYTES);
   const startMs = performance.now();
@@ -69,7 +78,10 @@ interface Told {
 
 const toldBy = (data: Uint8Array): Told => JSON.parse(Buffer.from(data).toString()).tags;
 
-/** How late a reader at that member is told of each change. */
+/**
+ * Watches the service and records the notification latency of each change in the returned array, in
+ * milliseconds.
+ */
 function followLags(reader: Client): number[] {
   const lags: number[] = [];
   const watch = reader.watch(`/services/${SERVICE}`, { scope: 'children', from: 'now' });
@@ -97,7 +109,10 @@ function residentMb({ pid }: TestMember): number {
   return Number(/^VmRSS:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]) / 1024;
 }
 
-/** The largest that it was, every so often, until stopped. */
+/**
+ * Samples the member's resident memory every 100 ms. The returned function stops sampling and
+ * returns the peak in MB.
+ */
 function followMemory(member: TestMember): () => number {
   let largest = residentMb(member);
   const timer = setInterval(() => {
@@ -120,10 +135,12 @@ test('slow readers while changes pass: marked, bounded, and nobody else is late'
     await writer.register(SERVICE, { port: 80, address: '127.0.0.1' }, { id: `i${i}` });
 
   const reader = client(member.clientAddress);
-  // Where the others are told of the last registration later, it would count among the changes.
+  // Wait until the reader's member has applied the last registration. Otherwise the watch would
+  // count it as one of the changes.
   expect((await reader.list(`/services/${SERVICE}`)).nodes).toHaveLength(INSTANCES);
   const lags = followLags(reader);
-  // At full length as many as the slow ones will miss, so that the member's own history is full before.
+  // In a full-length run, write as many changes as the slow readers will miss, so that the member's
+  // event history is already full when the baseline is measured.
   const first = scaled(300, CHANGES);
   await change(writer, first);
   await until(() => lags.length === first, 'every change is told');

@@ -1,4 +1,6 @@
-/** A data directory whose process is killed: its lock is released and synced writes survive. */
+/**
+ * Tests a data directory whose process is killed: its lock is released and synced writes survive.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
@@ -35,7 +37,10 @@ describe('storage in a real directory', () => {
     await gone;
   }
 
-  /** Reads what the child says, and kills it in the middle when it has said enough. */
+  /**
+   * Returns the lines that the child prints, and kills it mid-operation as soon as `shouldKill`
+   * accepts a line.
+   */
   async function listen(child: ChildProcess, enough: (line: string) => boolean): Promise<string[]> {
     const lines: string[] = [];
     for await (const line of createInterface({ input: child.stdout! })) {

@@ -1,6 +1,7 @@
 /**
- * Goal: the short way to clients that are known by name works as it is typed: a CA, a member with its folder of certificates,
- * a client with its own; and who comes without them is told what is missing.
+ * Tests the TLS quick start for client certificates exactly as a user types it: create a CA, start
+ * a member with a certificate directory, and connect with a client certificate. A client without
+ * the right files gets an error that says what is missing.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,7 +11,7 @@ import { TestCluster } from '../../../support/cluster.js';
 import { normalizeOutput } from '../../../support/process-output.js';
 import { Processes } from '../../../support/processes.js';
 
-/** Several commands, one after the other. */
+/** Test timeout, long enough for several CLI commands in sequence. */
 const TIMEOUT_MS = 60_000;
 
 const processes = new Processes();

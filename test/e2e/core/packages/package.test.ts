@@ -1,6 +1,6 @@
 /**
- * The package as it is published: packed, unpacked beside its dependencies in a project of its own, and
- * used from there in each of the ways that a program has.
+ * Tests the package as it is published: packs it, unpacks it next to its dependencies in a separate
+ * project, and uses it from there in every supported way.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
@@ -16,7 +16,10 @@ const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const MODULES = join(ROOT, 'node_modules');
 const WITHIN_MS = 30_000;
-/** Detects what is packed by mistake, such as source maps. The package has about 1.05 MB. */
+/**
+ * Size limit that catches files packed by mistake, such as source maps. The package is about 1.05
+ * MB.
+ */
 const PACKED_BYTES_MAX = 1_150_000;
 
 interface PackageJson {
@@ -55,7 +58,10 @@ async function unpack(filename: string): Promise<void> {
   await run('tar', ['-xzf', join(project, filename), '-C', target, '--strip-components=1']);
 }
 
-/** Those that it names, and no other: what it forgot to name is not found. */
+/**
+ * Links only the given dependencies into the project, so that importing an undeclared dependency
+ * fails.
+ */
 async function linkDependencies(names: readonly string[]): Promise<void> {
   for (const name of names) {
     const link = join(project, 'node_modules', name);

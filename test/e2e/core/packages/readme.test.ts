@@ -1,6 +1,6 @@
 /**
- * Every block of the README is run, as a reader would run it, with other ports. A block in a language
- * that is not run here fails the test: what nobody runs is soon untrue.
+ * Runs every code block of the README as a reader would, but on different ports. A block in a
+ * language that is not run here fails the test, because untested examples soon become wrong.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import {
@@ -32,14 +32,14 @@ const BLOCKS = [...README.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([, lang
   text: text!,
 }));
 
-/** The one block of that language that contains the text. */
+/** Returns the single code block in `language` that contains `marker`. */
 function blockWith(language: string, part: string): string {
   const found = BLOCKS.filter((block) => block.language === language && block.text.includes(part));
   expect(found).toHaveLength(1);
   return found[0]!.text;
 }
 
-/** What `npm start` runs. */
+/** The script that `npm start` runs. */
 const START: string = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).scripts.start;
 const DEMO = blockWith('console', '$ npm start');
 const REGISTER = blockWith('js', 'register(');
@@ -53,7 +53,7 @@ let basePort: number;
 const environment: NodeJS.ProcessEnv = { ...process.env, NO_COLOR: '1' };
 delete environment.ROLLCALL_ENDPOINTS;
 
-/** A command of the package, in the folder of the demonstration, without its endpoints being named. */
+/** Starts a `rollcall` command in the demo's directory, without passing endpoints. */
 function rollcall(...args: string[]): Process {
   const started = new Process(args, environment, { cwd: folder });
   onTestFinished(async () => {
@@ -63,7 +63,10 @@ function rollcall(...args: string[]): Process {
   return started;
 }
 
-/** The first piece of output that fits. */
+/**
+ * Resolves with the first match of `pattern` in the child's stdout or stderr. Rejects if the child
+ * exits first.
+ */
 function seen(child: ChildProcess, pattern: RegExp): Promise<string> {
   let output = '';
   return new Promise((resolve, reject) => {
@@ -84,7 +87,7 @@ function startProgram(command: string, args: readonly string[]): ChildProcess {
   return child;
 }
 
-/** Of a detached process: whatever of it is still there. */
+/** Kills whatever remains of a detached process group. */
 function endGroup(id: number): void {
   try {
     process.kill(-id, 'SIGKILL');
@@ -135,7 +138,7 @@ test('npm start ends when npm is told to', async () => {
   const npm = spawn('npm', args, { cwd: place, env: environment, detached: true });
   onTestFinished(() => endGroup(npm.pid!));
   await seen(npm, /^ready /m);
-  // Its output closes when the last process that could write to it has ended.
+  // npm's output closes only after the last process that could write to it has exited.
   const closed = new Promise<boolean>((resolve) => npm.once('close', () => resolve(true)));
   npm.kill('SIGTERM');
   const soon = new Promise<boolean>((resolve) => setTimeout(resolve, 15_000, false));
@@ -185,7 +188,7 @@ describe('beside it, in the same folder', () => {
     });
     expect((await rollcall(...status!).ended).out).toMatch(/^quorum +yes/m);
     const watching = rollcall(...watch!);
-    // What is there already is shown as a snapshot; the join must come after it.
+    // Existing instances are printed as a snapshot. Wait for it, so that the join comes after it.
     await watching.until(({ lines }) => lines.find((line) => line.trim() !== ''));
     const [port] = await freePorts(1);
     rollcall(...register!.map((word) => (word === '8000' ? String(port) : word)));

@@ -1,4 +1,6 @@
-/** Every block of `docs/guides/balancing.md` is run as a reader would run it, beside a server that answers. */
+/**
+ * Runs every code block of `docs/guides/balancing.md` as a reader would, against a running server.
+ */
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
@@ -74,7 +76,7 @@ test.each(ofKind('sh'))(
   30_000,
 );
 
-/** By what only that program has, and what it prints. */
+/** Pairs of a text that identifies an example program and the output expected from it. */
 const PRINTS = [
   ['isPanic', /^LIVE p2c(-ewma)? normal\nw1 UP CLOSED 0 0 false 1\n$/],
   ['instrument(', /^rollcall_client_requests_total\{service="web",result="ok"\} 1\n$/],

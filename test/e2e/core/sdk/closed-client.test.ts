@@ -1,4 +1,7 @@
-/** Nobody connects for a client that is closed: who was refused does not try again, and an attempt under way ends. */
+/**
+ * Tests that a closed gRPC client stops connecting: it does not retry after a refused connection,
+ * and it aborts a connection attempt in progress.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,7 +14,7 @@ import { freePorts } from '../../../support/ports.js';
 
 const PAUSE_MS = 300;
 
-/** Resolves when its first call has failed. */
+/** Opens a client to a closed port and resolves with it once its first call has failed. */
 async function refusedClient(port: number): Promise<Client> {
   const options = { 'grpc.initial_reconnect_backoff_ms': PAUSE_MS };
   const client = openClient(`ipv4:127.0.0.1:${port}`, credentials.createInsecure(), options);

@@ -1,6 +1,6 @@
 /**
- * The SDK against real clusters: members as processes that are killed and stopped, servers that come and
- * go, and programs that use the package as anyone would.
+ * Tests the SDK against real clusters: member processes that are killed or suspended, servers that
+ * register and deregister, and ordinary use of the public API.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';

@@ -1,4 +1,7 @@
-/** The programs of `docs/guides/locks.md` as a reader types them, with a real database behind the one that writes. */
+/**
+ * Runs the example programs of `docs/guides/locks.md` as written, with a real database behind the
+ * fenced-write example.
+ */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,7 +18,7 @@ const [PLAIN, FENCED, FEW, , COUNTER, BY_HAND] = BLOCKS.filter(([, kind]) => kin
 );
 const SAVE = BLOCKS.find(([, kind]) => kind === 'sql')![2]!;
 
-/** SQLite, which comes with Python. */
+/** Python script that runs a query on SQLite, which ships with Python. */
 const QUERY = `
 import json, re, sqlite3, sys
 sql, values = re.sub(r"\\$(\\d)", r"?\\1", sys.argv[2]), json.loads(sys.argv[3])

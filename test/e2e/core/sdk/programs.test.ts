@@ -1,4 +1,7 @@
-/** Programs that use the package: what they load, how they end, and how they leave the roll. */
+/**
+ * Tests programs that use the package: which modules they load, how they exit, and how their
+ * instances are deregistered.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,4 @@
-/** Saved instance lists on a disk that is full or does not respond. */
+/** Tests the SDK's disk cache of instance lists on a disk that is full or does not respond. */
 import { execFileSync } from 'node:child_process';
 import { closeSync, constants, existsSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
@@ -43,8 +43,8 @@ describe('a client', () => {
     const closed = diskCache.close();
     await time.advance(2_000);
     await closed;
-    // Unblock the pending read, then wait for the write that follows it: that write would
-    // otherwise create the folder again after the test has removed it.
+    // Unblock the pending read, then wait for the write that follows it. Otherwise that write would
+    // recreate the directory after the test has removed it.
     const pipe = openSync(file, constants.O_RDWR | constants.O_NONBLOCK);
     rmSync(file);
     closeSync(pipe);

@@ -1,11 +1,11 @@
-/** What the package loads for a cluster in memory, seen by a program that uses the built package. */
+/** Tests which modules the built package loads when a program starts an in-memory test cluster. */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 
 const PROGRAM = fileURLToPath(new URL('../../../support/programs/loads.mjs', import.meta.url));
-/** What only a member on a disk, the command line or a scrape needs. */
+/** Packages that only a disk-backed member, the CLI or a metrics scrape needs. */
 const UNWANTED =
   /\/node_modules\/(level|classic-level|commander|prom-client|pino|yaml|valibot|hono|@hono)\//;
 

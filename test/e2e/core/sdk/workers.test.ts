@@ -1,4 +1,7 @@
-/** Processes that share a port: each has a place on the roll, and none takes another's. */
+/**
+ * Tests worker processes that share a port: each gets its own instance ID, and none takes over
+ * another's.
+ */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';

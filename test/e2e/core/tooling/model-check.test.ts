@@ -1,4 +1,7 @@
-/** The search itself: that it goes through all of a small world, and that it finds bugs by the shortest way. */
+/**
+ * Tests the Raft model checker itself: it explores a small model exhaustively, and it finds
+ * injected bugs with the shortest trace.
+ */
 import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { SearchResult } from '../../../support/raft/worlds/search.js';

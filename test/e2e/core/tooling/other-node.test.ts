@@ -1,4 +1,7 @@
-/** Goal: `npm test -- --node VERSION` runs everything on that Node.js, or nothing. */
+/**
+ * Tests that `npm test -- --node VERSION` runs everything on that Node.js version, or fails without
+ * running anything.
+ */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -28,7 +31,7 @@ test('where that Node cannot be had it fails and says so: no other takes the pla
 });
 
 test('a program is taken by its path, and must be a Node', async () => {
-  // The Node that is asked for gets the rest of the line, and refuses it.
+  // The requested Node.js receives the remaining arguments and rejects them.
   const line = ['--node', process.execPath, '--node', 'latest'];
   const own = `node   ${process.versions.node}\ntest: --node needs a version`;
   await expect(run(process.execPath, [SCRIPT, ...line])).rejects.toMatchObject({

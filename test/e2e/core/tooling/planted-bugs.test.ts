@@ -1,4 +1,7 @@
-/** The list of planted bugs fits the code as it is: `node test/tools/planted-bugs.mjs` proves that each is found. */
+/**
+ * Checks that the planted bugs (mutations) still apply to the current code.
+ * `node test/tools/planted-bugs.mjs` verifies that each one is detected.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseSync } from 'rolldown/utils';
@@ -10,7 +13,10 @@ interface Plant {
   readonly name: string;
   readonly rule: string;
   readonly bug: string;
-  /** Seeds of the simulator that must be enough, or the small world of the raft core that shows it. */
+  /**
+   * Number of simulator seeds within which the bug must be detected. Alternatively, `world` names
+   * the Raft model that exposes it.
+   */
   readonly seedsMax?: number;
   readonly world?: string;
   readonly edits: readonly {

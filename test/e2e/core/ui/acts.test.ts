@@ -1,4 +1,7 @@
-/** What people do on the page: each act asked for, with its consequence and reason, and undone. */
+/**
+ * Tests operator actions in the web UI: each asks for confirmation, shows its consequence, requires
+ * a reason and can be undone.
+ */
 import { expect, test } from 'vitest';
 import {
   findAccessibilityViolations,
@@ -9,7 +12,10 @@ import { useUiFixture } from '../../../support/page-rig.js';
 
 const rig = useUiFixture();
 
-/** A time zone in which it is about noon now: a drain of an hour ends there today, whenever the test runs. */
+/**
+ * Returns a time zone in which it is about noon now, so that a one-hour drain expires on the same
+ * day whenever the test runs.
+ */
 function atNoon(): { readonly timezoneId: string } {
   const behind = new Date().getUTCHours() - 12;
   return { timezoneId: `Etc/GMT${behind < 0 ? '' : '+'}${behind}` };
@@ -31,7 +37,7 @@ test('a server is drained with a reason, and given back, by the keyboard alone',
   await question.getByText('1 instance of web stays UP').waitFor();
   expect(await question.innerText()).toContain('rollcall drain web/a --for 1h');
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  // Without a reason nothing happens.
+  // Submitting without a reason does nothing.
   await page.keyboard.press('Enter');
   expect(await question.isVisible()).toBe(true);
   await page.keyboard.type('new disk');
@@ -107,7 +113,8 @@ test('what changes meanwhile moves nothing under the hand', async () => {
       `[scrollY, String(getSelection()), document.activeElement.innerText, document.querySelector('tr.opened').getBoundingClientRect().top]`,
     );
   const before = await seen();
-  // Those that are DOWN come first in a fresh list, and what is new comes between.
+  // A freshly sorted list would put DOWN instances first, so the new rows would shift the existing
+  // ones.
   const changed = ids.slice(0, 5).map((id) => `m0${id}`);
   for (const id of changed) await client.register('crowd', { port: 80, state: 'DOWN' }, { id });
   await page.getByRole('button', { name: '5 new' }).waitFor();
@@ -125,7 +132,7 @@ test('strangers’ text is text', async () => {
     { port: 80, tags: { note: text, ['long'.repeat(30)]: '🦉'.repeat(60) } },
     { id: 'x' },
   );
-  // Names too: of a service, of an instance, of who did something and why.
+  // Also test service names, instance IDs, and the actor and reason of an action.
   const name = '<img src=x onerror=alert(1)>"\'';
   await client.register(name, { port: 80 }, { id: name });
   const { httpAddress } = rig().cluster.member('r1');

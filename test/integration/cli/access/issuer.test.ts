@@ -1,4 +1,7 @@
-/** Goal: who names an issuer hears at once when members cannot read its keys, and from the member what failed. */
+/**
+ * Tests that an operator who adds a JWT issuer learns immediately if the members cannot fetch its
+ * keys, along with the error that the member saw.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { checkIssuerKeys } from '../../../../src/cli/commands/access.js';
 import { connect } from '../../../../src/client/index.js';

@@ -1,6 +1,7 @@
 /**
- * Goal: a probe sees what a new caller would see, gives a reason when it is not well, and ends when it is told
- * to, whatever the server does. Method: real servers on loopback, well-behaved and not.
+ * Tests health check probes against real loopback servers, both well-behaved and faulty. A probe
+ * must see what a new caller would see, give a reason when the server is unhealthy, and stop when
+ * aborted, regardless of what the server does.
  */
 import { HealthImplementation } from 'grpc-health-check';
 import { describe, expect, it } from 'vitest';
@@ -21,7 +22,7 @@ function ask(target: CheckTarget): Promise<string | undefined> {
   return probe(target, patient());
 }
 
-/** Told to stop before there is an answer. */
+/** Runs a probe and aborts it before the server responds. */
 async function askAndStop(target: CheckTarget): Promise<string | undefined> {
   const limit = AbortSignal.timeout(100);
   return probe(target, limit);
@@ -61,7 +62,8 @@ describe('http', () => {
       const more = (): void => {
         if (response.destroyed) return;
         written += chunk.length;
-        // Node 24 may call back before anything has left: the rest of the process must have its turn.
+        // Node 24 may invoke the callback before any data is sent, so yield to the event loop
+        // between writes.
         response.write(chunk, () => setImmediate(more));
       };
       response.once('close', () => onGone());
@@ -69,7 +71,7 @@ describe('http', () => {
     });
     expect(await ask(target(port))).toBeUndefined();
     await gone;
-    // What the kernel took besides is a matter of its buffers.
+    // The margin allows for the additional data that the kernel's socket buffers accept.
     expect(written).toBeLessThan(CHECK_BODY_BYTES_MAX + 16 * 1024 * 1024);
   });
 

@@ -1,6 +1,7 @@
 /**
- * Goal: the roll is told what the check says, once for each change, and again when it could not be told; probes
- * never overlap and a server that hangs is one that fails. Method: real servers, a roll that notes what it is told.
+ * Tests the health check runner with real servers and a fake registration that records state
+ * updates. The runner reports each state change to the catalog once and retries an update that
+ * failed. Probes never overlap, and a server that hangs counts as failing.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
@@ -16,7 +17,7 @@ import { startHttpServer, startUnresponsiveServer } from '../../../support/cli/c
 import { mentioning } from '../../../support/errors.js';
 import { instance } from '../../../support/instance.js';
 
-/** The part of a registration that a check talks to. */
+/** Fake for the part of a registration that the health check runner uses. */
 class Roll implements CheckedRegistration {
   readonly #over = new AbortController();
   readonly signal = this.#over.signal;
@@ -106,7 +107,7 @@ it('tells a state again that was taken back while the roll could not be told', a
   status = 503;
   await expect.poll(() => roll.said.some((text) => text.startsWith('DOWN'))).toBe(true);
   status = 200;
-  // The DOWN that nobody answered for may have been applied.
+  // The DOWN update that timed out may still have been applied.
   await expect.poll(() => roll.told.at(-1)).toBe('UP');
   await expect.poll(() => roll.told.length).toBeGreaterThan(1);
 });

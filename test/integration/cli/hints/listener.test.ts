@@ -1,4 +1,7 @@
-/** What is said of an address where no member serves clients: who does listen there, not a guess. */
+/**
+ * Tests the diagnosis of an address where no member serves clients. The CLI must identify what is
+ * listening there instead of guessing.
+ */
 import { once } from 'node:events';
 import { createServer as createHttp } from 'node:http';
 import { createServer as createHttp2 } from 'node:http2';
@@ -22,7 +25,10 @@ async function listen(server: Server): Promise<string> {
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** gRPC without the service that is asked for, as a member's port for members is. */
+/**
+ * Creates a gRPC server that returns UNIMPLEMENTED for every call, as a member's peer port does for
+ * the client API.
+ */
 function strangeGrpc(): Server {
   const server = createHttp2();
   server.on('stream', (stream) => {
@@ -83,7 +89,7 @@ test('tells several addresses apart, and what to do', async () => {
   const lines = exit.message.split('\n');
   expect(lines[0]).toContain(`127.0.0.1:1, ${stranger}, nobody.invalid:1`);
   expect(lines[1]).toMatchInlineSnapshot(`"  127.0.0.1:1: connection refused"`);
-  // The resolver's answer depends on the machine; either way it is not a refused connection.
+  // The resolver's error depends on the machine, but it is never "connection refused".
   expect(lines[3]).toMatch(/^ {2}nobody\.invalid:1: .*host name/);
   expect(exit.code).toBe(3);
   expect(exit.hint).toMatchInlineSnapshot(

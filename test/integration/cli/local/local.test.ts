@@ -1,3 +1,4 @@
+/** Tests port planning and the endpoint file of a local development cluster. */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -40,7 +41,10 @@ test('members of a local cluster are ten ports apart', () => {
   expect(second).toEqual({ name: 'r2', ports });
 });
 
-/** A port that is taken while the others of its plan are free: tests beside this one take some too. */
+/**
+ * Occupies a port and returns it, retrying until all other ports of the same plan are free. Tests
+ * that run in parallel also occupy ports.
+ */
 async function portAloneInUse(): Promise<number> {
   for (;;) {
     const server = createServer().listen(0, '127.0.0.1');
@@ -102,7 +106,7 @@ test('doors for guests that nobody asked for open as far from their usual ports 
   expect(zooKeeperLine((await at(0)).closed, 0)).toMatchInlineSnapshot(
     `"disabled for ZooKeeper's clients: port <port> does not exist; to enable, use --zookeeper-port <free>"`,
   );
-  // It looked for another one above the last port there is, without end.
+  // Regression test: the search for a free port used to loop forever when it started above 65535.
   const { closed: high } = await at(70_000);
   expect(high).toContainEqual(expect.stringMatching(/70000.*--zookeeper-port \d{4,5}$/));
   expect(zooKeeperLine(high, 70_000)).toMatchInlineSnapshot(
@@ -167,7 +171,8 @@ test('the endpoint file of a cluster that runs is not taken over, and that of on
   expect(second.warning).toMatch(/ROLLCALL_ENDPOINTS=127\.0\.0\.1:1$/);
   second.remove();
   expect(readFileSync(path, 'utf8')).toBe(written);
-  // Started again with more members, where it was: what answers there is itself.
+  // Simulates a restart on the same ports with more members. The cluster that responds at the old
+  // endpoints is the same cluster.
   const grown = `${first.endpoints.join()},127.0.0.1:1`;
   expect((await writeEndpointFile(folder, grown)).warning).toBeUndefined();
   await first.close();

@@ -1,4 +1,7 @@
-/** What a Kubernetes says of its Services, as it was seen at version 1.34, is read as its users mean it. */
+/**
+ * Tests how the mirror converts Kubernetes EndpointSlices, as observed in version 1.34, into
+ * instances.
+ */
 import type { ServerResponse } from 'node:http';
 import { expect, test } from 'vitest';
 import {
@@ -187,7 +190,7 @@ test('who is told that his place in the history is forgotten reads the list anew
     asked.push(query.get('resourceVersion') ?? `page ${query.get('continue')}`);
     if (!query.has('watch'))
       return response.end(JSON.stringify(pages[query.get('continue') ? 1 : 0]));
-    // Cut where no line ends.
+    // Split the response in the middle of a line.
     response.write(lines.slice(0, 40));
     return setTimeout(() => response.write(lines.slice(40)), 20);
   });
@@ -199,7 +202,10 @@ test('who is told that his place in the history is forgotten reads the list anew
   expect(asked).toEqual(['page ', 'page a/b', '7', 'page ', 'page a/b']);
 });
 
-/** Answers as it is told, and what becomes of who follows it: how many lists he has had, or what is wrong. */
+/**
+ * Watches a fake API server that responds with the given handler. Returns the size of each instance
+ * list received and the error message, if any.
+ */
 async function followed(answer: (isWatch: boolean, response: ServerResponse) => void) {
   const port = await startHttpServer(({ url = '' }, response) =>
     answer(url.includes('watch=1'), response),
@@ -215,7 +221,7 @@ async function followed(answer: (isWatch: boolean, response: ServerResponse) => 
   return { sizes, why: '' };
 }
 
-/** For as long as somebody reads it. */
+/** Writes data until the client closes the connection. */
 function writeForever(response: ServerResponse): void {
   const part = Buffer.alloc(1024 * 1024, ' ');
   const more = (): void => {

@@ -1,6 +1,6 @@
 /**
- * Goal: the roll shows whom another registry names, wherever the trouble is, and never in the place of a server that
- * registers itself.
+ * Tests that the mirror keeps the catalog in sync with another registry despite failures on either
+ * side, and never replaces a server that registers itself.
  */
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { applySpecDefaults } from '../../../../src/catalog/spec.js';
@@ -41,7 +41,10 @@ const sourceOf = (at: TestCluster): MirrorSource => new ClusterSource(at.endpoin
 const zooKeeperOf = ({ zookeeper }: TestCluster, path: string): MirrorSource =>
   new ZooKeeperSource({ addresses: zookeeper.split(','), credential: new Secret(''), path });
 
-/** Until the test ends, or `stop`, which leaves the copies where they are. */
+/**
+ * Runs a mirror until the test ends or `stop` is called. Stopping leaves the mirrored instances
+ * registered.
+ */
 function mirror(client: Client, source: MirrorSource, tag = 'old'): { stop(): Promise<void> } {
   const over = new AbortController();
   const running = new Mirror(client, source, tag).run(over.signal);
@@ -150,7 +153,7 @@ test('while a registry is out of reach its instances stay, and so they do for a 
   await shows(target, 'old-one,old-two');
 });
 
-/** The registry of these tests, which behaves as it is told: `follow` knows how many attempts were made before. */
+/** Creates a scripted source registry. `follow` receives the number of previous attempts. */
 function told(
   follow: (before: number, signal: AbortSignal) => AsyncGenerator<SourceListReader>,
 ): MirrorSource {
@@ -180,7 +183,8 @@ test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
     await ended(signal);
   });
   mirror(target, source);
-  // Checked here: a check that fails within the registry would be taken for trouble of the registry.
+  // Assert here, because the mirror would treat a failed assertion inside the fake source as a
+  // source error.
   await until(() => said.includes('old: 2 instances of told://'), 'both are on the roll');
   expect(await target.admin.departures('web')).toEqual([]);
 });
@@ -199,7 +203,8 @@ test('a registry that answers one question and fails at the next is said to be i
   expect(said.split('no watch')).toHaveLength(2);
   expect(said.split('answers again')).toHaveLength(2);
   expect(atMs).toHaveLength(3);
-  // A busy machine makes each pause longer, and none shorter: the first is of one second.
+  // The backoff starts at one second and doubles. A busy machine can only lengthen a delay, so
+  // check the lower bound.
   expect(atMs[2]! - atMs[1]!).toBeGreaterThan(1_900);
 });
 

@@ -1,4 +1,7 @@
-/** Goal: `rollcall ui` shows the page to one browser, brings the token along, and goes on when a member dies or hangs. */
+/**
+ * Tests that `rollcall ui` serves the web UI to a single browser, adds the token to forwarded
+ * requests, and fails over when a member dies or hangs.
+ */
 import { once } from 'node:events';
 import { createServer, request, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -15,7 +18,7 @@ interface Heard {
   readonly body: string;
 }
 
-/** Answers as a member would, with what it was asked. */
+/** Starts a fake member that echoes each request as JSON. */
 async function startMember(
   name: string,
 ): Promise<{ readonly place: string; readonly server: Server }> {

@@ -1,4 +1,7 @@
-/** Nobody connects any more to an instance that has left the roll, whoever listens at its place by then. */
+/**
+ * Tests that a channel never reconnects to a deregistered instance, even if another server now
+ * listens at its address.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,7 +15,7 @@ import {
   startServer,
 } from '../../../support/integrations/grpc/support.js';
 
-/** Of grpc-js before it tries again, and of the watch of its health at first. */
+/** Initial reconnect backoff of grpc-js and of the health watch. */
 const PAUSE_MS = 250;
 
 describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
@@ -40,7 +43,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await until(async () => (await spread()).length === 3, 'both are called');
     server.crash();
     await until(async () => (await spread()) === 'b', 'one is gone');
-    // By now each has tried to connect again, in vain.
+    // Wait until both the channel and the health watch have tried and failed to reconnect.
     await sleep(2 * PAUSE_MS);
     await registration.close();
     await until(() => client.describe().discoveries[0]!.instances.length === 1, 'it has left');

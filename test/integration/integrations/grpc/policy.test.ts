@@ -1,4 +1,7 @@
-/** The view's own balancing under channels of both generations of grpc-js: who is left out, and what is told. */
+/**
+ * Tests Rollcall's load-balancing policy with both supported generations of grpc-js: which
+ * instances are ejected, and how call results are reported.
+ */
 
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -47,7 +50,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     return server;
   }
 
-  /** Resolves when it has reached as many. */
+  /** Creates a caller and resolves once its calls have reached `count` different servers. */
   async function call(
     count: number,
     options: ResolverOptions = {},

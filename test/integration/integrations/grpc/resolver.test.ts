@@ -1,4 +1,7 @@
-/** `rollcall:///service` as channels of both generations of grpc-js see it, over a real cluster. */
+/**
+ * Tests the `rollcall:///service` name resolver against a real cluster, with both supported
+ * generations of grpc-js.
+ */
 
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -27,7 +30,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   beforeEach(async () => {
     cluster = await startTestCluster({ members: 1 });
     client = cluster.connect();
-    // To the turn, so that tests can count.
+    // Use a deterministic balancer so that tests can assert exact call counts.
     installResolver(client, { grpc, balancer: 'weighted-round-robin' });
   });
 
@@ -51,7 +54,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     return caller;
   }
 
-  /** Calls go out one after another until the answers fit. */
+  /** Sends batches of calls until the set of servers that respond satisfies the predicate. */
   async function settled(caller: Caller, fits: (names: readonly string[]) => boolean) {
     await until(async () => fits(Object.keys(await caller.countByServer(6))), 'the spread fits');
   }

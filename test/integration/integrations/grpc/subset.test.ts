@@ -1,4 +1,7 @@
-/** Callers that use a part of a service: to whom channels of both generations of grpc-js keep connections, and who stands in. */
+/**
+ * Tests subsetting with both supported generations of grpc-js: which instances a channel stays
+ * connected to, and which instance replaces one that fails.
+ */
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -13,7 +16,9 @@ import {
   startServer,
 } from '../../../support/integrations/grpc/support.js';
 
-/** A server behind a port that counts its connections, and can refuse them. */
+/**
+ * Starts a gRPC server behind a TCP proxy that counts connections and can be closed to refuse them.
+ */
 async function startCounted(name: string) {
   const server = await startServer(name, { health: 'SERVING' });
   const open = new Set<Socket>();
@@ -50,7 +55,7 @@ async function startCounted(name: string) {
   };
 }
 
-/** For the call that is on its way when its server dies. */
+/** Retries a call that is in flight when its server dies. */
 const retryPolicy = {
   maxAttempts: 3,
   initialBackoff: '0.001s',
@@ -102,7 +107,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
       'grpc.service_config': JSON.stringify({ methodConfig: [{ name: [{}], retryPolicy }] }),
       'grpc.initial_reconnect_backoff_ms': 100,
       'grpc.max_reconnect_backoff_ms': 100,
-      // Of its own, as from another process.
+      // Give each channel its own connections, as if it ran in a separate process.
       'grpc.use_local_subchannel_pool': 1,
     });
     open.push(caller);
@@ -152,7 +157,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await until(async () => own()[0] !== first && (await isSettled()), 'another has its place');
     serverOf(first!).server.setHealth('SERVING');
     await until(async () => own()[0] === first && (await isSettled()), 'it has its place again');
-    // One for calls, and one that asks for health.
+    // One connection for calls and one for the health watch.
     await until(() => connections() === 2, 'nobody else is connected to');
   });
 

@@ -1,4 +1,7 @@
-/** `http.request` and `https.request` with an Agent that picks, over real servers and a real cluster. */
+/**
+ * Tests `http.request` and `https.request` with the load-balancing Agent, against real servers and
+ * a real cluster.
+ */
 import { once } from 'node:events';
 import { get, type IncomingMessage, type RequestOptions, request } from 'node:http';
 import { get as getSecurely } from 'node:https';

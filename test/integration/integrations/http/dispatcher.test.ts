@@ -1,4 +1,6 @@
-/** undici's requests to a service by name, over real servers and a real cluster. */
+/**
+ * Tests undici requests addressed to a service by name, against real servers and a real cluster.
+ */
 import { once } from 'node:events';
 import { Readable } from 'node:stream';
 import type { Dispatcher } from 'undici';
@@ -91,7 +93,7 @@ describe('picking', () => {
       expect(failed.filter(({ status }) => status !== 'rejected')).toEqual([]);
       expect(await fetchServerName(dispatcher)).toBe('a');
     }
-    // That of the test itself is one more.
+    // The extra discovery is the one that the test itself opened.
     await until(() => views() === DISPATCHER_SERVICES_MAX + 1, 'unused views are closed');
     await expect(missing(0)).rejects.toMatchObject({ code: 'NO_INSTANCE' });
   });
@@ -123,7 +125,8 @@ describe('picking', () => {
   });
 
   test('an instance at an address that is none is passed over', async () => {
-    // No member takes such a registration; whoever writes the tree may leave one.
+    // Members reject such a registration, but a client that writes to the tree directly can create
+    // one.
     const odd = { name: 'web', id: 'odd', address: 'no host', port: 1 };
     await world.client.create('/services/web/odd', JSON.stringify(odd), { parents: true });
     await world.waitUntilDiscovered('odd');

@@ -1,4 +1,7 @@
-/** `fetch` on a service: the global one, with its own Request, Response and bodies. */
+/**
+ * Tests `createFetch`, which sends requests to a service through the global `fetch`, with the
+ * standard Request, Response and body types.
+ */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { createFetch } from '../../../../src/integrations/http/index.js';
 import { until } from '../../../support/drill.js';
@@ -12,7 +15,7 @@ beforeEach(async () => {
 
 afterEach(() => world[Symbol.asyncDispose]());
 
-/** Says what it was asked. */
+/** Responds with the method, URL and body of the request. */
 function echo(request: AsyncIterable<Buffer> & { method?: string; url?: string }, response: never) {
   const to = response as { setHeader(name: string, value: string): void; end(text: string): void };
   void (async () => {

@@ -1,4 +1,7 @@
-/** undici's requests to servers that hang or break: whose fault it is, and what is sent again. */
+/**
+ * Tests undici requests to servers that hang or drop the connection: which failures count against
+ * the instance, and which requests are retried.
+ */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Client, Discovery } from '../../../../src/client/index.js';
 import {

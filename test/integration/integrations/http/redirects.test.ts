@@ -1,4 +1,7 @@
-/** Redirects of instances with a base path, as `fetch`, undici and libraries with an Agent follow them. */
+/**
+ * Tests redirects from instances that have a base path, as followed by `fetch`, by undici and by
+ * libraries that use an Agent.
+ */
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -56,7 +59,10 @@ beforeEach(async () => {
 
 afterEach(() => world[Symbol.asyncDispose]());
 
-/** `/api/go/303?to=…` redirects with that status; anything else says what was asked. */
+/**
+ * Request handler that redirects `/api/go/303?to=…` with the status in the path, and echoes the
+ * method and URL of any other request.
+ */
 const redirecting: RequestHandler = (asked, response) => {
   asked.resume();
   const url = new URL(asked.url!, 'http://x');

@@ -1,4 +1,7 @@
-/** Servers that drain, leave and are followed by others, under requests that may not be sent twice. */
+/**
+ * Tests rolling restarts, in which servers drain, deregister and are replaced, under non-idempotent
+ * requests that must not be retried.
+ */
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -18,12 +21,15 @@ beforeEach(async () => {
 
 afterEach(() => world[Symbol.asyncDispose]());
 
-/** Takes a moment, and cannot tell whether it has seen a request before. */
+/** Echoes the request body after a short delay. It cannot detect duplicate requests. */
 const answer: RequestHandler = (asked, response) => {
   void text(asked).then((said) => setTimeout(() => response.end(said), Math.random() * 5));
 };
 
-/** Five instances in a row, one at a time replaced by the next, while `ask` is called all the time. */
+/**
+ * Runs five instances in sequence, each replacing the previous one, while calling the given
+ * function continuously. Returns the failures.
+ */
 async function restartUnder(ask: () => Promise<string>): Promise<readonly string[]> {
   const problems: string[] = [];
   let running = await world.serve('i0', { handler: answer });

@@ -1,4 +1,7 @@
-/** A server that somebody closes, not us: its callers hear first, and it leaves the roll whatever is still open. */
+/**
+ * Tests servers that the application closes itself, bypassing the SDK. Callers are notified first,
+ * and the instance is deregistered even if connections remain open.
+ */
 import { once } from 'node:events';
 import { createServer, get, type Server as HttpServer } from 'node:http';
 import { createServer as createHttp2, createSecureServer } from 'node:http2';
@@ -17,16 +20,17 @@ import { recordLifecycle, useServeFixture } from '../../../support/integrations/
 const stage = useServeFixture();
 const HOST = '127.0.0.1';
 const { certificate: cert, key } = createAuthority('test').issue('localhost');
-/** It comes without types. */
+/** Express ships without type declarations. */
 const express: () => { listen(port: number, host: string): Server } = createRequire(
   import.meta.url,
 )('express');
 
-// Hono's server puts its own in their place, and other files share this process.
+// Hono's Node.js server replaces these globals, and other test files share this process, so restore
+// them afterwards.
 const { Request: ownRequest, Response: ownResponse } = globalThis;
 afterAll(() => Object.assign(globalThis, { Request: ownRequest, Response: ownResponse }));
 
-/** What callers are sent to, and how its author closes it. */
+/** A server that receives calls, and the function that the application uses to close it. */
 interface Closable {
   readonly server: Server;
   readonly close: () => unknown;
@@ -56,7 +60,7 @@ const KINDS: Readonly<Record<string, () => Promise<Closable>>> = {
 
 const portOf = (server: Server) => (server.address() as AddressInfo).port;
 
-/** A connection on which nothing is asked, and which nobody ends. */
+/** Opens a connection that sends no request and stays open. */
 async function stayConnected(server: Server) {
   const socket = connect({ port: portOf(server), host: HOST, allowHalfOpen: true });
   socket.on('error', () => undefined);
@@ -79,7 +83,10 @@ describe.each(Object.keys(KINDS))('%s', (kind) => {
   });
 });
 
-/** Asks for what never ends; resolves when its beginning is there. */
+/**
+ * Each function starts a request that never completes, and resolves when the first bytes of the
+ * response arrive.
+ */
 const ENDLESS: Readonly<Record<string, (server: HttpServer) => Promise<unknown>>> = {
   'an endless answer': async (server) => {
     server.on('request', (_, response) => void response.write('a'));
@@ -111,7 +118,7 @@ test.each(Object.keys(ENDLESS))('%s keeps nobody on the roll, and is not cut', a
   (server as HttpServer).closeAllConnections();
 });
 
-/** How servers come onto the roll. */
+/** The ways to register a server. */
 const WAYS: Readonly<Record<string, (service: string, server: HttpServer) => Promise<unknown>>> = {
   register: (service, server) => stage.client.register(service, server),
   serve: (service, server) => stage.serve(service, server),

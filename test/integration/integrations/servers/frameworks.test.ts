@@ -1,4 +1,7 @@
-/** Each framework for real: it answers at the place that the roll tells, and leaves without a loss. */
+/**
+ * Tests each real web framework: the app responds at its registered address and shuts down without
+ * losing a request.
+ */
 
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -13,11 +16,12 @@ import { recordLifecycle, useServeFixture } from '../../../support/integrations/
 
 const stage = useServeFixture();
 
-// Hono's server puts its own in their place, and other files share this process.
+// Hono's Node.js server replaces these globals, and other test files share this process, so restore
+// them afterwards.
 const { Request: ownRequest, Response: ownResponse } = globalThis;
 afterAll(() => Object.assign(globalThis, { Request: ownRequest, Response: ownResponse }));
 
-/** What is asked for at `/slow` is answered once it is let go. */
+/** Handler for `/slow` that holds the request until the test releases it. */
 class Slow {
   go: () => void = () => undefined;
   reach: () => void = () => undefined;
@@ -35,7 +39,7 @@ class Slow {
   };
 }
 
-/** It comes without types. */
+/** Minimal typings, because Express ships without type declarations. */
 interface ExpressResponse {
   send(text: string): void;
 }
@@ -81,7 +85,7 @@ describe.each(Object.keys(APPS))('%s', (name) => {
     const answer = fetch(new URL('/slow', served.url));
     await held.reached;
     const stopped = served.stop();
-    // Still served: callers may not have heard.
+    // The server still accepts requests, because callers may not have been notified yet.
     const last = await fetch(served.url);
     expect([last.status, last.headers.get('connection')]).toEqual([200, 'close']);
     held.go();

@@ -1,4 +1,7 @@
-/** A gRPC server on the roll: its health service, calls under way, and the copies of grpc-js it may be of. */
+/**
+ * Tests serving and registering a gRPC server: its health service, in-flight calls during shutdown,
+ * and servers from another copy of grpc-js.
+ */
 import {
   type ClientReadableStream,
   credentials,
@@ -122,7 +125,7 @@ test('grpc.health.v1 says what the check says, and NOT_SERVING as soon as it dra
   expect(await checked(health, '')).toBe('NOT_SERVING');
   expect(seen).toEqual(['SERVING', 'NOT_SERVING', 'SERVING', 'NOT_SERVING']);
   await Promise.all([stopped, ended]);
-  // The watch was not waited for.
+  // Shutdown did not wait for the open health watch.
   expect(performance.now() - startMs).toBeLessThan(5_000);
 });
 

@@ -1,4 +1,7 @@
-/** From start to stop whatever goes wrong: the cluster, the place, the signals, and what is no server. */
+/**
+ * Tests `serve` from start to stop under failures: an unreachable cluster, unusable addresses,
+ * signals, and arguments that are not servers.
+ */
 import { createServer } from 'node:http';
 import { createServer as createHttp2 } from 'node:http2';
 import { type AddressInfo, createServer as createTcp } from 'node:net';

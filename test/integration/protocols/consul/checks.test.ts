@@ -1,4 +1,7 @@
-/** Forged check definitions in tags. In real time, because the SDK's sessions must stay alive. */
+/**
+ * Tests forged Consul check definitions in instance tags. Runs in real time, because the SDK's
+ * sessions must stay alive.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { MIRRORED_FROM } from '../../../../src/catalog/reserved-tags.js';
@@ -6,7 +9,7 @@ import { CONSUL_METADATA_TAG } from '../../../../src/protocols/consul/metadata.j
 import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
 import { checkStatus, serve } from '../../../support/protocols/consul/checks.js';
 
-/** Several looks of a member. */
+/** Long enough for a member to run several rounds of health checks. */
 const WHILE_MS = 2_500;
 /** Any client can claim to be a mirror, and so write the reserved tag. */
 const AS_MIRROR = { [MIRRORED_FROM]: 'forged' };
@@ -24,7 +27,8 @@ test('a tag that somebody wrote himself makes no member change what belongs to o
   const Check = { TCP: '127.0.0.1:1', Interval: '1s', Status: 'passing' };
   await register({ Name: 'forged', ID: 'a', Port: 1, Check });
   const [held] = (await consul.client.instances('forged')).instances;
-  // Its session lives on, and the place is somebody else's now: he says of himself what the first one said.
+  // The original session is still alive, but another client takes over the ID and copies the
+  // original's metadata tag.
   const tags = { ...AS_MIRROR, [CONSUL_METADATA_TAG]: held!.tags[CONSUL_METADATA_TAG]! };
   await consul.client.register(
     'forged',

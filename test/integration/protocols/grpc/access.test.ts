@@ -1,4 +1,4 @@
-/** Callers with tokens, and strangers, at the gRPC door of a cluster that enforces its rules. */
+/** Tests clients with and without tokens at the gRPC listener of a cluster that enforces RBAC. */
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { status } from '@grpc/grpc-js';
@@ -17,7 +17,10 @@ const NOW = Date.now();
 
 let harness: Harness;
 
-/** Two tokens; whoever has none is a stranger from now on. */
+/**
+ * Creates the tokens and enables enforcement. From then on, a client without a token has no
+ * permissions.
+ */
 beforeEach(async () => {
   harness = await Harness.start();
   await eventually(() => harness.member.service.clusterVersion >= 7);

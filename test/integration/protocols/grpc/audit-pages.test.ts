@@ -1,4 +1,7 @@
-/** Goal: the audit can be read to its beginning with the message size that gRPC clients take by default. */
+/**
+ * Tests that the whole audit log can be read within the default maximum message size of gRPC
+ * clients.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { services } from '../../../../src/rpc/definitions.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';

@@ -1,6 +1,6 @@
 /**
- * Goal: whoever asks any member for a backup gets every change that was acknowledged before, and nobody can hold up others
- * by not reading. Method: members in memory behind real sockets.
+ * Tests that a backup from any member contains every previously acknowledged write, and that a
+ * client that does not read cannot block others. Uses in-memory members behind real sockets.
  */
 import { EventEmitter } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { startTestCluster } from '../../../../src/testing/index.js';
 
 const NEVER = new AbortController().signal;
 
-/** Whether one begins, which is left at once. */
+/** Returns whether a backup stream delivers its first block, and then abandons the stream. */
 async function begins(...endpoints: string[]): Promise<boolean> {
   for await (const _ of fetchBackup(endpoints, NEVER)) return true;
   return false;
@@ -43,7 +43,7 @@ test('every member gives all that was acknowledged', async () => {
   }
 });
 
-/** A caller who takes nothing. */
+/** Creates a fake call whose client never reads. */
 function idleCall(): Parameters<typeof backup>[1] & { readonly ends: status[] } {
   const ends: status[] = [];
   const call = Object.assign(new EventEmitter(), { isOver: false, request: {}, ends });

@@ -1,7 +1,7 @@
 /**
- * Goal: whatever a client sends, by mistake or by malice, it gets the error that says what was wrong, nothing
- * is stored that was not meant, the member serves on, and its memory stays as it was. Rows are named as in the
- * fault table.
+ * Tests malformed and malicious gRPC input. The client gets an error that says what was wrong,
+ * nothing unintended is stored, the member keeps serving, and its memory does not grow. Test codes
+ * such as F1 refer to rows of the fault table.
  */
 import { randomBytes } from 'node:crypto';
 import { connect as connectHttp2 } from 'node:http2';
@@ -24,7 +24,7 @@ const of = thrower.sendMessage.bind(thrower);
 const raw = thrower.sendRaw.bind(thrower);
 const utf8 = (text: string): Buffer => Buffer.from(text, 'utf8');
 
-/** Those with one request. */
+/** Returns all methods that take a single request rather than a request stream. */
 const methods = (): readonly Method<never, never>[] =>
   Object.values(services)
     .flatMap((service) => Object.values(service) as Method<never, never>[])

@@ -1,4 +1,7 @@
-/** Connections of clients: counted, and past the limit turned away with an answer that says why. */
+/**
+ * Tests that client connections are counted, and that connections beyond the limit are rejected
+ * with an error that gives the reason.
+ */
 import { connect, type Socket } from 'node:net';
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { afterEach, expect, test } from 'vitest';
@@ -18,7 +21,7 @@ async function start(maxConnections: number): Promise<Harness> {
   return harness;
 }
 
-/** A client with a connection of its own. */
+/** Creates a client with its own connection. */
 function another(harness: Harness): Client {
   const options = { 'grpc.use_local_subchannel_pool': 1, 'grpc.enable_retries': 0 };
   const client = new Client(harness.address, credentials.createInsecure(), options);

@@ -1,4 +1,7 @@
-/** Malformed HTTP/2 and request floods. Keepalive, which runs in real time, ends some of them. */
+/**
+ * Tests malformed HTTP/2 and request floods. Runs in real time, because some of these connections
+ * are closed only by keepalive.
+ */
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
@@ -10,7 +13,7 @@ import { eventually, Harness } from '../../../support/protocols/grpc/harness.js'
 
 let harness: Harness;
 beforeAll(async () => {
-  // Node leaves some broken connections open after its GOAWAY; keepalive is what ends those.
+  // Node.js leaves some broken connections open after it sends GOAWAY. Keepalive closes those.
   harness = await Harness.start({ keepalive: { everyMs: 300, timeoutMs: 300 } });
 });
 afterAll(() => harness.stop());
@@ -98,7 +101,7 @@ it('a client with many unfinished requests is refused more of them, and what oth
     stream.write(Buffer.concat([head, Buffer.alloc(0x160000)]));
     return stream;
   });
-  // 46 of them fit into what a connection may leave unfinished.
+  // 46 of the 60 requests fit into the per-connection budget for incomplete requests.
   await eventually(() => refused.length === 14);
   expect(new Set(refused)).toEqual(new Set([String(status.RESOURCE_EXHAUSTED)]));
   for (const stream of streams) stream.close();

@@ -1,4 +1,7 @@
-/** `Catalog.RegisterTtl` in real time: TTL expiry, refreshes without writes, and the loss of a member. */
+/**
+ * Tests `Catalog.RegisterTtl` in real time: TTL expiry, renewals that write nothing, and the loss
+ * of a member.
+ */
 import { Client, credentials } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { services } from '../../../../src/rpc/definitions.js';
@@ -31,7 +34,7 @@ describe('a registration that is said again', () => {
   test('writes nothing while nothing differs', async () => {
     const said = { ...LONG_TTL_WEB, service: 'quiet' };
     const { instance } = await call(Catalog.RegisterTtl, said);
-    // Every member has heard of it.
+    // Renew once through each member, so that all of them know the registration.
     for (const _ of callers) await call(Catalog.RegisterTtl, said);
     const leader = await cluster().leader();
     const at = cluster().members.findIndex(({ name }) => name === leader);
@@ -45,7 +48,7 @@ describe('a registration that is said again', () => {
       for (let i = 0; i < 30; i++)
         expect((await call(Catalog.RegisterTtl, said)).instance).toEqual(instance);
     });
-    // The leader's own marks may fall into it.
+    // The leader may append its own digest markers during this time.
     expect(again).toBeLessThanOrEqual(2);
   });
 

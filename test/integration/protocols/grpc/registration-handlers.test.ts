@@ -1,4 +1,7 @@
-/** How many sessions a held registration leaves behind when its cluster, or its id, is not to be had. */
+/**
+ * Tests stream-bound registrations, and how many sessions they leave behind when the cluster is
+ * unavailable or the instance ID is taken.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
@@ -35,7 +38,7 @@ test('a hold that began without a quorum has one session when there is one again
   const [, second, third] = cluster.members.map(({ name }) => name);
   for (const name of [second!, third!]) cluster.pause(name);
   const holds = ['a', 'b', 'c'].map((id, i) => hold(id, i + 1));
-  // Longer than a member keeps a request waiting unless it is told to.
+  // Wait longer than a member's default request timeout.
   await new Promise((resolve) => setTimeout(resolve, 7_000));
   for (const name of [second!, third!]) cluster.resume(name);
   await until(async () => (await client.instances('held')).instances.length === 3, 'all are held');

@@ -1,3 +1,6 @@
+/**
+ * Tests backpressure and the send buffer budget for gRPC clients that do not read their responses.
+ */
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -22,7 +25,7 @@ function watch(path: string) {
   return ask('/rollcall.v1.Tree/Watch', codec('WatchRequest').encode({ path }));
 }
 
-/** Nobody reads the answer before there is a listener for it. */
+/** Starts a raw gRPC call. Its response stays unread until a data listener is attached. */
 function ask(method: string, body: Buffer) {
   const head = Buffer.alloc(5);
   head.writeUInt32BE(body.length, 1);
@@ -57,7 +60,10 @@ test('a crowd of unread watches on one connection is told everything once it rea
   await eventually(() => whole === 60);
 });
 
-/** Of this process, where the member runs too. */
+/**
+ * Returns the ArrayBuffer memory of this process, which also runs the member, after a garbage
+ * collection.
+ */
 function heldBytes(): number {
   setFlagsFromString('--expose-gc');
   runInNewContext('gc')();
@@ -71,7 +77,8 @@ test('unary answers that nobody reads cost a bound, changes go on beside them, a
   const get = codec('GetRequest').encode({ path: '/heavy' });
   const calls = Array.from({ length: 100 }, () => ask('/rollcall.v1.Tree/Get', get));
   await new Promise((resolve) => calls[0]!.once('response', resolve));
-  // Whoever comes over the same connection after them is answered: by then they have been looked at.
+  // Later calls on the same connection still get responses. Once they do, the member has processed
+  // the earlier reads.
   const create = codec('CreateRequest').encode({ path: '/beside' });
   for (let i = 0; i < 20; i++) {
     const change = ask('/rollcall.v1.Tree/Create', create);

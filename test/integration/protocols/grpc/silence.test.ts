@@ -1,3 +1,4 @@
+/** Tests HTTP/2 keepalive, and which kinds of connection loss start a session's grace period. */
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { Worker } from 'node:worker_threads';
@@ -20,7 +21,7 @@ afterAll(async () => {
   await harness.stop();
 });
 
-/** A session with grace and an ephemeral node, over the proxy. */
+/** Opens a session with a grace period and an ephemeral node, through the proxy. */
 async function connect(path: string) {
   const client = new Client(proxy.address, credentials.createInsecure(), {
     'grpc.use_local_subchannel_pool': 1,
@@ -96,7 +97,8 @@ it('a client that ends its streams without an error begins the grace of each of 
     head.writeUInt32BE(body.length, 1);
     call.end(Buffer.concat([head, body]));
   }
-  // Three at once are too many to be believed gone: they stay as suspects, without their sessions.
+  // Losing three instances at once triggers self-preservation, so they stay listed as suspects
+  // without their sessions.
   const held = async () => {
     const { instances } = await harness.call(services.Catalog.Instances, { service: 'g' });
     return instances.filter(({ suspect }) => !suspect).length;

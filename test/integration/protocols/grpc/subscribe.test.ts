@@ -1,6 +1,6 @@
 /**
- * Catalog.Subscribe on a real member and a real connection: settings, slow readers, and services so large
- * that no message holds them.
+ * Tests Catalog.Subscribe on a real member over a real connection: service settings, slow
+ * subscribers, and services too large for a single message.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
@@ -22,7 +22,10 @@ afterAll(() => harness.stop());
 
 const { Catalog, Tree } = services;
 
-/** What a careful reader shows: only whole snapshots and whole revisions. */
+/**
+ * The instance weights as a subscriber sees them. A chunked snapshot is applied only once it is
+ * complete.
+ */
 class Shown {
   readonly roll = new Map<string, number>();
   readonly #snapshot: [string, number][] = [];
@@ -43,7 +46,7 @@ class Shown {
 
 const LIVENESS = ['bookmark', 'stale', 'live'];
 
-/** What it says of the service. */
+/** Returns the next message about the service, skipping liveness messages. */
 function next(roll: MessageQueue<SubscribeResponse>): Promise<SubscribeResponse> {
   return roll.next(({ kind }) => !LIVENESS.includes(kind!));
 }
@@ -113,7 +116,7 @@ describe.each([1, 0])('a reader that stops reading, with a lowest weight of %i',
     };
     for (let i = 10; i < 1_000; i += 30) {
       const burst = await Promise.all(Array.from({ length: 30 }, (_, k) => register(i + k)));
-      // It reads along: nothing of it waits when the next burst comes.
+      // Keep the fast subscriber caught up, so that it has no backlog when the next burst starts.
       await hearUpTo(Math.max(...burst.map(({ revision }) => revision)));
     }
     const last = await register(1_000);
@@ -139,7 +142,7 @@ describe.each([1, 0])('a reader that stops reading, with a lowest weight of %i',
 
 const MANY = 20_000;
 
-/** Pipelined, a thousand at a time. */
+/** Registers the instances in pipelined batches of 1,000. */
 async function registerMany(talk: SessionStream, service: string): Promise<void> {
   for (let from = 1; from <= MANY; from += 1_000) {
     const operations = Array.from({ length: 1_000 }, (_, k) => ({
@@ -159,7 +162,8 @@ describe('a service of 20 000 instances', () => {
     // The member caches the services of earlier tests for a while, each with a watch.
     const cached = harness.member.service.status().watches;
     const talk = harness.stream();
-    // Nobody touches the session. If it expired, its instances would stay as suspects.
+    // The test sends no heartbeats, so use the maximum timeout. If the session expired, its
+    // instances would stay as suspects.
     const open = { secret: Buffer.alloc(16, 5), timeoutMs: SESSION_TIMEOUT_MS_MAX };
     talk.send({ operations: [{ id: MANY + 1, open }] });
     await talk.response(MANY + 1);
@@ -181,7 +185,7 @@ describe('a service of 20 000 instances', () => {
     const watch = client.watch(`/services/${service}`, { scope: 'children', buffer: MANY });
     const told: [string, number][] = [];
     const next = watch[Symbol.asyncIterator]();
-    /** Reads on, however long it takes, to the next event that says something of nodes. */
+    /** Waits, without a timeout, for the next snapshot or change event and records it. */
     const hear = async () => {
       for (;;) {
         const { value: event } = await next.next();

@@ -1,4 +1,7 @@
-/** Goal: however much one token asks of a member, others have their turn soon: in the order of turns, not behind all of it. */
+/**
+ * Tests fair queuing: however many requests one token sends to a member, other clients are served
+ * round-robin instead of waiting behind the whole backlog.
+ */
 import { connect as dial } from 'node:http2';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';

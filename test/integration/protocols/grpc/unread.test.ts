@@ -1,6 +1,6 @@
 /**
- * A client that asks and asks and reads nothing. The call is one that never takes a byte, which no real
- * connection can be held to; the member behind it is real.
+ * Tests a client that keeps sending requests and never reads. The member is real, but the call is a
+ * fake that never accepts a byte, which a real connection cannot be forced to do.
  */
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
@@ -37,7 +37,7 @@ class UnreadCall extends EventEmitter {
     return '127.0.0.1:1';
   }
 
-  /** `done` is never called: the bytes stay here. */
+  /** Never invokes the write callback, so the bytes stay buffered. */
   write(bytes: Buffer): boolean {
     this.written += bytes.length;
     return false;

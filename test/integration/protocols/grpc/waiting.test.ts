@@ -1,6 +1,7 @@
 /**
- * What happens when all that waits for slow subscribers passes its bound. The calls take bytes only when told
- * to, which no real connection can be held to; the member behind them is real.
+ * Tests what happens when the total backlog for slow subscribers exceeds its limit. The member is
+ * real, but the calls are fakes that accept bytes only on demand, which a real connection cannot be
+ * forced to do.
  */
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
@@ -25,7 +26,7 @@ class HeldCall extends EventEmitter {
   readonly connection = {};
   readonly request: object;
   readonly messages: SubscribeResponse[] = [];
-  /** Instances of snapshots. */
+  /** Total number of instances received in snapshots. */
   shown = 0;
   readonly errors: { readonly code: status; readonly details: string }[] = [];
   #untaken: (() => void)[] = [];
@@ -52,7 +53,7 @@ class HeldCall extends EventEmitter {
     return false;
   }
 
-  /** Everything written so far is read. */
+  /** Simulates the client reading everything that was written so far. */
   take(): void {
     for (const taken of this.#untaken.splice(0)) taken();
   }
@@ -78,7 +79,10 @@ function contextWith(waiting: { total: number }) {
   };
 }
 
-/** Its tag alone is more than a connection may owe. */
+/**
+ * Registers an instance. At the default size, its tag alone exceeds a connection's send buffer
+ * limit.
+ */
 const register = (service: string, id: string, size = 700_000) =>
   harness.call(services.Catalog.Register, {
     service,
@@ -97,7 +101,7 @@ it('changes that wait are given up for a marked snapshot once the reader reads a
   for (const id of ['b', 'c']) await register('w1', id, 1);
   expect(waiting.total).toBe(SUBSCRIPTIONS_WAITING_MAX);
   expect(call.kinds).toEqual(['snapshot']);
-  // Others have caught up: there is room for this reader's snapshot.
+  // Simulate other subscribers catching up, which frees capacity for this subscriber's snapshot.
   waiting.total -= 100;
   await eventually(() => {
     call.take();
@@ -161,7 +165,10 @@ it('a reader that takes nothing holds up the others for a moment only', async ()
   for (const call of [...slow, prompt]) call.emit('cancelled');
 });
 
-/** Two subscribers that have read a snapshot under a split, and then stop reading. */
+/**
+ * Creates two subscribers that read a snapshot of a service with a traffic split and then stop
+ * reading.
+ */
 async function stalledUnderSplit(service: string, waiting: { total: number }) {
   await register(service, 'a', 1);
   const fields = toSplitFields({ tag: 'version', value: '8', weight: 5, seed: 'x' });

@@ -1,4 +1,7 @@
-/** Goal: a client that sends without end, or reads nothing, costs a member no memory and no time that others need. */
+/**
+ * Tests that an HTTP client that sends endlessly, or never reads, cannot take memory or time that
+ * the member needs for other clients.
+ */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';

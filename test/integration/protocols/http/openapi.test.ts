@@ -1,4 +1,7 @@
-/** Goal: the OpenAPI document is one, says what is answered, and nothing that is made from it, or against it, harms a member. */
+/**
+ * Tests that the OpenAPI document is valid and matches the actual responses, and that no request
+ * generated from it, valid or invalid, harms a member.
+ */
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import fc from 'fast-check';
@@ -50,13 +53,15 @@ test('the document is valid, and says in words what the fields mean', async () =
   );
 });
 
-/** Names that are there now and then, and whatever else somebody may write. */
+/** Generates names that sometimes exist, along with arbitrary and hostile strings. */
 const NAMES = fc.oneof(
   fc.constantFrom('web', 'a', 'b', 'config', '1', '7'),
   fc.string({ unit: 'grapheme', maxLength: 20 }),
   fc.constantFrom('.', '..', '<script>', '%', 'a/b', '\u0000', '-', '__proto__', 'constructor'),
 );
-/** Nothing waits long here. */
+/**
+ * Values for specific parameters. The `wait` values are short so that no request blocks for long.
+ */
 const TEXTS: Readonly<Record<string, fc.Arbitrary<string>>> = {
   wait: fc.constantFrom('1ms', '5ms', 'soon'),
   ttl: fc.constantFrom('2s', '15s', '1ms', 'x', '1000d'),
@@ -98,7 +103,7 @@ function valueFor(schema: Schema): fc.Arbitrary<unknown> {
   }
 }
 
-/** Valid bodies, by the last name in the path of their operation. */
+/** Valid request bodies, keyed by the last path segment of their operation. */
 const BODIES: Readonly<Record<string, object>> = {
   '{id}': { address: '10.0.0.1', port: 80 },
   settings: { fields: { expected: '2' } },
@@ -159,7 +164,10 @@ function send({ row, said, body }: Made): Promise<Response> {
   return fetch(`${http.base}/api/v1${path}?${query}`, options as RequestInit);
 }
 
-/** One request for each operation that succeeds in this order: chance seldom registers an instance or hits a session. */
+/**
+ * Returns one request per operation, ordered so that all succeed. Random requests rarely register
+ * an instance or hit an existing session.
+ */
 function rightRequests(session: number): Made[] {
   const names: Readonly<Record<string, string>> = {
     service: 'web',
@@ -211,7 +219,8 @@ test('whatever is asked, the member answers as it says, and lives', {
     const answer = fits(`/paths/${encodeURI(place)}/schema`, JSON.parse(text));
     expect(answer, `${verb} ${path}`).toMatchObject({ isValid: true });
   };
-  // This instance is picked while the other is drained, and it has the session that is asked for.
+  // This instance gets picked while the other one is drained, and it provides the session for the
+  // session routes.
   await http.put('/services/web/instances/b?ttl=10m', BODIES['{id}']!);
   const { session } = (await http.request('/sessions')).body.sessions[0];
   for (const made of rightRequests(session)) await check(made);

@@ -1,4 +1,7 @@
-/** Clients that are no clients, or bad ones: they are sent away or held back, and nobody else notices. */
+/**
+ * Tests misbehaving ZooKeeper clients and clients of other protocols. The member disconnects or
+ * throttles them without affecting other clients.
+ */
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { NODE_DATA_BYTES_MAX } from '../../../../src/model/limits.js';
 import { OK } from '../../../../src/protocols/zookeeper/jute/codes.js';
@@ -71,7 +74,10 @@ async function word(name: string): Promise<string> {
   return operator.readRemainingText();
 }
 
-/** Of the connection that is not read, as an operator sees it; undefined while all are. */
+/**
+ * Returns the `cons` statistics of the connection that the member has stopped reading from, or
+ * undefined if there is none.
+ */
 async function heldBack(): Promise<
   { readonly queued: number; readonly heard: number } | undefined
 > {
@@ -80,8 +86,10 @@ async function heldBack(): Promise<
 }
 
 /**
- * How often it asked until the member no longer heard it. The kernel holds some megabytes of answers, here more than
- * there, and until it does the member goes on: that it stopped shows when it hears nothing for two looks.
+ * Sends the requests repeatedly until the member stops reading them, and returns the number of
+ * rounds. The member keeps reading until the kernel's buffers are full of responses, which takes a
+ * platform-dependent number of megabytes. It has stopped when its received count is unchanged
+ * between two polls.
  */
 async function askUntilHeldBack(
   talk: ZooKeeperWireClient,
@@ -119,7 +127,7 @@ it('a list of watches that is longer than what sockets hold reaches whoever read
   const operator = new ZooKeeperWireClient(cluster.zookeeper);
   operator.writeRaw(Buffer.from('wchc'));
   operator.pause();
-  // Past the time that a member leaves to whom it has sent away.
+  // Wait longer than the time that a member allows a disconnected client to close its connection.
   await new Promise((resolve) => setTimeout(resolve, 1_500));
   operator.resume();
   const told = (await operator.readRemainingText()).match(/^\t.*$/gm)!;

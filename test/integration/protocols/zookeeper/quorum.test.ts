@@ -1,4 +1,4 @@
-/** What becomes of ZooKeeper's clients when members are cut off or die. */
+/** Tests how ZooKeeper clients are affected when members are partitioned or killed. */
 import { expect, it, onTestFinished } from 'vitest';
 import { NOT_READ_ONLY, OK } from '../../../../src/protocols/zookeeper/jute/codes.js';
 import {

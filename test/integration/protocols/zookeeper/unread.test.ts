@@ -1,4 +1,7 @@
-/** What clients of this door leave unread counts among what all clients of the member leave. */
+/**
+ * Tests that unread ZooKeeper responses count against the send budget that all clients of the
+ * member share.
+ */
 import { connect } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { startZooKeeperServer } from '../../../../src/protocols/zookeeper/server.js';

@@ -1,4 +1,7 @@
-/** Goal: a port that another member cannot be reached at is named with the reason, and one that it can be is not. */
+/**
+ * Tests that peer probes report an error for each unreachable port of another member, and none for
+ * a reachable port.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** Nobody takes a third of a service off the roll by a change of the rules that he took for harmless. */
+/**
+ * Tests that an operator cannot accidentally deregister a third or more of a service's instances
+ * with an access rule change that seems harmless.
+ */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { revokeRoles, revokeToken, runMode } from '../../../../src/cli/commands/access.js';
 import { mentioning } from '../../../support/errors.js';
@@ -24,7 +27,7 @@ test('a change of the rules says what leaves the roll, and wants --yes where tha
     message: mentioning('db', '--yes'),
   });
   expect((await ann.instances('db')).instances).toHaveLength(1);
-  // It was refused, so none has left.
+  // The change was rejected, so the message says "would" and no instance was deregistered.
   expect(notes.mock.calls.join('')).toMatchInlineSnapshot(`
     "db: 1 of 1 instances would be deregistered
     "

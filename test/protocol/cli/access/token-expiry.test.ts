@@ -1,4 +1,7 @@
-/** Expiring tokens: which are reported, to whom and where, and how `why` explains the departure. */
+/**
+ * Tests expiring tokens: which ones are reported, to whom and where, and how `rollcall why`
+ * explains a departure caused by an expired token.
+ */
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { runAllChecks } from '../../../../src/cli/commands/doctor/report.js';
@@ -32,12 +35,12 @@ function clientOf(name: string): Client {
 interface Token {
   readonly role?: string;
   readonly ttlMs?: number;
-  /** Time until the expiry; default: it does not expire. */
+  /** Time until the token expires. By default it never expires. */
   readonly leftMs?: number;
   readonly namespace?: string;
 }
 
-/** Writes the rule itself, so that a token can be of any age. */
+/** Adds a token by writing its rule directly, so that it can have any age. */
 async function addToken(name: string, { role = 'service:web', ttlMs, leftMs, namespace }: Token) {
   const hash = createHash('sha256').update(SECRET).digest('hex');
   const expiresAt = leftMs === undefined ? 0 : Math.floor(http.harness.time.wallMs()) + leftMs;

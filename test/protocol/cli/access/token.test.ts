@@ -1,4 +1,7 @@
-/** Tokens from the command line: none that a program uses is lost by mistake, and a name that is wrong is put right. */
+/**
+ * Tests the token commands of the CLI: a token that is in use is never replaced by accident, and a
+ * mistyped name gets a suggestion.
+ */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import {
   createToken,
@@ -31,7 +34,7 @@ afterAll(async () => {
 
 const WEB = { name: 'web', service: 'web' } as const;
 
-/** What a command says to people. */
+/** Captures stdout and stderr. Returns a function that returns everything written so far. */
 function listen(): () => string {
   const out = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   const notes = vi.spyOn(process.stderr, 'write').mockReturnValue(true);

@@ -1,4 +1,6 @@
-/** Goal: what is offered after Tab is what the command can answer, also of those who left. */
+/**
+ * Tests that tab completion offers the names that a command accepts, including departed instances.
+ */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Completion, lookUpLiveNames } from '../../../../src/cli/commands/completion.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';

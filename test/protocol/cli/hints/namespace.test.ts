@@ -1,4 +1,7 @@
-/** A namespace that was mistyped is told from one that is closed, to whoever may know all of them and to nobody else. */
+/**
+ * Tests that a mistyped namespace is distinguished from a forbidden one, but only for clients that
+ * may list all namespaces.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { checkNamespaceExists } from '../../../../src/cli/hints/not-found.js';
 import { connect } from '../../../support/client.js';

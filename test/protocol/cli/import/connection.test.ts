@@ -1,4 +1,7 @@
-/** Answers find their questions, whatever else a server says between them. */
+/**
+ * Tests that the ZooKeeper import client matches responses to their requests, whatever else the
+ * server sends in between.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -7,7 +10,7 @@ import { Secret } from '../../../../src/lib/secret.js';
 import { FrameDecoder } from '../../../../src/protocols/zookeeper/jute/framing.js';
 import { GET_DATA, PING_XID } from '../../../../src/protocols/zookeeper/jute/opcodes.js';
 
-/** Without a user and a password. */
+/** An empty secret: the client connects without a user or password. */
 const NOBODY = new Secret('');
 
 const TIMEOUT_MS = 60;
@@ -19,7 +22,10 @@ function frame(...ints: readonly number[]): Buffer {
   return bytes;
 }
 
-/** Keeps a question until it has answered a ping that came later, as members of Rollcall may. */
+/**
+ * Starts a fake ZooKeeper server that delays each response until it has responded to a later ping,
+ * as Rollcall members may.
+ */
 async function startServer(): Promise<string> {
   const server = createServer((socket) => {
     const frames = new FrameDecoder(1024);
@@ -46,7 +52,7 @@ async function startServer(): Promise<string> {
 }
 
 test('a ping that is answered before an earlier question is not taken for its answer', async () => {
-  // The clock stands, so that a machine that is late does not make the server silent.
+  // Freeze the clock, so that a slow test machine does not make the server appear to time out.
   const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());
   const connection = await ZooKeeperConnection.open([await startServer()], NOBODY);

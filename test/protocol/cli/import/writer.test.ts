@@ -1,6 +1,7 @@
 /**
- * Goal: what is imported stands as it stood, goes on counting where it had come to, and is completed by a second run,
- * never repeated. Method: a cluster in this process, which is the live ZooKeeper as well, by its door.
+ * Tests the import writer: imported nodes keep their data, ACLs and counters, and a second run
+ * completes an interrupted import without repeating it. Uses an in-process cluster, which also acts
+ * as the source ZooKeeper through its ZooKeeper protocol adapter.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ImportStats, type PortableNode } from '../../../../src/cli/import/ndjson.js';
@@ -10,7 +11,7 @@ import type { Client } from '../../../../src/client/index.js';
 import { Secret } from '../../../../src/lib/secret.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
-/** Without a user and a password. */
+/** An empty secret: the client connects without a user or password. */
 const NOBODY = new Secret('');
 
 let cluster: TestCluster;
@@ -46,7 +47,7 @@ async function write(nodes: readonly PortableNode[], overwrite = false): Promise
   return stats;
 }
 
-/** 20 jobs, more than go into one transaction. */
+/** Returns a queue node with 20 jobs, more than fit into one transaction. */
 const queue = (top: string): PortableNode[] => [
   node(top, { createCount: 1_000, version: 7 }),
   ...Array.from({ length: 20 }, (_, i) =>

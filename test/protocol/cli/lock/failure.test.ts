@@ -1,4 +1,7 @@
-/** Goal: whoever ignores "another holds it", as cron jobs on every machine do, misses no other failure. */
+/**
+ * Tests the exit codes of `rollcall lock`. Exit code 1 means only "the lock is held elsewhere", so
+ * scripts that ignore it, such as a cron job that runs on every machine, miss no other failure.
+ */
 import { expect, it, onTestFinished } from 'vitest';
 import {
   findDeniedIdentity,
@@ -15,7 +18,7 @@ import { startTestCluster } from '../../../support/test-cluster.js';
 const PATH = '/locks/nightly';
 const failure = (error: unknown) => describeFailure(toLockFailure(error, PATH), 'r1:8655');
 
-/** What the command reports when the cluster denies `client` the lock. */
+/** Returns what the lock command reports when the cluster denies `client` the lock. */
 async function denial(client: Client, path: string) {
   const error = await client
     .lock(path)

@@ -1,4 +1,4 @@
-/** What Consul says of an instance is read as its users mean it. */
+/** Tests that the mirror interprets Consul's instance data the way that Consul users intend it. */
 import { expect, test } from 'vitest';
 import {
   ConsulSource,

@@ -1,4 +1,7 @@
-/** Goal: a receiver is told in spite of passing trouble, and not for ever. Method: real servers that fail first. */
+/**
+ * Tests that a webhook is delivered despite transient failures, and that retries are limited. Uses
+ * real HTTP servers that fail at first.
+ */
 import type { IncomingHttpHeaders } from 'node:http';
 import { beforeEach, expect, it, vi } from 'vitest';
 import { toInstanceJson } from '../../../../src/cli/json-output.js';
@@ -22,7 +25,10 @@ const NOTICE: Notification = {
 };
 const FAST: WebhookTiming = { timeoutMs: 150, attempts: 4, backoffMs: 1, backoffMsMax: 4 };
 
-/** The time of a try is up only when the receiver hangs, so that a busy machine fails no other try. */
+/**
+ * Replaces the timeout of the current attempt. It fires only when the receiver hangs, so that a
+ * busy test machine cannot make other attempts time out.
+ */
 let timeOfTry: AbortController;
 beforeEach(() => {
   const timeout = vi.spyOn(AbortSignal, 'timeout').mockImplementation(() => {
@@ -37,7 +43,10 @@ interface Received {
   readonly body: string;
 }
 
-/** Answers with these in turn, the last one for ever; `hang` gives none. */
+/**
+ * Starts a webhook receiver that responds with these statuses in order and then repeats the last
+ * one. `hang` sends no response.
+ */
 async function receiver(...answers: (number | 'hang')[]) {
   const received: Received[] = [];
   const port = await startHttpServer((request, response) => {

@@ -1,4 +1,7 @@
-/** Goal: a mass loss leaves nobody without an explanation: neither the two hundred, nor those that went before them. */
+/**
+ * Tests that `rollcall why` can explain every instance after a mass departure: both the 200 that
+ * left together and one that left before them.
+ */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import {
   describeWhy,

@@ -1,4 +1,7 @@
-/** A token is exchanged for a session that only the UI itself can use, and only until it ends. */
+/**
+ * Tests web UI sign-in. A token is exchanged for a session that only the UI's own origin can use,
+ * and only until the session ends.
+ */
 import { createHash } from 'node:crypto';
 import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -51,7 +54,7 @@ interface Answer {
   readonly body: any;
 }
 
-/** As a browser: it says which page asks, and under which name. */
+/** Sends a request as a browser does, with control over the Origin and Host headers. */
 function ask(method: string, path: string, headers: Headers = {}, body = ''): Promise<Answer> {
   return new Promise((resolve, reject) => {
     const [host, port] = address.split(':');
@@ -76,7 +79,7 @@ const own = (): Headers => ({
 const signIn = (token: string, headers = own()) =>
   ask('POST', '/a/b/ui/session', headers, JSON.stringify({ token }));
 
-/** The headers with which the UI uses the session of a sign-in. */
+/** Returns the headers that the UI sends to use the session from a sign-in response. */
 function credentialsOf({ cookie, body }: Answer) {
   return { cookie: cookie.split(';')[0]!, [UI_SESSION_HEADER]: body.key as string };
 }

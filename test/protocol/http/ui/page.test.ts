@@ -1,4 +1,7 @@
-/** Goal: a browser that comes to a member finds the page, whole and safe, and what the page asks for is true. */
+/**
+ * Tests that a member serves the complete web UI with secure headers, and that the UI's data
+ * endpoints return correct data.
+ */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -69,7 +72,8 @@ test('the first view says which service is short', async () => {
   expect((await register('a')).status).toBe(200);
   const look = async () =>
     (await (await fetch(`${base}/ui/views/overview`)).json()) as OverviewView;
-  // Others may have looked a moment ago, and a view is made twice a second.
+  // The view is cached and recomputed at most twice a second, so an earlier result may still be
+  // returned.
   await refreshUntil(harness, async () => expect((await look()).services).toBe(1));
   const view = await look();
   expect(view).toMatchObject({ counts: { up: 1 }, problems: [] });

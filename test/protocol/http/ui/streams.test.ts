@@ -1,4 +1,7 @@
-/** Goal: open pages cost a member next to nothing, and none of them can make it keep what it does not read. */
+/**
+ * Tests the web UI's view streams: open browser tabs cost a member very little, and none can make
+ * it buffer data that the tab does not read.
+ */
 import { get, type IncomingMessage } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { UI_REFRESH_INTERVAL_MS } from '../../../../src/model/limits.js';
@@ -14,7 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-/** A page that is open. */
+/** An open browser tab that is subscribed to a view. */
 class Page {
   readonly tags: string[] = [];
   readonly events: string[] = [];
@@ -51,7 +54,8 @@ const register = (id: string) =>
 
 test('all who look at the same are told the same, twice a second at most', async () => {
   const pages = await Promise.all(Array.from({ length: 20 }, () => Page.open('overview')));
-  // The view may change while the pages open, so the comparison begins when all have the same.
+  // The view may change while the tabs are opening, so start comparing once all have the same
+  // version.
   await vi.waitFor(() => {
     const latest = new Set(pages.map(({ tags }) => tags.at(-1)));
     expect([latest.size, latest.has(undefined)]).toEqual([1, false]);

@@ -1,4 +1,7 @@
-/** Goal: a view that takes a member long costs it no more, however many ask meanwhile. */
+/**
+ * Tests the view cache: an expensive view costs a member the same, however many clients request it
+ * while it is being computed.
+ */
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import { UI_CACHED_VIEWS_MAX } from '../../../../src/model/limits.js';
@@ -33,7 +36,8 @@ test('who asks while a view is made, for however long, gets that one', async () 
   close();
 });
 
-// The test holds the clock: a view rests for as long as its making took processor time, so no fixed wait is long enough.
+// The test controls the clock. After computing a view, the cache pauses in proportion to the CPU
+// time that it took, so no fixed wait would be long enough.
 test('a page is told what somebody else has asked for before it', async () => {
   const { service } = member.harness.member;
   const { deps: parts, close } = createApi({ ...createFakeMemberContext({}), service });

@@ -1,4 +1,7 @@
-/** Goal: each view of the page tells what is true, in the words of the command line, to whoever may know it. */
+/**
+ * Tests that each web UI view returns correct data, in the same wording as the CLI, to clients that
+ * may read it.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { toRolloutFields } from '../../../../src/catalog/rollout.js';
 import type { Views } from '../../../../src/model/ui-views.js';
@@ -37,7 +40,10 @@ async function send(method: string, path: string, body?: object | string): Promi
   expect([response.status, await response.text()]).toEqual([200, expect.anything()]);
 }
 
-/** Members keep servers that fall silent together with others: only the one that a test is about may. */
+/**
+ * Registers an instance with a long TTL. Self-preservation keeps instances that time out together,
+ * so only the instance under test may time out.
+ */
 const register = (place: string, tags: object = {}) => {
   const [service, id] = place.split('/');
   const said = { port: 8080, address: '10.0.0.1', zone: 'a', tags };
@@ -52,7 +58,7 @@ describe('a service', () => {
     await register('web/b');
     await send('DELETE', 'services/web/instances/b');
     const { service, instances, gone, settings, callers } = await view('service', 'name=web');
-    // Who looks at the page calls nobody.
+    // Viewing a service in the UI does not count as calling it.
     expect(callers).toEqual([]);
     expect(service).toMatchObject({ name: 'web', up: 1, instances: 1 });
     expect(instances).toMatchObject([{ id: 'a', state: 'UP', version: '7', zone: 'a' }]);
@@ -112,7 +118,8 @@ test('who left and came back stands among those that left, with why, and not as 
     `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
   );
   expect(instances).toHaveLength(1);
-  // It came last, though others had come before it left.
+  // Its second registration is the newest event, although other instances registered before it
+  // deregistered.
   const latest = async () => (await view('events', 'kind=instances')).happenings[0]!.kind;
   await refreshUntil(harness, async () => expect(await latest()).toBe('joined'));
 });
@@ -161,7 +168,10 @@ test('a search finds who is here, who has left and why, and values', async () =>
   expect((await view('find', 'text=till')).gone).toEqual([]);
 });
 
-/** The list of services said that it was well, while the first view said that it had lost somebody. */
+/**
+ * Regression test: the service list showed the service as healthy while the overview reported a
+ * lost instance.
+ */
 test('a service that has lost somebody says so in each view, though nobody has said how many are to be there', async () => {
   await register('losing/stays');
   const said = { port: 8080, address: '10.0.0.1' };

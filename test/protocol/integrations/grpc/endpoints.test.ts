@@ -1,4 +1,7 @@
-/** What a balancing policy of the application's own sees of the roll, in both generations of grpc-js. */
+/**
+ * Tests the endpoints that an application's custom load-balancing policy receives, in both
+ * generations of grpc-js.
+ */
 import type { experimental } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { installResolver, type ServiceEndpoint } from '../../../../src/integrations/grpc/index.js';
@@ -14,7 +17,7 @@ import { startTestCluster, type TestCluster } from '../../../support/test-cluste
 
 const POLICY = 'looks_at_endpoints';
 
-/** Round robin that shows what it was given. */
+/** Registers a round-robin policy that reports each endpoint list that it receives. */
 function registerPolicy(grpc: GrpcJs, show: (endpoints: readonly ServiceEndpoint[]) => void): void {
   class Config implements experimental.TypedLoadBalancingConfig {
     getLoadBalancerName = () => POLICY;

@@ -1,4 +1,7 @@
-/** `grpc.health.v1` of the instances, watched on behalf of a channel of either generation. */
+/**
+ * Tests client-side health checking with `grpc.health.v1`, for channels of both generations of
+ * grpc-js.
+ */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
 import { installResolver } from '../../../../src/integrations/grpc/index.js';

@@ -1,4 +1,7 @@
-/** Pools that were retired while requests were under way: how many are waited for. */
+/**
+ * Tests connection pools that are retired with requests in flight, and the limit on how many may
+ * keep draining.
+ */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Instance } from '../../../../src/client/index.js';
 import { Pools } from '../../../../src/integrations/http/pools.js';

@@ -1,4 +1,4 @@
-/** Which requests the dispatcher retries when the connection breaks after they were sent. */
+/** Tests which requests the dispatcher retries when the connection breaks after they were sent. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { createDispatcher } from '../../../../src/integrations/http/index.js';
 import {

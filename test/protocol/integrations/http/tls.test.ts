@@ -1,4 +1,7 @@
-/** Instances that speak TLS: the roll says so, whatever the URL does. */
+/**
+ * Tests instances that use TLS. The instance's registered protocol selects TLS, regardless of the
+ * URL scheme.
+ */
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { createServer } from 'node:https';

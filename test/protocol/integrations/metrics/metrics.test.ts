@@ -1,4 +1,7 @@
-/** Views as metrics: what a scrape shows of calls that were made through them, and of the views themselves. */
+/**
+ * Tests the client metrics: what a scrape reports about discovery views and about the calls made
+ * through them.
+ */
 import { readFileSync } from 'node:fs';
 import { Counter, Registry } from 'prom-client';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -22,7 +25,7 @@ afterAll(() => cluster.close());
 
 let services = 0;
 
-/** A view of a service of its own, with instances of these names. */
+/** Creates a new service with instances that have the given IDs, and returns a view of it. */
 async function view(ids: readonly string[], options: DiscoverOptions = {}): Promise<Discovery> {
   const service = `s${++services}`;
   for (const [i, id] of ids.entries()) {
@@ -32,7 +35,7 @@ async function view(ids: readonly string[], options: DiscoverOptions = {}): Prom
   return discovery.ready({ min: ids.length });
 }
 
-/** Lines of the scrape, without the prefix and the service. */
+/** Returns the service's metric lines, without the metric prefix and the `service` label. */
 async function scrape(registry: Registry, { service }: { service: string }): Promise<string[]> {
   const lines = (await registry.metrics()).split('\n');
   const mark = `service="${service}"`;
@@ -42,7 +45,10 @@ async function scrape(registry: Registry, { service }: { service: string }): Pro
   );
 }
 
-/** Of calls and health, while the view goes on as before. */
+/**
+ * Wraps `watchCalls` and `watchHealth` without changing their behavior, and returns a function that
+ * counts the active listeners.
+ */
 function countListeners(discovery: Discovery): () => number {
   const listening = new Set<object>();
   const counted = <T>(watch: (listener: T) => Disposable) => {

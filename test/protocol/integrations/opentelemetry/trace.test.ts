@@ -1,4 +1,7 @@
-/** Calls as spans: one for each attempt, with what is called inside it, and none that stays open. */
+/**
+ * Tests OpenTelemetry tracing of calls: each attempt gets one span, nested calls become its
+ * children, and no span is left open.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import {
   type Context,
@@ -26,7 +29,10 @@ const exporter = new InMemorySpanExporter();
 const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
 const tracer = provider.getTracer('test');
 
-/** What an SDK for Node installs: the context follows what is awaited. */
+/**
+ * Installs a context manager like the one of the OpenTelemetry Node SDK, which propagates the
+ * context across `await`.
+ */
 function followContext(): void {
   const storage = new AsyncLocalStorage<Context>();
   const manager: Parameters<typeof context.setGlobalContextManager>[0] = {

@@ -1,4 +1,4 @@
-/** Stopping a Fastify instance, and serving an application that already listens. */
+/** Tests stopping a Fastify application, and serving an application that is already listening. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import Fastify from 'fastify';

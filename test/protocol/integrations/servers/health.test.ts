@@ -1,4 +1,7 @@
-/** The application's own check: what it says is on the roll, whatever the check does. */
+/**
+ * Tests the application's health check: its result determines the instance's state in the catalog,
+ * even if the check throws or hangs.
+ */
 import { createServer } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import {

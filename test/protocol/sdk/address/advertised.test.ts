@@ -1,4 +1,7 @@
-/** A server behind a translated port: callers are told the outer place, and nonsense is refused before anything is registered. */
+/**
+ * Tests the `advertise` option for a server behind port translation: callers get the external
+ * address, and an invalid value is rejected before anything is registered.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../support/test-cluster.js';
 

@@ -1,4 +1,7 @@
-/** JWTs of a real issuer: which name somebody, why others do not, and what happens when its keys change or it is gone. */
+/**
+ * Tests JWT authentication against a real issuer: which tokens are accepted, why others are
+ * rejected, and what happens when the issuer rotates its keys or is unreachable.
+ */
 import { createPublicKey } from 'node:crypto';
 import { SignJWT, UnsecuredJWT } from 'jose';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -16,10 +19,10 @@ const START_MS = Date.UTC(2026, 0);
 let issuer: TestIssuer;
 let issuers: Map<string, IssuerRule>;
 let bearers: JwtAuthenticator;
-/** Added to both clocks. */
+/** Simulated elapsed time, added to both the monotonic and the wall clock. */
 let passedMs: number;
 let events: unknown[];
-/** The deadline of the latest request for keys. It expires only when a test aborts it. */
+/** Deadline of the latest JWKS request. It expires only when a test aborts it. */
 let fetchDeadline: AbortController;
 
 beforeEach(() => {
@@ -97,7 +100,10 @@ describe('a JWT names its bearer', () => {
   });
 });
 
-/** For the log; bearers are told it of tokens that are signed. */
+/**
+ * Returns the detailed reason, which is meant for the log. A client sees it only if its token has a
+ * valid signature.
+ */
 const reasonOf = (failure: unknown) => String((failure as Error).cause ?? failure);
 
 describe('a JWT is worth nothing', () => {
@@ -147,13 +153,17 @@ describe('a JWT is worth nothing', () => {
   test.each(forged)('%s', async (_, make, why) => {
     const failure = await bearers.identify(await make());
     expect(failure).toMatchObject({ code: 'UNAUTHENTICATED' });
-    // The reasons in the table are those of the JWT library; the others are Rollcall's own.
+    // The reasons in the table come from the JWT library. Rollcall's own reasons are checked by
+    // snapshot.
     if (why === undefined)
       expect(redact(reasonOf(failure), { issuer: issuer.url })).toMatchSnapshot();
     else expect(reasonOf(failure)).toContain(why);
   });
 
-  /** The classic: who takes the algorithm from the token uses the public key as a shared secret. */
+  /**
+   * Algorithm confusion attack: a verifier that takes the algorithm from the token would use the
+   * public key as an HMAC secret.
+   */
   function signedWithPublicKey(): Promise<string> {
     const key = createPublicKey({ key: issuer.keys.keys[0] as never, format: 'jwk' });
     const pem = key.export({ type: 'spki', format: 'pem' }) as string;
@@ -197,7 +207,7 @@ test('a JWT that names no key is good when any key of its issuer has signed it',
   expect(await bearers.identify(ended)).toMatchObject({
     message: expect.stringContaining('"exp"'),
   });
-  // As nobody's key does.
+  // A JWT without a `kid` that none of the issuer's published keys signed is rejected.
   await issuer.rotate('fourth');
   issuer.responsesByPath['/keys'] = { keys: [...former, second] };
   passedMs += 3 * SECOND;

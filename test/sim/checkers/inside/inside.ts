@@ -1,6 +1,7 @@
 /**
- * Sees into a whole cluster: every member's log at its door, its state at every step, and what leaves it. What the
- * members have committed is kept beside them and replayed, so that what really happened is known to the end.
+ * White-box invariant checker for a simulated cluster. It observes every member's log writes, its
+ * state after each step, and its outgoing messages. It also keeps its own copy of the committed log
+ * and replays it, which gives the ground truth for the whole run.
  */
 
 import type { Configuration } from '../../../../src/model/raft-log.js';
@@ -25,11 +26,11 @@ import { States } from './states.js';
 import { Suspects } from './suspects.js';
 import { tapped } from './tap.js';
 
-/** A member, and what is kept of it over its lives. */
+/** A simulated member and the checker state that is kept for it across restarts. */
 interface Watched {
   readonly sim: SimMember;
   readonly log: MemberLog;
-  /** The one that was up after the last event. */
+  /** The boot that was running after the last simulation event, if any. */
   life: Life | undefined;
 }
 
@@ -52,11 +53,14 @@ export class Inside implements StepCheck {
   readonly #power: PowerProbe;
   readonly #suspects: Suspects;
   #applied = 0;
-  /** The member that leads, with a committed entry of its own, and since when. */
+  /**
+   * The current leader, once it has committed an entry of its own term, and the time since when it
+   * has led.
+   */
   #leading: SimMember | undefined;
   #leadsSinceMs = 0;
 
-  /** Before any member starts. */
+  /** Create the checker before any member starts. */
   constructor(cluster: SimCluster) {
     const { problem, world, members, founders } = cluster;
     const entries = new EntryRegistry(problem);
@@ -119,7 +123,10 @@ export class Inside implements StepCheck {
     this.#suspects.final({ fromMs: leaderAvailableFromMs, untilMs: nowMs });
   }
 
-  /** As of the newest state that a member holds; of a cluster that is no more, all that it had committed. */
+  /**
+   * Returns the ground truth up to the newest state that any member has. If no member is running,
+   * it covers the whole committed log.
+   */
   tell(): GroundTruth {
     const trees = this.#watched.flatMap(({ sim }) => (sim.member ? [sim.member.core.tree] : []));
     const [newest] = trees.sort((one, other) => other.revision - one.revision);
@@ -146,8 +153,9 @@ export class Inside implements StepCheck {
   }
 
   /**
-   * Those that may have done something in this event. One that ended in it is among them for the last time: it may
-   * have applied entries and answered them before its disk failed it, and nobody else applies them at that moment.
+   * Returns the boots of a member that may have acted in this event. A boot that ended during the
+   * event is included one last time, because it may have applied and acknowledged entries before
+   * its disk failed, which no other member has applied yet.
    */
   #livesOf(watched: Watched): readonly Life[] {
     const { sim, life } = watched;
@@ -186,11 +194,14 @@ export class Inside implements StepCheck {
     return voters.map(({ id }) => this.#watched.find(({ sim }) => sim.id === id)!.log);
   }
 
-  /** What counts as durable is, and a state is never ahead of that: a crash would take it back. */
+  /**
+   * Checks that the index that Raft considers durable really is, and that the applied state is
+   * never ahead of it, because a crash would roll that back.
+   */
   #checkDisk({ sim, log }: Watched, raft: Raft, revision: number): void {
     const { durableIndex } = raft;
     const term = raft.termAt(durableIndex);
-    // A whole state may be on the disk in place of the log a moment before the core hears of it.
+    // A snapshot may replace the log on disk shortly before the Raft core is notified.
     const isReplaced = raft.trimmedIndex < log.durable.base;
     if (term !== undefined && !isReplaced && !log.hasHad(durableIndex, term))
       this.#cluster.problem(`I6: ${sim.name} takes ${durableIndex} for durable, and it is not`);

@@ -1,6 +1,7 @@
 /**
- * One leader a term (I1), elected by most of those that vote by its own configuration, all of whose votes were durable
- * first (I6), and with all that is committed (I3).
+ * Checks election safety. Each term has at most one leader (I1), elected by a majority of the
+ * voters in its own configuration. All those votes were durable first (I6), and the leader has
+ * every committed entry (I3).
  */
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { Problem } from '../../parts.js';
@@ -11,7 +12,7 @@ export interface Candidate {
   readonly id: string;
   readonly name: string;
   readonly log: Pick<MemberLog, 'votes'>;
-  /** Of those that vote by its configuration. */
+  /** Returns the logs of the voters in the candidate's configuration. */
   readonly electorate: () => readonly Pick<MemberLog, 'votes'>[];
 }
 

@@ -1,7 +1,8 @@
 /**
- * A member that hears its leader does not campaign, gives no vote to another, and no word that it would (R10): only its silence, the loss
- * of its connection, or an order of the leader itself ends that. What is asked of a member just then is remembered, and
- * must not be answered with yes.
+ * Checks leader stickiness (R10). A member that is in contact with its leader must not campaign,
+ * and must not grant a vote or pre-vote to another member. Only an election timeout, a lost
+ * connection to the leader, or a leadership transfer ends that. Vote requests that arrive during
+ * this time are recorded, and granting one is a violation.
  */
 
 import type {
@@ -14,11 +15,14 @@ import type { Problem } from '../../parts.js';
 
 export interface LoyalMember {
   readonly name: string;
-  /** undefined while it is down. */
+  /** Returns the member's Raft instance, or undefined while the member is down. */
   raft(): Raft | undefined;
-  /** By its own clock. */
+  /** Returns the current time on the member's own clock. */
   nowMs(): number;
-  /** Silence for less than this never ends loyalty. */
+  /**
+   * Minimum time without contact from the leader before the member may vote for another candidate
+   * or campaign.
+   */
   readonly loyalMs: number;
 }
 
@@ -41,7 +45,10 @@ export class Loyalty {
   readonly #problem: Problem;
   #life: Raft | undefined;
   #heard: Heard | undefined;
-  /** What was asked while it was loyal, and what was asked at another time: an answer may leave later. */
+  /**
+   * Vote requests that arrived while the member was in contact with its leader (must be rejected),
+   * and at other times (may be granted). They are recorded because the response may be sent later.
+   */
   readonly #refused = new Set<string>();
   readonly #allowed = new Set<string>();
 
@@ -55,7 +62,7 @@ export class Loyalty {
     if (raft === undefined) return;
     if (message.type === 'voteRequest') this.#asked(raft, message);
     if (!OF_A_LEADER.has(message.type) || message.term < raft.term) return;
-    // Who has led its own removal is heeded no more.
+    // Ignore a leader that has committed its own removal, because members no longer follow it.
     if (raft.committedConfiguration.removed?.includes(message.from)) return;
     this.#heard = { leader: message.from, term: message.term, atMs: this.#member.nowMs() };
   }
@@ -77,19 +84,26 @@ export class Loyalty {
     this.#problem(`R10: ${from} ${what} for ${to} in term ${term}, and hears its leader`);
   }
 
-  /** What reached it in this very turn came after it had decided. */
+  /**
+   * Checks a vote request that the member sends. A leader message from the same event-loop
+   * iteration does not count, because it arrived after the decision to campaign.
+   */
   #campaigns({ from, term, transfer }: VoteRequest): void {
     const raft = this.#current();
     const heard = this.#heard;
     if (raft === undefined || heard === undefined || heard.term !== raft.term || transfer) return;
-    // It stood for this very term, waited for its own vote to be on disk, and lost meanwhile: that disturbs nobody.
+    // The member campaigned for this same term and lost while its own vote was being persisted.
+    // That late request disrupts no leader.
     if (term <= heard.term) return;
     const silentMs = this.#member.nowMs() - heard.atMs;
     if (silentMs <= TURN_MS || silentMs >= this.#member.loyalMs) return;
     this.#problem(`R10: ${from} campaigns for term ${term}, and hears its leader`);
   }
 
-  /** What an earlier life heard counts for nothing. */
+  /**
+   * Returns the member's current Raft instance, and resets the recorded state if the member has
+   * restarted.
+   */
   #current(): Raft | undefined {
     const raft = this.#member.raft();
     if (raft !== this.#life) {

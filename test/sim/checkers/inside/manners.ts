@@ -1,7 +1,7 @@
 /**
- * How members behave towards each other, beyond what keeps their logs right: they stay with a leader that they hear,
- * lead only while a quorum answers, and end sessions only when one has. Looks at what passes between a member and its
- * ports, in the order in which it does.
+ * Checks Raft protocol rules beyond log safety. Members stay with a leader that they are in contact
+ * with, a leader steps down without a quorum, and it expires sessions only after a quorum has
+ * confirmed it. The checker observes each member's messages and log writes in order.
  */
 
 import { asSessionId } from '../../../../src/model/ids.js';
@@ -16,17 +16,22 @@ import { Loyalty } from './loyalty.js';
 import { Reign, type ReignLimits } from './reign.js';
 import { type MemberEars, type MemberTap, tapped } from './tap.js';
 
-/** A tick on either side of the time that is measured. */
+/** Tolerance of one tick at each end of a measured interval. */
 const TICKS_SPARE = 2;
-/** And the one that is late after a standstill, for which its clock counts nothing. */
+/**
+ * Tolerance for the late tick after a process pause, for which the member's clock counts no time.
+ */
 const STANDSTILL_TICKS = 1;
-/** Rounds of heartbeats in two checks of the quorum, besides those that the clock makes: a read round and the first. */
+/**
+ * Heartbeat rounds allowed within two quorum checks in addition to the timed ones, such as a
+ * ReadIndex round and the leader's first round.
+ */
 const BEATS_SPARE = 4;
 
 export class Manners implements StepCheck {
   readonly #all: MannersOfOne[];
 
-  /** Before any member starts. */
+  /** Create the checker before any member starts. */
   constructor(cluster: SimCluster) {
     const { members, problem } = cluster;
     const watch = (sim: SimMember) => {
@@ -61,12 +66,14 @@ class MannersOfOne implements MemberTap, MemberEars {
     this.#awake = new Awake(sim);
     const raft = () => sim.member?.core.raft;
     const nowMs = () => sim.clock.nowMs();
-    // Its timers and its clock are each off by their own error: it counts ticks, and the clock is what is asked here.
+    // The member counts ticks, while this check reads its clock. Timers and clock drift
+    // independently, so allow for the rate error.
     const loyalTicks = tuning.electionTicksMin - TICKS_SPARE - STANDSTILL_TICKS;
     const loyalMs = loyalTicks * tuning.raftTickMs * (1 - RATE_ERROR);
     this.#loyalty = new Loyalty({ name, raft, nowMs, loyalMs }, problem);
     this.#reign = new Reign(name, limitsOf(sim), problem);
-    // Nobody speaks for a keeper: M5 says when that may end.
+    // Placeholder sessions have no client and therefore no timeout. Rule M5 governs when they may
+    // end.
     const getTimeoutMs = (id: number) => {
       const session = sim.member?.core.tree.session(asSessionId(id));
       return session?.isPlaceholder === true ? undefined : session?.timeoutMs;
@@ -85,7 +92,10 @@ class MannersOfOne implements MemberTap, MemberEars {
     else this.#transferring(raft.term);
   }
 
-  /** Given up when it takes too long (R17): nothing is taken meanwhile. */
+  /**
+   * Checks that a leadership transfer is aborted when it takes too long (R17), because the leader
+   * accepts no writes during it.
+   */
   #transferring(term: number): void {
     const nowMs = this.#awake.ranMs;
     this.#transfersSinceMs ??= nowMs;
@@ -95,7 +105,10 @@ class MannersOfOne implements MemberTap, MemberEars {
     this.#transfersSinceMs = undefined;
   }
 
-  /** What it has lost may be what a vote would have to be weighed against (P5). */
+  /**
+   * Checks that a quarantined member grants no votes (P5), because it may have lost the entries
+   * that a candidate's log must be compared with.
+   */
   #votes(message: RaftMessage): void {
     if (message.type !== 'voteResponse' || !message.granted) return;
     if (this.#sim.member?.core.parts.quarantine.isOn !== true) return;
@@ -144,7 +157,10 @@ class MannersOfOne implements MemberTap, MemberEars {
   }
 }
 
-/** What the clock of a member has counted while its process ran, and what it may count of each standstill. */
+/**
+ * Measures the time on a member's clock while its process was running, plus the limited credit that
+ * the member may count for each pause.
+ */
 class Awake {
   readonly #sim: SimMember;
   ranMs = 0;

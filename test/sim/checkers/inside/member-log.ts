@@ -1,6 +1,7 @@
 /**
- * What one member's log holds, over all its lives, as seen at its door: once what it was told to write, once what it
- * said is durable. What was durable must be there when the next life begins, votes and terms too (I5, I6).
+ * Model of one member's log across all its restarts, built from the calls to its log store. It
+ * tracks both what was written and what was reported durable. Everything durable, including terms
+ * and votes, must be present after a restart (I5, I6).
  */
 
 import type {
@@ -16,25 +17,31 @@ import { Promised } from './promised.js';
 import { Terms, termsOf } from './terms.js';
 
 interface Pending {
-  /** Entries from here on may be gone once it is on the disk. */
+  /** Entries from this index on may be gone once the write reaches the disk. */
   readonly cutsFrom: number;
 }
 
-/** What a member must know of who calls. */
+/** The dependencies of a `MemberLog`. */
 export interface MemberLogHost {
   readonly name: string;
   readonly entries: EntryRegistry;
   readonly problem: Problem;
-  /** Of a committed entry; undefined where nothing is committed yet. */
+  /**
+   * Returns the term of the committed entry at an index, or undefined if that index is not
+   * committed yet.
+   */
   committedTerm(index: number): number | undefined;
 }
 
 export class MemberLog {
   written = new Terms();
   durable = new Terms();
-  /** What was durable until damage was found: it counted when it was told. */
+  /**
+   * Logs that were durable until damage was detected. Their entries still count as having been
+   * durable when they were acknowledged.
+   */
   #damaged: Terms[] = [];
-  /** Whom it has durably voted for in each term. */
+  /** The candidate that the member durably voted for, by term. */
   readonly votes = new Map<number, string>();
   term = 0;
   readonly #host: MemberLogHost;
@@ -45,7 +52,10 @@ export class MemberLog {
     this.#host = host;
   }
 
-  /** What its disk must hold from now on, whatever happens to it short of damage. */
+  /**
+   * Returns what the member's disk must contain from now on, after any crash that does not corrupt
+   * it.
+   */
   promised(): Promised {
     const cutsFrom = Math.min(...this.#pending.map((pending) => pending.cutsFrom));
     const vote = this.votes.get(this.term);
@@ -63,7 +73,7 @@ export class MemberLog {
     this.#voted(hardState);
   }
 
-  /** It is, or was until its disk was damaged, on this member's disk. */
+  /** Returns whether an entry is durable on this member, or was until its disk was damaged. */
   hasHad(index: number, term: number): boolean {
     return [this.durable, ...this.#damaged].some((terms) => terms.covers(index, term));
   }
@@ -94,7 +104,7 @@ export class MemberLog {
     };
   }
 
-  /** A committed entry is never cut, unless the same write brings it back. */
+  /** Checks that a committed entry is never truncated, unless the same write appends it again. */
   #checkCut({ truncateFrom, runs }: LogWrite): void {
     if (truncateFrom === undefined) return;
     const after = new Map<number, number>();

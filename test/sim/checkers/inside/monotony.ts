@@ -1,4 +1,7 @@
-/** What never falls while a member lives (I5): its term, what it knows to be committed, its state, its history's floor. */
+/**
+ * Checks the values that must never decrease while a member is running (I5): its term, commit
+ * index, trimmed index, applied revision and compact revision.
+ */
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { Tree } from '../../../../src/state/state-machine.js';
 import type { Problem } from '../../parts.js';
@@ -6,7 +9,7 @@ import type { Problem } from '../../parts.js';
 type RaftMarks = Pick<Raft, 'term' | 'commitIndex' | 'trimmedIndex'>;
 type TreeMarks = Pick<Tree, 'revision' | 'compactRevision'>;
 
-/** One for each life of a member. */
+/** Checks that a member's indexes never decrease. Each boot of a member needs its own instance. */
 export class Monotony {
   readonly #name: string;
   readonly #problem: Problem;

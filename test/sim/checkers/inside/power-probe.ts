@@ -1,7 +1,8 @@
 /**
- * Now and then, just after a member promised something, as if its power went at that moment: a copy of its disk, with what is not durable kept,
- * lost or torn, is opened by the production code, which must find all that was promised by then (I6) and must not take
- * a clean loss of power for damage.
+ * Occasionally simulates a power loss right after a member has acknowledged something as durable.
+ * It copies the member's disk, with each non-durable write kept, lost or torn, and opens the copy
+ * with the production code. Recovery must find everything that was acknowledged (I6), and must not
+ * mistake a clean power loss for corruption.
  */
 import { openWal } from '../../../../src/storage/wal.js';
 import type { Problem, SimCluster } from '../../parts.js';
@@ -20,7 +21,7 @@ export class PowerProbe {
   readonly #cluster: SimCluster;
   readonly #random: SeededRandom;
   #dueMs = 0;
-  /** Whoever has said in this very event that something is durable. */
+  /** The member that acknowledged something as durable during the current simulation event. */
   #promising: Probed | undefined;
 
   constructor(cluster: SimCluster) {
@@ -63,7 +64,9 @@ export class PowerProbe {
 
 const NOBODY = { voters: [], learners: [] };
 
-/** Disks that lie and rot are allowed to look damaged. */
+/**
+ * Returns whether disk faults were injected, in which case recovery may legitimately report damage.
+ */
 function hasSickDisk(counts: ReadonlyMap<string, number>): boolean {
   return [...counts.keys()].some((what) => what.startsWith('disk: '));
 }

@@ -1,6 +1,7 @@
 /**
- * What a member's log has said is durable, as of one moment: whoever opens its disk afterwards must find it (I5, I6).
- * What a write under way cuts may be gone already. Where damage was found, only the vote is asked for, if that is whole.
+ * A snapshot of what a member's log has reported as durable. Any later recovery of its disk must
+ * find all of it (I5, I6), except entries that a write in progress truncates. If recovery detects
+ * damage, only the term and vote are checked, provided that they are intact.
  */
 import type { RecoveredLog } from '../../../../src/storage/wal.js';
 import type { Terms } from './terms.js';
@@ -8,10 +9,10 @@ import { termsOf } from './terms.js';
 
 export interface PromisedState {
   readonly durable: Terms;
-  /** Entries from here on may be gone. */
+  /** Entries from this index on may be gone, because a pending write truncates them. */
   readonly cutsFrom: number;
   readonly term: number;
-  /** In that term. */
+  /** The candidate that the member voted for in `term`. */
   readonly vote: string | undefined;
 }
 
@@ -22,7 +23,10 @@ export class Promised {
     this.#state = state;
   }
 
-  /** In words; empty when all is there. */
+  /**
+   * Returns a message for each guarantee that the recovered log violates, or an empty list if there
+   * is none.
+   */
   broken(found: RecoveredLog): string[] {
     const broken = found.hardStateIntact ? this.#brokenState(found.hardState) : [];
     if (found.damage === undefined) broken.push(...this.#missing(termsOf(found)));

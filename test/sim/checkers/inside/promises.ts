@@ -1,6 +1,6 @@
 /**
- * What leaves a member binds it for ever, so it must be on its disk before (I6): a vote given, and the entries that an
- * answer to an append says it has.
+ * Checks that a member persists its state before it sends a message that depends on it (I6). This
+ * applies to a granted vote, and to the entries that an append response acknowledges.
  */
 
 import type { PeerMessage } from '../../../../src/model/peer-messages.js';
@@ -16,7 +16,7 @@ export class Promises {
   readonly #name: string;
   readonly #log: Pick<MemberLog, 'durable' | 'votes' | 'term'>;
   readonly #problem: Problem;
-  /** To whom in each term, over all lives. */
+  /** The candidate that the member voted for in each term, across all restarts. */
   readonly #given = new Map<number, string>();
 
   constructor(name: string, log: Pick<MemberLog, 'durable' | 'votes' | 'term'>, problem: Problem) {
@@ -25,7 +25,9 @@ export class Promises {
     this.#problem = problem;
   }
 
-  /** True when any of them is a promise. */
+  /**
+   * Checks outgoing messages. Returns true if any of them grants a vote or acknowledges entries.
+   */
   sending(messages: readonly PeerMessage[]): boolean {
     let isPromise = false;
     for (const message of messages)
@@ -43,7 +45,8 @@ export class Promises {
     const before = this.#given.get(term) ?? to;
     this.#given.set(term, before);
     if (before !== to) this.#problem(`I6: ${this.#name} voted twice in term ${term}`);
-    // A later term on the disk binds as well: in this one it never votes again.
+    // A durable later term is sufficient too, because the member can then never vote in this term
+    // again.
     if (this.#log.votes.get(term) !== to && this.#log.term <= term)
       this.#problem(`I6: ${this.#name} gave its vote in term ${term}, and it is not durable`);
     return true;

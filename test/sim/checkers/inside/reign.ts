@@ -1,14 +1,18 @@
 /**
- * A leader leads while a quorum answers it (P1, R10), and sends no more than it may without an answer (R23). Counted
- * in what it sends: rounds of heartbeats and appends with entries since each of the others was heard last.
+ * Checks that a leader steps down when no quorum responds (P1, R10), and that it respects the limit
+ * on in-flight appends (R23). It counts the heartbeat rounds and non-empty appends sent to each
+ * peer since that peer last responded.
  */
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import type { Problem } from '../../parts.js';
 
 export interface ReignLimits {
-  /** Others that vote, as it counts them now. */
+  /** Returns the other voters in the leader's current configuration. */
   others(): readonly string[];
-  /** In two of its checks of the quorum, and what reads add. */
+  /**
+   * Maximum number of unanswered heartbeat rounds: those in two quorum check intervals, plus those
+   * that reads add.
+   */
   readonly beatsMax: number;
   readonly appendsMax: number;
 }
@@ -50,7 +54,10 @@ export class Reign {
       this.#answered(message.from);
   }
 
-  /** Another process, or none: what was on its way may be lost, and is sent again. */
+  /**
+   * Resets the append count of a peer that went down, because its in-flight appends may be lost and
+   * are sent again.
+   */
   peerDown(peer: string): void {
     const unanswered = this.#peers.get(peer);
     if (unanswered !== undefined) unanswered.appends = 0;
@@ -66,11 +73,12 @@ export class Reign {
   #beat(peer: Unanswered): void {
     peer.beats++;
     const others = this.#limits.others();
-    // Who counts has changed: until its next check it goes by those before.
+    // The voters have changed. Reset the counts, because the leader uses the previous voters until
+    // its next quorum check.
     if (others.join() !== this.#others) for (const one of this.#peers.values()) one.beats = 0;
     this.#others = others.join();
     const beats = others.map((id) => this.#peers.get(id)?.beats ?? 0).sort((a, b) => a - b);
-    // With itself, as many as these are a quorum.
+    // Number of peers that form a quorum together with the leader.
     const needed = Math.ceil(others.length / 2);
     if (needed === 0 || beats[needed - 1]! <= this.#limits.beatsMax) return;
     this.#problem(`P1: ${this.#name} leads in term ${this.#term}, and no quorum answers it`);

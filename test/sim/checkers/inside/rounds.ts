@@ -1,6 +1,6 @@
 /**
- * The rounds of questions of one leader: when each was sent first, and which the others have answered. Each term begins
- * anew.
+ * Tracks a leader's heartbeat rounds: when each round was first sent, and the latest round that
+ * each peer has acknowledged. The state is reset for every term.
  */
 
 import { quorumSize } from '../../../../src/model/membership.js';
@@ -8,13 +8,13 @@ import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 
 export class SeenRounds {
   term = 0;
-  /** When it was first seen to lead. */
+  /** When the member was first observed as leader in this term. */
   ledFromMs = 0;
   readonly #begunAtMs = new Map<number, number>();
   readonly #answered = new Map<string, number>();
   #confirmedMs = Number.NEGATIVE_INFINITY;
 
-  /** True when a leadership begins. */
+  /** Records that the member is leader in `term`. Returns true if that term is new. */
   leads(term: number, nowMs: number): boolean {
     if (term === this.term) return false;
     this.term = term;
@@ -37,8 +37,9 @@ export class SeenRounds {
   }
 
   /**
-   * When the last round was sent that a quorum has answered: a quorum of the voters that were in force at the time, so
-   * this is asked with every answer. A lone voter answers itself at once.
+   * Returns the send time of the latest round that a quorum has acknowledged. The quorum is that of
+   * the voters at the time of each response, so call this after every response. A sole voter
+   * confirms itself immediately.
    */
   confirmedMs(voters: readonly string[], self: string, nowMs: number): number {
     const others = voters.filter((id) => id !== self);

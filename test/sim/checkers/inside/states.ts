@@ -1,6 +1,7 @@
 /**
- * Every member's state is that of the committed log, replayed from nothing (I7, I8), at every revision that it shows.
- * Now and then one is walked over as a whole: links, owners, quotas and its digest, made anew.
+ * Checks that every member's state, at every revision that it exposes, equals a replay of the
+ * committed log from the start (I7, I8). It also periodically validates one complete tree: its
+ * links, owners, quotas and recomputed digest.
  */
 import type { Tree } from '../../../../src/state/state-machine.js';
 import type { Problem } from '../../parts.js';
@@ -8,7 +9,7 @@ import type { Problem } from '../../parts.js';
 type Digests = { digestAt(revision: number): string | undefined };
 type State = Pick<Tree, 'revision' | 'digest' | 'checkTree'>;
 
-/** Changes of any member's state between two walks over one of them. */
+/** Number of state changes, across all members, between two full validations of a tree. */
 const WALK_CHANGES = 400;
 
 export class States {

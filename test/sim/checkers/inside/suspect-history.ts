@@ -1,4 +1,4 @@
-/** The states that services with suspects went through, recorded from the committed log. */
+/** Records, from the committed log, every state that a service with suspects goes through. */
 
 import { getSide, parseSplit } from '../../../../src/catalog/split.js';
 import { getSuspectTimeoutMs } from '../../../../src/codec/balancing-fields.js';
@@ -11,28 +11,31 @@ import { parentPath } from '../../../../src/model/path.js';
 import { NO_SETTINGS } from '../../../../src/model/settings.js';
 import type { Tree } from '../../../../src/state/state-machine.js';
 
-/** A committed entry, with what applying it did. */
+/** A committed log entry, together with the events that applying it produced. */
 export interface Commit extends EntryContext {
-  /** Undefined for an entry that is no command. */
+  /** The entry's command, or undefined for an entry that has none. */
   readonly body: CommandBody | undefined;
   readonly events: readonly TreeEvent[];
-  /** The simulated time at which it was committed. */
+  /** The simulated time at which the entry was committed. */
   readonly atMs: number;
 }
 
 interface Member {
   readonly path: string;
-  /** Undefined without a split. */
+  /**
+   * The side of the traffic split that the instance is on, or undefined if the service has no
+   * split.
+   */
   readonly side: string | undefined;
 }
 
 export interface SeenSuspect extends Member {
-  /** The entry by which it timed out. */
+  /** The log entry that recorded the instance's timeout. */
   readonly began: Commit;
   readonly source: 'session' | 'probe';
   readonly timeoutMs: number;
   readonly data: Uint8Array;
-  /** It is neither drained nor failed. */
+  /** Whether the suspect's state is UP, meaning that it is neither drained nor failed. */
   readonly isUp: boolean;
   readonly isListed: boolean;
 }
@@ -47,7 +50,10 @@ export interface Snapshot {
 }
 
 export class SuspectHistory {
-  /** By the path of the service. A service is recorded from its first suspect on. */
+  /**
+   * The recorded states of each service, by service path. Recording starts with the service's first
+   * suspect.
+   */
   readonly services = new Map<string, Snapshot[]>();
   readonly #tree: Tree;
   readonly #timeouts = new Map<number, Commit>();
@@ -56,7 +62,10 @@ export class SuspectHistory {
     this.#tree = tree;
   }
 
-  /** The tree has just applied this entry. Returns the states that it added. */
+  /**
+   * Records the effect of an entry that the tree has just applied. Returns the service states that
+   * were added.
+   */
   record(commit: Commit): readonly Snapshot[] {
     const { members } = this.#tree;
     for (const path of members.servicesWithSuspects())

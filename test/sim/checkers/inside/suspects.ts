@@ -1,7 +1,8 @@
 /**
- * Checks the guarantees about suspects (M1 to M5) against the committed log. It shares no code with
- * the rule or the leader's monitor, and has its own copy of their numbers. Deadlines count only
- * while the leader is stable: after the faults have ended, in the last term.
+ * Checks the guarantees about suspect instances (M1 to M5) against the committed log. It shares no
+ * code with the production rule or the leader's monitor, and has its own copy of their constants.
+ * Deadlines are enforced only while the leader is stable: after the faults have ended, in the last
+ * term.
  */
 import { decodeHostPort, isInstancePath } from '../../../../src/codec/instance.js';
 import type { Tree } from '../../../../src/state/state-machine.js';
@@ -11,12 +12,18 @@ import { type Commit, type SeenSuspect, type Snapshot, SuspectHistory } from './
 
 const BURST_MIN = 3;
 const BURST_WINDOW_MS = 60_000;
-/** From the leader's decision to its commit. */
+/** Maximum time from the leader's decision until its entry is committed. */
 const COMMIT_MS = 400;
-/** Until a stable leader has evaluated a change: two of the longest session ticks, and a margin. */
+/**
+ * Maximum time until a stable leader has evaluated a change: two of the longest session ticks, plus
+ * a margin.
+ */
 const NOTICE_MS = 600;
 const SLACK_MS = NOTICE_MS + COMMIT_MS;
-/** The leader looks for empty placeholder sessions, and overrides of suspects, once per second. */
+/**
+ * Tolerance for the checks that the leader runs only once per second: empty placeholder sessions,
+ * and overrides of suspects.
+ */
 const SLOW_SLACK_MS = 1_500 + SLACK_MS;
 
 export interface StablePeriod {
@@ -37,9 +44,9 @@ export class Suspects {
   readonly #problem: Problem;
   readonly #count: (what: string) => void;
   readonly #history: SuspectHistory;
-  /** The paths that were ever registered at an address and port. */
+  /** All instance paths that have ever been registered at each address and port. */
   readonly #pathsAt = new Map<string | undefined, Set<string>>();
-  /** Placeholder sessions without a node, and since when. */
+  /** For each placeholder session that owns no node, the time since when it has been empty. */
   #emptySinceMs = new Map<number, number>();
   #termStart: Commit | undefined;
 
@@ -51,7 +58,7 @@ export class Suspects {
     this.#history = new SuspectHistory(tree);
   }
 
-  /** The tree has just applied this entry. */
+  /** Checks an entry that the tree has just applied. */
   observe(commit: Commit): void {
     if (commit.term !== this.#termStart?.term) this.#termStart = commit;
     for (const { suspects } of this.#history.record(commit))
@@ -65,7 +72,10 @@ export class Suspects {
     );
   }
 
-  /** `calm`: the time without faults, up to the end of the run. */
+  /**
+   * Runs the final checks. `faultFreePeriod` lasts from the end of the faults to the end of the
+   * run.
+   */
   final(calm: StablePeriod): void {
     const stable = { ...calm, fromMs: Math.max(calm.fromMs, this.#termStart?.atMs ?? 0) };
     for (const snapshots of this.#history.services.values()) {
@@ -102,7 +112,10 @@ export class Suspects {
           );
   }
 
-  /** A new leader continues the suspect timeout, by the timestamps of the entries. */
+  /**
+   * Limit on a suspect's lifetime. A new leader resumes the suspect timeout, based on the
+   * timestamps of the log entries.
+   */
   readonly #lifetime: Limit = {
     rule: 'M5',
     text: 'outlived its suspect timeout',
@@ -132,7 +145,10 @@ export class Suspects {
     }
   }
 
-  /** The leader may also end a suspect whose address another instance has taken. */
+  /**
+   * Checks that the leader does not end a suspect before its timeout, unless another instance has
+   * taken its address.
+   */
   #checkEarlyEnd({ suspects, suspectTimeoutMs }: Snapshot, { commit, ...after }: Snapshot): void {
     const { body, term, atMs } = commit;
     if (body?.kind !== 'updateSuspect' || body.action !== 'end') return;
@@ -146,8 +162,9 @@ export class Suspects {
   }
 
   /**
-   * Instances that expire within half a timeout were all silent when the first expired. If they are
-   * the whole service, none of them may have left the list.
+   * Checks that no instance is unlisted when its whole service times out together. Instances that
+   * expire within half a timeout of each other had all stopped sending heartbeats when the first
+   * one expired.
    */
   #checkCut(snapshots: readonly Snapshot[], index: number, stable: StablePeriod): void {
     const { commit, healthy, suspects } = snapshots[index]!;
@@ -167,7 +184,10 @@ export class Suspects {
       this.#problem(`M4: ${keyOf(missing)} left the list while its whole service timed out`);
   }
 
-  /** After the first suspect of a last resort has registered again, the others stay listed. */
+  /**
+   * Checks that when one of the suspects served as a last resort registers again, the other
+   * suspects stay listed.
+   */
   #checkRecovery(snapshots: readonly Snapshot[], index: number, stable: StablePeriod): void {
     const [before, { commit, healthy }] = [snapshots[index - 1]!, snapshots[index]!];
     if (commit.atMs - Math.max(before.commit.atMs, stable.fromMs) < NOTICE_MS) return;
@@ -241,7 +261,10 @@ function isLastResort(suspect: SeenSuspect, snapshot: Snapshot): boolean {
   return isCandidate && snapshot.healthy.length === 0 && isInBurst(suspect, snapshot);
 }
 
-/** Whether some window, by the leaders' timestamps, holds its timeout and enough others. */
+/**
+ * Returns whether the suspect timed out in a burst: some window, by the leaders' timestamps,
+ * contains its timeout and enough others.
+ */
 function isInBurst({ began }: SeenSuspect, { suspects }: Snapshot): boolean {
   const times = suspects.map((suspect) => suspect.began.time);
   return times.some((from) => {
@@ -273,7 +296,7 @@ function addressOf(data: Uint8Array): string | undefined {
   return place && `${place.address}:${place.port}`;
 }
 
-/** The longest that a duration can be on another clock. */
+/** Returns the longest that a duration can be when measured on another, drifting clock. */
 function slowest(ms: number): number {
   return ms * (1 + RATE_ERROR);
 }

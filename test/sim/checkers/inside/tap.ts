@@ -1,6 +1,7 @@
 /**
- * Looks on between a member, its log and its links, for whoever must know what was said when and what was durable by
- * then. It changes nothing: not what passes, not when, and not in which order.
+ * A passive tap between a member and its log and transport, for checkers that need to know what was
+ * sent when, and what was durable by then. It does not change the content, timing or order of any
+ * call.
  */
 
 import type { MemberId } from '../../../../src/model/ids.js';
@@ -11,16 +12,22 @@ import type { TransportHandler } from '../../../../src/transport/transport.js';
 import type { Decorator } from '../../sim-member.js';
 
 export interface MemberTap {
-  /** A life begins, with this on its disk. */
+  /** Called when the member boots, with the log that it recovered from disk. */
   opened(recovered: RecoveredLog): void;
-  /** The log is told to write this. What that answers is called once the log says that it is durable. */
+  /**
+   * Called when a write is submitted to the log. The returned callback runs when the log reports
+   * the write as durable.
+   */
   writing(write: LogWrite): () => void;
-  /** The log is told to begin behind this state, which is durable. As above. */
+  /**
+   * Called when the log is reset to start after a durable snapshot. The returned callback runs when
+   * the reset is durable.
+   */
   resetting(base: SnapshotMeta): () => void;
   sending(to: MemberId, messages: readonly PeerMessage[]): void;
 }
 
-/** What reaches a member, just before it does. */
+/** Observes a member's inbound messages and peer events, just before the member handles them. */
 export interface MemberEars {
   receiving(from: MemberId, messages: readonly PeerMessage[]): void;
   peerDown(peer: MemberId): void;

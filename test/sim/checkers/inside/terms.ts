@@ -1,9 +1,11 @@
-/** Which term the entry at each index of a log has: all that is needed to tell one entry from another. */
+/**
+ * Models a Raft log as the term of the entry at each index, which is enough to identify an entry.
+ */
 
 import type { LogBatch, LogWrite } from '../../../../src/model/raft-log.js';
 import type { RecoveredLog } from '../../../../src/storage/wal.js';
 
-/** The term of each entry behind a base. */
+/** The term of each log entry after a base index. */
 export class Terms {
   base = 0;
   baseTerm = 0;
@@ -17,13 +19,13 @@ export class Terms {
     return copy;
   }
 
-  /** At the base and behind it; undefined elsewhere. */
+  /** Returns the term at the base index or at a later entry, or undefined outside that range. */
   at(index: number): number | undefined {
     if (index === this.base) return this.baseTerm;
     return index > this.base && index <= this.last ? this.#terms[index - this.base - 1] : undefined;
   }
 
-  /** What stands for itself or is covered by the base. */
+  /** Returns whether the log contains this entry, or covers it with its base snapshot. */
   covers(index: number, term: number): boolean {
     return index <= this.base || this.at(index) === term;
   }
@@ -33,7 +35,10 @@ export class Terms {
     for (const run of runs) this.#append(run);
   }
 
-  /** Behind a state: what follows its entry stays, if that is there. */
+  /**
+   * Moves the base to a snapshot. Later entries are kept only if the log contains the snapshot's
+   * last entry.
+   */
   reset({ index, term }: { readonly index: number; readonly term: number }): void {
     if (this.at(index) === term) this.#terms = this.#terms.slice(index - this.base);
     else this.#terms = [];

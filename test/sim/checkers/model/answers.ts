@@ -1,4 +1,7 @@
-/** What a read should have answered at a revision, from the versions of all nodes. */
+/**
+ * Compares the response to a read with what the model expects at that revision, based on the
+ * version history of all nodes.
+ */
 
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../../../src/model/limits.js';
 import type { TreeNode } from '../../../../src/model/node.js';
@@ -12,7 +15,10 @@ const NO_DATA = new Uint8Array(0);
 
 type NodesQuery = Query & { readonly type: 'list' | 'subtree' | 'instances' };
 
-/** undefined: it is right, or nothing that the model knows. */
+/**
+ * Returns a description of how a read's response differs from the model. Returns undefined if it is
+ * correct or the model does not cover the query.
+ */
 export function answerDifference(
   query: Query,
   answer: QueryResult,
@@ -51,7 +57,10 @@ export function answerDifference(
   }
 }
 
-/** Only these change what is answered; undefined: the model knows nothing of it. */
+/**
+ * Returns the root of the subtree whose changes can affect a query's result, or undefined if the
+ * model does not cover the query.
+ */
 export function topOf(query: Query): string | undefined {
   if (query.type === 'instances') return `/services/${query.service}`;
   if (query.type === 'services') return '/services';
@@ -153,7 +162,10 @@ function behind(query: NodesQuery, nodes: readonly TreeNode[]): readonly TreeNod
   return nodes.filter(({ path }) => comparePaths(path, after) > 0);
 }
 
-/** A page ends at its limit, at its bytes, or with the last; and says which. */
+/**
+ * Compares a page of results with the expected nodes. A page must end at its item limit, its byte
+ * limit or the last node, and `more` must be set accordingly.
+ */
 function pageDifference(
   limit: number,
   { nodes, more }: { readonly nodes?: readonly TreeNode[] | undefined; readonly more: boolean },

@@ -1,4 +1,7 @@
-/** Claims on the roll, settings of services and operators' overrides, as the contract has them. */
+/**
+ * Reference model of the catalog commands, following the contract: registrations, service settings
+ * and operator overrides.
+ */
 import { decodeHostPort } from '../../../../src/codec/instance.js';
 import type {
   Deregister,
@@ -34,7 +37,10 @@ export function register(body: Register, work: Work, believed: Outcome | undefin
   return registered(path, stat, { tookOver: false, work });
 }
 
-/** What was refused bears no time: whether one that ends was still in force is not known then. */
+/**
+ * Returns whether an override is still in force. A rejected command carries no timestamp, so for an
+ * expiring override the model then trusts the observed outcome.
+ */
 function isInForce(until: number, time: number, believed: Outcome | undefined): boolean {
   if (until === 0) return true;
   return believed?.type === 'refused' ? believed.code === 'DENIED' : until > time;
@@ -66,7 +72,8 @@ function isInUse(
   const isSamePlace = place?.address === body.address && place.port === body.port;
   if (isSamePlace || (owner !== 0 && owner === work.at.session)) return false;
   if (sessions !== undefined) return sessions.get(owner)?.isDetached !== true;
-  // Whether its connection is lost cannot be seen.
+  // Without session state, the model cannot tell whether the owner is disconnected, so it trusts
+  // the observed outcome.
   return owner === 0 || (believed?.type === 'refused' && believed.code === 'ID_IN_USE');
 }
 
@@ -169,7 +176,7 @@ function shown(path: string, isTakenOff: boolean, work: Work): Outcome {
   return { type: 'done' };
 }
 
-/** The override that does it is shown with the event. */
+/** Deletes an instance because of an operator override, which is attached to the delete event. */
 function takeOff(node: TreeNode, work: Work): void {
   const override = work.state.overrides.get(node.path);
   work.delete(override === undefined ? node : { ...node, override }, 'operator');

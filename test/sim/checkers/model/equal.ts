@@ -1,4 +1,7 @@
-/** What is the same as what: of an event or an outcome all that is promised, and nothing that is a member's own. */
+/**
+ * Compares actual and expected nodes, events and outcomes. Only the fields that the contract
+ * guarantees are compared, not member-specific ones.
+ */
 import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
 import type { NodeStat, Override, TreeNode } from '../../../../src/model/node.js';
 import type { Outcome } from '../../../../src/model/outcome.js';
@@ -29,7 +32,10 @@ const STAT: readonly (keyof NodeStat)[] = [
   'incarnation',
 ];
 
-/** The first field in which they differ, with both values; undefined: none. What a protocol does not show is left out. */
+/**
+ * Describes the first field in which two stats differ, or returns undefined if they are equal.
+ * Fields that the protocol does not return are skipped.
+ */
 export function statDifference(seen: NodeStat, expected: NodeStat): string | undefined {
   if (seen === expected) return undefined;
   const field = STAT.find((name) => name in seen && seen[name] !== expected[name]);
@@ -46,7 +52,7 @@ export function nodeDifference(seen: TreeNode, expected: TreeNode): string | und
   return overrideDifference(seen.path, seen.override, expected.override);
 }
 
-/** Of two lists of nodes in the same order. */
+/** Describes the first difference between two ordered lists of nodes. */
 export function listDifference(
   seen: readonly TreeNode[],
   expected: readonly TreeNode[],
@@ -71,7 +77,7 @@ export function eventDifference(seen: TreeEvent, expected: TreeEvent): string | 
   return nodeDifference(seen, expected);
 }
 
-/** Of what one revision changed; undefined batches are empty ones. */
+/** Describes the first difference between the actual and the expected events of one revision. */
 export function batchDifference(
   seen: readonly TreeEvent[],
   expected: readonly TreeEvent[],
@@ -86,7 +92,9 @@ export function batchDifference(
   return more && `${more.path} ${more.type}, which was not asked for`;
 }
 
-/** Details are words for people. */
+/**
+ * Describes how two outcomes differ. The human-readable details of a rejection are not compared.
+ */
 export function outcomeDifference(seen: Outcome, expected: Outcome): string | undefined {
   if (seen === expected) return undefined;
   if (seen.type === 'refused' || expected.type === 'refused')
@@ -131,7 +139,7 @@ export function text(data: Uint8Array): string {
   return decoder.decode(data.subarray(0, 60));
 }
 
-/** The events that a watch of this place is to be told of. */
+/** Returns whether a watch with this path and scope should receive the events for `eventPath`. */
 export function isMeant(
   { path, scope }: { readonly path: string; readonly scope: 'node' | 'children' | 'subtree' },
   of: string,

@@ -1,6 +1,7 @@
 /**
- * A sequential cluster: the state as the contract has it, entry by entry. Where entries cannot be seen it is
- * led by the events instead, and asked what each known request would have done.
+ * Sequential reference model of the cluster: applies log entries one by one, as the contract
+ * specifies. In black-box runs, where entries are not visible, events drive the model instead, and
+ * it is used to evaluate what each known request would have done.
  */
 import { encodeBody } from '../../../../src/codec/command.js';
 import type { CommandBody } from '../../../../src/model/command.js';
@@ -21,21 +22,29 @@ import { type ModelState, own, refused, Work, type WorkAt } from './work.js';
 export interface Decided {
   readonly outcome: Outcome;
   readonly events: readonly TreeEvent[];
-  /** It was looked at, and not turned away or answered from memory. */
+  /**
+   * True if the command was evaluated, false if it was rejected by the session checks or served
+   * from the result cache.
+   */
   readonly isDecided: boolean;
-  /** Now the state has it. Once, before anything else is decided. */
+  /** Applies the result to the model's state. Call it once, before evaluating the next command. */
   commit(): void;
 }
 
 const NOTHING = { events: [], isDecided: false, commit: () => {} } as const;
-/** What depends on how much there is of something that no model counts. */
+/**
+ * Commands that can fail with TOO_LARGE because of a size or count that the model does not track.
+ */
 const TOO_MUCH: ReadonlySet<string> = new Set(['deleteTree', 'setQuota', 'setOverride']);
 
 export class Model {
   readonly state: ModelState;
   readonly versions = new Versions();
 
-  /** `hasSessions`: every entry will be seen from the beginning on. */
+  /**
+   * `hasSessions` is true if every log entry is visible from the start, so that the model can track
+   * sessions.
+   */
   constructor(base: readonly TreeNode[], from: number, hasSessions: boolean) {
     this.state = {
       versions: this.versions,
@@ -56,7 +65,7 @@ export class Model {
     if (node.stat.aclVersion > 0) this.state.isClosed = true;
   }
 
-  /** The next entry. Only where sessions can be seen. */
+  /** Applies the next log entry. Only valid if the model tracks sessions. */
   apply(entry: AppliedEntry, time: number): Decided {
     const known = this.state.sessions!;
     const body = entry.seq === 0 ? '' : keyOf(entry.body);
@@ -71,7 +80,10 @@ export class Model {
     return decided;
   }
 
-  /** What it comes to now; `believed` where that is nobody's to know. Sessions are changed at once. */
+  /**
+   * Evaluates a command against the current state. Falls back to `observedOutcome` where the model
+   * cannot know the outcome. Changes to sessions take effect immediately, without `commit()`.
+   */
   decide(body: CommandBody, at: WorkAt, believed?: Outcome): Decided {
     const work = new Work(this.state, at);
     const decided = this.#isBelieved(body, believed) ? believed! : this.#body(body, work, believed);
@@ -110,7 +122,7 @@ export class Model {
       case 'markDigest':
       case 'raiseVersion':
       case 'upgrade':
-      // Nobody in the simulation writes rules of access, leaves the default namespace, or has a secret.
+      // The simulation never writes RBAC rules, leaves the default namespace, or uses secrets.
       case 'setRule':
       case 'removeRule':
       case 'reviewSession':
@@ -174,8 +186,9 @@ export class Model {
   }
 
   /**
-   * What happened, whoever asked for it. A node's own changes are told by its events, those of its parent
-   * follow from them. Answers what cannot have happened to the state as it was.
+   * Applies observed events to the model, regardless of which request caused them. Events describe
+   * the changes to a node; the changes to its parent are derived from them. Returns an error
+   * message if an event is impossible in the previous state.
    */
   absorb({ revision, events }: EventBatch): string | undefined {
     let problem: string | undefined;
@@ -237,20 +250,26 @@ function done(outcome: Outcome, work: Work): Decided {
   return { outcome, events: work.events, isDecided: true, commit: () => work.commit() };
 }
 
-/** A transaction may be denied the node that it has just made, which is then not there either. */
+/**
+ * Returns true if a transaction creates a node with an ACL. Such a transaction may be denied access
+ * to the node it just created, and the rollback then leaves no trace of that ACL.
+ */
 function closes(body: CommandBody): boolean {
   if (body.kind !== 'transact') return false;
   return body.operations.some((one) => one.kind === 'create' && one.acl.length > 0);
 }
 
-/** A deleted node is shown as it was last, a changed one as the next version of that, a new one as new. */
+/**
+ * Checks an event against the node's previous state: a delete must carry the last version, a change
+ * the next version, and a create a fresh stat. Returns the mismatch, if any.
+ */
 function differenceOf(event: TreeEvent, known: TreeNode | undefined): string | undefined {
   const { path, type, revision, stat, data } = event;
   if (known === undefined) {
     const isNew = stat.createRevision === revision && stat.version === 0 && stat.childCount === 0;
     return isNew ? undefined : `${path} was created at ${revision} and is not new`;
   }
-  // Changes of access lists have no events.
+  // ACL changes produce no events, so take the ACL version from the event as is.
   const { aclVersion } = stat;
   if (type !== 'changed')
     return nodeDifference(bare(event), bare({ ...known, stat: { ...known.stat, aclVersion } }));
@@ -263,14 +282,17 @@ function differenceOf(event: TreeEvent, known: TreeNode | undefined): string | u
   return nodeDifference(bare(event), expected);
 }
 
-/** Of overrides the latest word counts, wherever the node was meanwhile. */
+/**
+ * Strips the override before comparing nodes. The latest override applies regardless of what
+ * happened to the node in the meantime.
+ */
 function bare({ path, data, stat }: TreeNode): TreeNode {
   return { path, data, stat };
 }
 
 const keys = new WeakMap<CommandBody, string>();
 
-/** The same for what asks for the same. */
+/** Returns a string that is equal for commands with identical encoded bodies. */
 export function keyOf(body: CommandBody): string {
   const before = keys.get(body);
   if (before !== undefined) return before;

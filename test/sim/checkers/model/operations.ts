@@ -1,4 +1,7 @@
-/** What is done to nodes, one by one or several together; access lists are believed where they are not open. */
+/**
+ * Reference model of node operations, single and transactional. ACLs are not modeled: once any ACL
+ * is restrictive, observed denials are trusted.
+ */
 import { decodeInstance } from '../../../../src/codec/instance.js';
 import type {
   AdvanceCounters,
@@ -99,7 +102,10 @@ function raise(
   return node === undefined ? refused('NO_NODE') : { type: 'set', stat: work.raise(node, numbers) };
 }
 
-/** All or nothing: what is refused is tried on work of its own, which is thrown away. */
+/**
+ * Applies a transaction atomically. The operations run in a scratch context, which is discarded if
+ * one is rejected.
+ */
 export function transact(body: Transact, work: Work): { outcome: Outcome; work: Work } {
   for (const [i, guard] of body.guards.entries())
     if (!holds(guard, work.get(guard.path)))
@@ -160,7 +166,10 @@ function isUntouched(body: Reap, { stat }: TreeNode): boolean {
   );
 }
 
-/** A service is in use from its first instance or settings on, and its settings keep it. */
+/**
+ * Returns true if the leader may reap the node. A service counts as used once it has had an
+ * instance or settings, and is not reaped while it has settings.
+ */
 function isReapable({ path, data, stat }: TreeNode): boolean {
   if (stat.childCount > 0) return false;
   if (stat.kind === 'ttl') return true;

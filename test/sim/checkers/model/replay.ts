@@ -1,7 +1,8 @@
 /**
- * The truth, gone through once for all checkers: every entry (or, where those cannot be seen, every request
- * whose revision is known) is put to the model and must have come to what the model says. From the first
- * difference on the truth leads, so that what follows is judged by what really happened.
+ * Replays the ground truth against the reference model, once for all checkers. Every log entry (in
+ * black-box runs, every request with a known revision) must have the outcome that the model
+ * predicts. After the first mismatch the model follows the observed events, so that later
+ * operations are checked against what really happened.
  */
 import type { CommandBody } from '../../../../src/model/command.js';
 import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
@@ -18,13 +19,19 @@ export interface Replay {
   readonly versions: Versions;
   readonly batchAt: ReadonlyMap<number, EventBatch>;
   readonly entryAt: ReadonlyMap<number, AppliedEntry>;
-  /** Of entries that were looked at, and not turned away or answered from memory. */
+  /**
+   * Revisions of the entries that were evaluated, as opposed to rejected by the session checks or
+   * served from the result cache.
+   */
   readonly decided: ReadonlySet<number>;
-  /** Sessions that ended, as far as that shows. */
+  /** Sessions that are known to have ended, by session ID. */
   readonly ended: ReadonlyMap<number, SessionEnd>;
-  /** Sessions that live at the end; where they cannot be seen, the owners of what is there. */
+  /**
+   * Sessions that are alive at the end of the run. In black-box runs, the owners of the remaining
+   * nodes.
+   */
   readonly alive: ReadonlySet<number>;
-  /** Some access list is not open, so that a denial means nothing. */
+  /** True if some ACL is restrictive, in which case a DENIED outcome is not a violation. */
   readonly isClosed: boolean;
   readonly violations: readonly Violation[];
 }
@@ -32,9 +39,9 @@ export interface Replay {
 export interface SessionEnd {
   readonly revision: number;
   readonly cause: 'close' | 'expiry' | 'grace' | 'revoke';
-  /** Of its last attachment; 0: not known. */
+  /** Attach epoch of the session's last attachment, or 0 if unknown. */
   readonly epoch: number;
-  /** undefined: nobody knows. */
+  /** Time at which the end of the session was applied, or undefined if unknown. */
   readonly appliedMs: number | undefined;
 }
 
@@ -172,7 +179,9 @@ class Replayer {
     return new Set(this.#history.truth.final.map(({ stat }) => stat.owner));
   }
 
-  /** Where sessions cannot be seen, what they leave behind tells. */
+  /**
+   * In black-box runs, infers which sessions ended from the delete events of their ephemeral nodes.
+   */
   #noteEnds({ events, revision }: EventBatch): void {
     for (const { type, cause, stat } of events) {
       const isEnd = cause === 'expiry' || cause === 'grace' || cause === 'revoke';
@@ -186,7 +195,10 @@ class Replayer {
     if (problem !== undefined) this.#problem(problem);
   }
 
-  /** The leader's stamp, which whatever was written bears. */
+  /**
+   * Reads the leader's timestamp from the nodes written at this revision, and checks that it never
+   * decreases.
+   */
   #stamp(events: readonly TreeEvent[], revision: number): void {
     const written = events.find(({ type }) => type === 'created' || type === 'changed');
     const time = written?.stat.modifyTime ?? this.#time;
@@ -194,7 +206,7 @@ class Replayer {
     this.#time = time;
   }
 
-  /** What is there at the end is what the changes made. */
+  /** Checks that the final tree equals the tree that results from all changes. */
   #checkFinal(): void {
     const final = [...this.#history.truth.final].sort((a, b) => comparePaths(a.path, b.path));
     const made = this.#model.versions.subtreeAt('/', Number.POSITIVE_INFINITY);
@@ -202,7 +214,10 @@ class Replayer {
     if (problem !== undefined) this.#problem(`at the end, ${problem}`);
   }
 
-  /** The versions of access lists are nobody's to see where entries are not. */
+  /**
+   * Copies ACL versions from the final tree in black-box runs, where ACL changes are not
+   * observable.
+   */
   #known(made: readonly TreeNode[], final: readonly TreeNode[]): readonly TreeNode[] {
     if (this.#history.truth.entries !== undefined) return made;
     const stats = new Map(final.map(({ path, stat }) => [path, stat]));
@@ -217,13 +232,15 @@ class Replayer {
   }
 }
 
-/** The session that it may end, and why. */
+/** Returns the session that the entry may end, and the cause. */
 function endOf({ body, session }: AppliedEntry): readonly [number, SessionEnd['cause']] {
   if (body.kind === 'expireSession') return [body.session, body.cause];
   return body.kind === 'revokeSession' ? [body.session, 'revoke'] : [session, 'close'];
 }
 
-/** What has to do with sessions that cannot be seen. */
+/**
+ * Rejection codes that depend on session state, which the model cannot verify in black-box runs.
+ */
 const TURNED_AWAY = [
   'SESSION_EXPIRED',
   'MOVED',
@@ -234,12 +251,15 @@ const TURNED_AWAY = [
   'WRONG_SECRET',
 ];
 
-/** Of a change or a read; 0: not known. What was written bears it. */
+/**
+ * Returns the revision of a write or read, or 0 if unknown. Falls back to the revision in the stat
+ * of the written node.
+ */
 export function revisionOf({ result, request }: OperationRecord): number {
   if (result === undefined || result.type === 'failure') return 0;
   if (result.revision !== undefined && result.revision > 0) return result.revision;
   if (result.type === 'answer' || request.type === 'read') return 0;
-  // A change of an access list shows in no revision of the node.
+  // An ACL change does not update any revision in the node's stat.
   return request.body.kind === 'setAcl' ? 0 : writtenAt(result.outcome);
 }
 

@@ -1,4 +1,7 @@
-/** The life of sessions as the contract has it, and whether a request is the next of its session. */
+/**
+ * Reference model of the session lifecycle, including the check that a request is the next in its
+ * session's sequence.
+ */
 
 import type {
   AttachSession,
@@ -70,7 +73,10 @@ export function expire(body: ExpireSession, work: Work, sessions: Sessions): Out
   return DONE;
 }
 
-/** Returns the nodes of a session that became suspects, with their data as listed ones. */
+/**
+ * Turns the instances of a timed-out session into suspects. Returns their nodes, each with the data
+ * it has as a listed suspect.
+ */
 function beginSuspects(session: number, work: Work) {
   const paths = [...(work.state.ephemerals.get(session) ?? [])].sort(comparePaths);
   return paths.flatMap((path) => {
@@ -82,7 +88,7 @@ function beginSuspects(session: number, work: Work) {
 
 const NONE: ReadonlySet<string> = new Set();
 
-/** How many nodes went with it. */
+/** Ends a session and deletes its ephemeral nodes. Returns the number of deleted nodes. */
 export function end(session: number, cause: Cause, work: Work, kept = NONE): number {
   const paths = [...(work.state.ephemerals.get(session) ?? [])]
     .filter((path) => !kept.has(path))
@@ -92,7 +98,10 @@ export function end(session: number, cause: Cause, work: Work, kept = NONE): num
   return paths.length;
 }
 
-/** The answer to what is not to be looked at; undefined: it is the next. */
+/**
+ * Returns the outcome of an entry that must not be evaluated (rejected or duplicate), or undefined
+ * if the entry is the next request of its session.
+ */
 export function turnedAway(
   entry: AppliedEntry,
   body: string,
@@ -109,7 +118,10 @@ export function turnedAway(
   return isCode(entry.outcome, 'WINDOW_FULL') ? entry.outcome : undefined;
 }
 
-/** A result that the client has may be gone; any other is the first. */
+/**
+ * Returns the outcome of a retried request: the first result, or RESULT_DROPPED, since the cluster
+ * may drop results that the client has acknowledged.
+ */
 function repeated(entry: AppliedEntry, body: string, session: ModelSession): Outcome {
   if (isCode(entry.outcome, 'RESULT_DROPPED')) return entry.outcome;
   const first = session.results.get(entry.seq);

@@ -18,7 +18,10 @@ import { type ModelState, type ModelSuspect, refused, type Work } from './work.j
 const DONE: Outcome = { type: 'done' };
 const decoder = new TextDecoder();
 
-/** What timed out, if the data is that of a listed suspect. */
+/**
+ * Returns which check timed out (session or probe) if the data belongs to a listed suspect,
+ * otherwise undefined.
+ */
 export function listedSource(data: Uint8Array): ModelSuspect['source'] | undefined {
   if (decodeHostPort(data) === undefined) return undefined;
   const { suspect } = JSON.parse(decoder.decode(data));
@@ -106,7 +109,9 @@ export function drop({ service }: DropSuspects, work: Work): Outcome {
   return { type: 'removed', nodes: suspects.length };
 }
 
-/** Ends the suspects whose node, service or address the entry has given to something else. */
+/**
+ * Ends the suspects whose node, service or address was taken over or removed by the current entry.
+ */
 export function endObsolete(work: Work): void {
   if (work.suspects.size === 0) return;
   for (const { type, path, cause, data, stat } of [...work.events]) {
@@ -124,7 +129,10 @@ export function endObsolete(work: Work): void {
   }
 }
 
-/** Where entries cannot be seen, events show the listed suspects. Only their end has events. */
+/**
+ * In black-box runs, derives the listed suspects from events. Only listed suspects produce events
+ * when they end.
+ */
 export function absorb({ type, path, data, revision }: TreeEvent, state: ModelState): void {
   if (!isInstancePath(path)) return;
   const source = type === 'deleted' ? undefined : listedSource(data);

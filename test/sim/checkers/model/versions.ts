@@ -1,6 +1,6 @@
 /**
- * Every node as it was at every revision, written in the order of revisions and read at any. What it returns
- * never changes afterwards.
+ * Multi-version (MVCC) store of the model: holds every node at every revision. Writes must come in
+ * revision order; reads may use any revision. Returned nodes are immutable.
  */
 import type { TreeNode } from '../../../../src/model/node.js';
 import { compareNames, comparePaths, parentPath } from '../../../../src/model/path.js';
@@ -8,7 +8,7 @@ import { isMeant } from './equal.js';
 
 interface Version {
   readonly revision: number;
-  /** undefined: gone. */
+  /** The node, or undefined if it was deleted at this revision. */
   readonly node: TreeNode | undefined;
 }
 
@@ -16,11 +16,11 @@ type Place = Parameters<typeof isMeant>[0];
 
 export class Versions {
   readonly #byPath = new Map<string, Version[]>();
-  /** Of each parent, the paths of all that were ever below it. */
+  /** Maps each parent path to the paths of all children it has ever had. */
   readonly #children = new Map<string, string[]>();
   #sorted: string[] | undefined;
 
-  /** As of now. */
+  /** Returns the latest version of a node. */
   get(path: string): TreeNode | undefined {
     return this.#byPath.get(path)?.at(-1)?.node;
   }
@@ -30,7 +30,10 @@ export class Versions {
     return versions === undefined ? undefined : versions[after(versions, revision) - 1]?.node;
   }
 
-  /** Later than any before, or the same again, which replaces it. */
+  /**
+   * Stores a version. The revision must not be lower than the path's last one; the same revision
+   * replaces it.
+   */
   put(path: string, revision: number, node: TreeNode | undefined): void {
     const versions = this.#byPath.get(path);
     if (versions === undefined) return this.#add(path, { revision, node });
@@ -48,27 +51,30 @@ export class Versions {
     else siblings.push(path);
   }
 
-  /** By name. */
+  /** Returns the children of a node at a revision, sorted by name. */
   childrenAt(path: string, revision: number): TreeNode[] {
     return this.#nodesAt(this.#children.get(path) ?? [], revision).sort((a, b) =>
       compareNames(a.path, b.path),
     );
   }
 
-  /** The node and all below it, in the order of a walk. */
+  /** Returns a node and all its descendants at a revision, in depth-first order. */
   subtreeAt(path: string, revision: number): TreeNode[] {
     this.#sorted ??= [...this.#byPath.keys()].sort(comparePaths);
     const within = this.#sorted.filter((one) => isMeant({ path, scope: 'subtree' }, one));
     return this.#nodesAt(within, revision);
   }
 
-  /** What a watch of this place is shown first. In no order that is promised. */
+  /** Returns the initial snapshot for a watch on this path and scope. The order is unspecified. */
   scopeAt({ path, scope }: Place, revision: number): TreeNode[] {
     if (scope === 'children') return this.childrenAt(path, revision);
     return scope === 'subtree' ? this.subtreeAt(path, revision) : this.#nodesAt([path], revision);
   }
 
-  /** As it was then, for whoever asks what would have happened. */
+  /**
+   * Returns a view of the tree at a past revision that ignores writes, for evaluating what a
+   * command would have done.
+   */
   asOf(revision: number): Pick<Versions, 'get' | 'put' | 'live'> {
     return {
       get: (path) => this.at(path, revision),
@@ -77,7 +83,7 @@ export class Versions {
     };
   }
 
-  /** Everything there is now. */
+  /** Yields all nodes that currently exist. */
   *live(): Iterable<TreeNode> {
     for (const versions of this.#byPath.values()) {
       const { node } = versions.at(-1)!;
@@ -85,7 +91,7 @@ export class Versions {
     }
   }
 
-  /** Each change of a path after the first revision and up to the second. */
+  /** Yields the versions of a path in the revision range (`from`, `to`]. */
   *changes(path: string, [from, to]: readonly [number, number]): Iterable<Version> {
     const versions = this.#byPath.get(path) ?? [];
     for (let i = after(versions, from); i < versions.length; i++) {
@@ -104,7 +110,7 @@ export class Versions {
   }
 }
 
-/** How many versions are of this revision or older. */
+/** Returns the number of versions at or before a revision (binary search). */
 function after(versions: readonly Version[], revision: number): number {
   let low = 0;
   let high = versions.length;

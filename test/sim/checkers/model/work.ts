@@ -1,6 +1,7 @@
 /**
- * What one entry does to the model's state: nothing of it is there before `commit`. The model shares the types
- * and the words of paths with the tree that it judges, and not a line of how anything is decided.
+ * Apply context of the reference model: buffers the changes of one log entry until `commit()`. The
+ * model shares only types and path helpers with the production state machine that it checks, and
+ * none of its decision logic.
  */
 import type { Cause, EventType, TreeEvent } from '../../../../src/model/event.js';
 import { asRevision, asSessionId } from '../../../../src/model/ids.js';
@@ -18,29 +19,32 @@ export interface ModelSession {
   lastSeq: number;
   lastRevision: number;
   readonly results: Map<number, { readonly outcome: Outcome; readonly body: string }>;
-  /** Nobody speaks for it: it keeps suspects. */
+  /** True for a placeholder session, which has no client and only owns listed suspects. */
   readonly isKeeper?: true;
 }
 
 export interface ModelSuspect {
   readonly path: string;
   readonly source: 'session' | 'probe';
-  /** Of its timeout. */
+  /** Revision at which the instance timed out. */
   readonly revision: number;
   readonly data: Uint8Array;
 }
 
 export interface ModelState {
   readonly versions: Pick<Versions, 'get' | 'put' | 'live'>;
-  /** undefined: they cannot be seen, and whoever asks has one. */
+  /**
+   * Undefined in black-box runs, where sessions are not visible and every caller is assumed to have
+   * one.
+   */
   readonly sessions: Map<number, ModelSession> | undefined;
   /** Paths of ephemeral nodes, by owner. */
   readonly ephemerals: Map<number, Set<string>>;
   readonly overrides: Map<string, Override>;
   readonly quotas: Map<string, QuotaLimits>;
-  /** By path. It is replaced, never changed. */
+  /** Suspects by path. The map is copied on write, never mutated. */
   suspects: ReadonlyMap<string, ModelSuspect>;
-  /** Some access list is not open: then a denial is believed. */
+  /** True once any ACL is restrictive. From then on the model trusts observed DENIED outcomes. */
   isClosed: boolean;
 }
 
@@ -48,7 +52,7 @@ export interface WorkAt {
   readonly revision: number;
   readonly term: number;
   readonly time: number;
-  /** 0: none. */
+  /** ID of the session that sent the command, or 0 if there is none. */
   readonly session: number;
 }
 
@@ -93,7 +97,7 @@ export class Work {
     return this.#changed.has(path) ? this.#changed.get(path) : this.state.versions.get(path);
   }
 
-  /** Below a parent that is there. */
+  /** Creates a node. The parent must exist. */
   create(path: string, data: Uint8Array, made: NewNode): NodeStat {
     const revision = asRevision(this.at.revision);
     const { time } = this.at;
@@ -124,7 +128,7 @@ export class Work {
     return this.#show('changed', this.#written(node, data, {}), cause);
   }
 
-  /** To another session, as a suspect. */
+  /** Transfers a node to a placeholder session, as a listed suspect. */
   pass(node: TreeNode, data: Uint8Array, owner: number): void {
     this.#touchParent(node);
     this.#show('changed', this.#written(node, data, { owner: asSessionId(owner) }), 'loss');
@@ -139,7 +143,7 @@ export class Work {
     return this.#show('changed', written, isReclaimed ? 'reclaim' : 'takeover');
   }
 
-  /** Of data and events nothing changes. */
+  /** Increments the ACL version. Leaves the data unchanged and emits no event. */
   setAcl(node: TreeNode): NodeStat {
     const stat = { ...node.stat, aclVersion: node.stat.aclVersion + 1 };
     this.#changed.set(node.path, { ...node, stat });
@@ -162,13 +166,13 @@ export class Work {
     this.#changed.set(node.path, undefined);
   }
 
-  /** The override as it is now goes with it. */
+  /** Emits an `overridden` event that carries the node's current override. */
   showOverride(node: TreeNode): void {
     const { override: _, ...rest } = node;
     this.#show('overridden', rest, 'operator');
   }
 
-  /** Why these nodes and bytes may not be added. */
+  /** Returns a QUOTA_EXCEEDED rejection if adding these nodes and bytes would exceed a quota. */
   overQuota(paths: readonly string[], bytes: number, isNew: boolean): RejectedOutcome | undefined {
     const last = paths.at(-1)!;
     for (const [top, limits] of this.state.quotas) {
@@ -182,7 +186,7 @@ export class Work {
     return undefined;
   }
 
-  /** What is below it now, in no order. */
+  /** Returns the nodes of a subtree, including uncommitted changes, in no particular order. */
   within(top: string): TreeNode[] {
     const nodes = [...this.state.versions.live()].filter(({ path }) => !this.#changed.has(path));
     for (const node of this.#changed.values()) if (node !== undefined) nodes.push(node);
@@ -217,7 +221,10 @@ export class Work {
     return { ...node, data, stat };
   }
 
-  /** For ZooKeeper's clients, which do not see suspects, a child has come or gone. */
+  /**
+   * Updates the parent's stat as if a child had been added or removed, because ZooKeeper clients do
+   * not see suspects.
+   */
   #touchParent({ path }: TreeNode, created: 0 | 1 = 0): void {
     const parent = this.get(parentPath(path)!)!;
     const createCount = parent.stat.createCount + created;

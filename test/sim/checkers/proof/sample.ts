@@ -1,6 +1,7 @@
 /**
- * Histories for the tests of the checkers: the production tree, asked one request after the other by clients that
- * are recorded as any others are. Everything is right; a test then breaks what it wants found.
+ * Builds histories for testing the checkers. Clients send requests to the production state machine
+ * one at a time and are recorded as in a simulation. The resulting history is valid; each test then
+ * injects the violation that it expects a checker to find.
  */
 
 import type { CommandBody } from '../../../../src/model/command.js';
@@ -20,7 +21,7 @@ export interface Asking {
   readonly seq?: number;
   readonly ackedSeq?: number;
   readonly identities?: readonly string[];
-  /** What happens after it was applied and before it is answered. */
+  /** Called after the command was applied and before the client receives the response. */
   readonly meanwhile?: () => void;
 }
 
@@ -28,7 +29,7 @@ export class Sample {
   readonly driver = new Driver();
   readonly entries: AppliedEntry[] = [];
   readonly batches: EventBatch[] = [];
-  /** Of the one clock. */
+  /** Current time on the single clock that all clients share. */
   nowMs = 1_000;
   readonly recorder = new Recorder(() => this.nowMs);
   readonly #clients = new Map<string, ClientRecorder>();
@@ -47,7 +48,7 @@ export class Sample {
     return this.driver.tree.revision;
   }
 
-  /** One entry, whoever asked for it. */
+  /** Applies one log entry without recording a client operation. */
   apply(body: CommandBody, asking: Asking = {}): AppliedEntry {
     const { applied, events } = this.driver.apply(body, asking);
     const { revision } = this;
@@ -61,7 +62,7 @@ export class Sample {
     return entry;
   }
 
-  /** A change of a client, answered ten milliseconds later. */
+  /** Records a client's write, with the response arriving 10 ms later. */
   change(client: string, body: CommandBody, asking: Asking = {}): AppliedEntry {
     const { session = 0, seq = 0 } = asking;
     const asked = { type: 'change', body } as const;
@@ -75,7 +76,7 @@ export class Sample {
     return entry;
   }
 
-  /** Of a client, answered ten milliseconds later. */
+  /** Records a client's linearizable read, with the response arriving 10 ms later. */
   read(client: string, query: Query, told: { readonly isTold?: boolean } = {}): QueryResult {
     const asked = { type: 'read', query, consistency: 'linearizable' } as const;
     const terms = { session: 0, seq: 0, timeoutMs: 1_000 };
@@ -96,7 +97,10 @@ export class Sample {
     return session;
   }
 
-  /** A watch that was shown everything from where it began, then a bookmark. */
+  /**
+   * Starts a recorded watch. `deliverEvents()` delivers all events since its start, followed by a
+   * bookmark.
+   */
   watch(client: string, terms: Omit<WatchTerms, 'session'> & { readonly session?: number }) {
     const watch = this.client(client).watch({ session: 0, ...terms });
     let from = typeof terms.start === 'number' ? terms.start : 0;
@@ -106,7 +110,7 @@ export class Sample {
     }
     return {
       watch,
-      /** Everything since. */
+      /** Delivers all matching events since the last delivery, then a bookmark. */
       tell: () => {
         for (const { revision, events } of this.batches) {
           const meant = events.filter(({ path }) => isMeant(terms, path));
@@ -146,14 +150,17 @@ export class Sample {
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
-/** The same history with operations, watches or anything else put in place of others. */
+/**
+ * Returns a shallow copy of the history in which `change` has replaced operations, watches or other
+ * fields.
+ */
 export function broken(history: History, change: (copy: Mutable<History>) => void): History {
   const copy = { ...history };
   change(copy);
   return copy;
 }
 
-/** With one operation changed. */
+/** Returns a copy of the history with one operation changed. */
 export function withOperation(
   history: History,
   id: number,

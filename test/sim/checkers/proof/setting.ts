@@ -1,4 +1,7 @@
-/** Situations for the checks that look inside a cluster: logs and members of our own making, and what was said of them. */
+/**
+ * Fixtures for testing the white-box invariant checkers: hand-built logs and members, and the
+ * violations reported for them.
+ */
 
 import { asIndex, asMemberId, asTerm } from '../../../../src/model/ids.js';
 import type { HardState, LogBatch } from '../../../../src/model/raft-log.js';
@@ -13,7 +16,7 @@ export const A = asMemberId('a'.repeat(16));
 export const B = asMemberId('b'.repeat(16));
 const NO_CONFIGURATION = { voters: [], learners: [] };
 
-/** One entry of this term and this content at an index. */
+/** Returns a log batch with one entry of the given index, term and content. */
 export function run(first: number, term: number, text = `${first}`): LogBatch {
   const bytes = new TextEncoder().encode(text);
   const place = { first: asIndex(first), term: asTerm(term), time: 0 };
@@ -33,7 +36,7 @@ export function recovered(
   return { base, checkpoint: undefined, runs, hardState: hardState(0), ...sound, ...changes };
 }
 
-/** What a check may ask of a member's consensus. */
+/** Returns a fake Raft node with only the state that the checkers read. */
 export function raftAt(terms: readonly number[], state: Partial<Raft> = {}): Raft {
   const termAt = (index: number) => terms[index - 1];
   const marks = { term: 1, commitIndex: 0, trimmedIndex: 0, role: 'follower', ...state };
@@ -55,7 +58,10 @@ export class Setting {
     return log;
   }
 
-  /** Of three members, of whom `holders` have these entries on disk, the first takes them for committed. */
+  /**
+   * Sets up three members, of which `durableCount` have the entries on disk, and lets the first
+   * consider them committed.
+   */
   commit(runs: readonly LogBatch[], holders: number): readonly MemberLog[] {
     const logs = ['r1', 'r2', 'r3'].map((name) => this.log(name));
     for (const [i, log] of logs.entries()) {

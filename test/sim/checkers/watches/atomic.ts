@@ -1,4 +1,7 @@
-/** All events of a revision that concern a watch come together, and each says that it is of that revision. */
+/**
+ * Checks that a watch receives all its events of a revision in one batch, and that each event
+ * carries that revision.
+ */
 import { watchChecker } from './steps.js';
 
 export const atomic = watchChecker('atomic', 'I16 atomic', ({ item }, { channel, history }) => {

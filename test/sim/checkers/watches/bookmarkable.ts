@@ -1,4 +1,7 @@
-/** A bookmark means that everything up to it has been shown (contract W5). */
+/**
+ * Checks that a bookmark is sent only after all events up to its revision have been delivered
+ * (contract W5).
+ */
 import { watchChecker } from './steps.js';
 
 export const bookmarkable = watchChecker(

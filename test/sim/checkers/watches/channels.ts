@@ -1,4 +1,7 @@
-/** What there was to be told of each place: the truth, filtered once for all watches of the same place. */
+/**
+ * The events that a watch should receive: the ground truth filtered by path and scope, computed
+ * once for all watches with the same path and scope.
+ */
 import type { EventBatch } from '../../../../src/model/event.js';
 import type { History, WatchRecord } from '../history.js';
 import { isMeant } from '../model/equal.js';
@@ -16,7 +19,7 @@ export function channelOf(history: History, watch: WatchRecord): Channel {
 }
 
 export class Channel {
-  /** Of each revision that concerns it, the events that do. */
+  /** The matching events of each revision that has any. */
   readonly batches: readonly EventBatch[];
   readonly #from: number;
   readonly #byRevision: ReadonlyMap<number, EventBatch>;
@@ -34,7 +37,10 @@ export class Channel {
     return this.#byRevision.get(revision);
   }
 
-  /** The first one after a revision and before another; nothing is known of what was before the truth. */
+  /**
+   * Returns the first batch strictly between two revisions. Revisions before the start of the
+   * ground truth are ignored.
+   */
   between(after: number, before: number): EventBatch | undefined {
     const position = Math.max(after, this.#from);
     const next = this.batches[count(this.batches, ({ revision }) => revision <= position)];

@@ -1,4 +1,7 @@
-/** What is called created was not there before, and what is called anything else was. */
+/**
+ * Checks that a `created` event is for a node that did not exist, and that every other event is for
+ * a node that did.
+ */
 import { replayOf } from '../model/replay.js';
 import { watchChecker } from './steps.js';
 

@@ -1,6 +1,7 @@
 /**
- * No watch ends by itself (contract W7): its client closes it, its session ends, it is not allowed any more, or it
- * could not be made. Readers too slow and history that is gone are no reasons: those are shown a marked snapshot.
+ * Checks that a watch ends only for a valid reason (contract W7): its client closed it, its session
+ * ended, it lost permission, or it could not be established. A slow consumer or a compacted history
+ * must cause a resync snapshot instead.
  */
 import type { Checker, WatchRecord } from '../history.js';
 import { nameOf } from './steps.js';

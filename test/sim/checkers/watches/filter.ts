@@ -1,4 +1,4 @@
-/** A watch is told of nothing but what it asked for. */
+/** Checks that a watch receives only nodes and events within its path and scope. */
 import { isMeant } from '../model/equal.js';
 import { watchChecker } from './steps.js';
 

@@ -1,6 +1,7 @@
 /**
- * A watch from a revision, had or still to come, shows nothing that is not newer, bookmarks included; unless the
- * cluster had not reached it when it was asked: then the watch begins anew, with a marked snapshot (contract W8).
+ * Checks that a watch that starts after a revision, past or future, receives nothing older,
+ * including bookmarks. The exception is a revision that the cluster had not reached at the time of
+ * the request: the watch may then restart with a resync snapshot (contract W8).
  */
 import type { History, WatchRecord } from '../history.js';
 import { revisionOfItem, watchChecker } from './steps.js';
@@ -20,7 +21,10 @@ export const futureRevision = watchChecker(
   },
 );
 
-/** What some member had applied before the revision was last asked for, of what led to the first that was shown. */
+/**
+ * Returns the newest revision that any member had applied when the watch made its last request
+ * before its first delivery.
+ */
 function newestWhenBegun({ items, startMs }: WatchRecord, { truth }: History): number {
   const first = items.findIndex(({ type }) => type !== 'resumed' && type !== 'stale');
   const asked = items.slice(0, first).findLast((item) => item.type === 'resumed' && item.revision);

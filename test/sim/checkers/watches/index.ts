@@ -1,4 +1,4 @@
-/** What is promised of watches, one promise a file. */
+/** All checkers of watch guarantees. Each guarantee has its own file. */
 import type { Checker } from '../history.js';
 import { atomic } from './atomic.js';
 import { bookmarkable } from './bookmarkable.js';

@@ -1,6 +1,7 @@
 /**
- * Within a session everything stands in one order of revisions (contract W10): no answer as of a revision is shown
- * before an event up to that revision of a watch that was open then, and no watch is ahead of another.
+ * Checks that a session observes a single revision order (contract W10). A response at a revision
+ * must not be delivered before the events up to that revision on the session's open watches, and no
+ * watch may run ahead of another.
  */
 import type { Checker, History, OperationRecord, Violation, WatchRecord } from '../history.js';
 import { revisionOf } from '../model/replay.js';
@@ -8,9 +9,9 @@ import { nameOf, revisionOfItem } from './steps.js';
 
 interface Shown {
   readonly place: number;
-  /** No event up to here may come any more. */
+  /** After this observation, no event up to this revision may be delivered. */
   readonly through: number;
-  /** Answers: when it was asked for. */
+  /** When the request was sent, for a response. Negative infinity for a watch delivery. */
   readonly askedMs: number;
   readonly what: string;
 }
@@ -26,7 +27,10 @@ function keyOf({ client, session }: { readonly client: string; readonly session:
   return `${client}/${session}`;
 }
 
-/** Of each session, what its application was shown besides, in order. */
+/**
+ * Returns, for each session, the responses and watch deliveries that its application observed, in
+ * order.
+ */
 function shownTo({ operations, watches }: History): ReadonlyMap<string, readonly Shown[]> {
   const bySession = new Map<string, Shown[]>();
   const add = (key: string, shown: Shown) => {
@@ -48,7 +52,8 @@ function shownTo({ operations, watches }: History): ReadonlyMap<string, readonly
   for (const watch of watches)
     for (const item of watch.items)
       if (item.type === 'events' || item.type === 'snapshot') {
-        // Watches are told of the same revision one after the other.
+        // Watches receive the same revision one after another, so only earlier revisions must be
+        // complete.
         const through = revisionOfItem(item) - 1;
         const what = `what ${nameOf(watch)} was shown`;
         add(keyOf(watch), {
@@ -62,7 +67,10 @@ function shownTo({ operations, watches }: History): ReadonlyMap<string, readonly
   return bySession;
 }
 
-/** Attaching is what a connection begins with, before it can have any watch. */
+/**
+ * Returns whether an operation's response must be ordered with watch events. Opening or attaching a
+ * session is exempt, because it precedes all watches on a connection.
+ */
 function isInOrder(operation: OperationRecord): boolean {
   const { request, session, clientOrder } = operation;
   if (session === 0 || clientOrder === 0 || revisionOf(operation) === 0) return false;
@@ -71,8 +79,8 @@ function isInOrder(operation: OperationRecord): boolean {
 }
 
 /**
- * From its first item on it is open, and so again after each new connection; for what was asked for later than it
- * was, even before.
+ * Finds the ordering violations of one watch. A watch counts as open from its first item on each
+ * connection. For requests that were sent after the watch request, it counts as open even earlier.
  */
 function problemsOf(watch: WatchRecord, shown: readonly Shown[]): Violation[] {
   const found: Violation[] = [];
@@ -86,7 +94,8 @@ function problemsOf(watch: WatchRecord, shown: readonly Shown[]): Violation[] {
       const isAfter = isOpen || one.askedMs > openMs;
       if (isAfter && one.through > (newest?.through ?? 0)) newest = one;
     }
-    // That nothing is certain is said of all watches, also of those that have not begun.
+    // A stale notice goes to all watches, including those that have not started, so it does not
+    // open a watch.
     if (item.type !== 'stale') isOpen = item.type !== 'resumed';
     if (item.type === 'resumed') {
       newest = undefined;

@@ -1,6 +1,7 @@
 /**
- * Revisions only rise, events of one revision stand in their order, and what has been shown is not followed by a
- * snapshot of before (contract W1). A new connection outside of a session may be behind the last one.
+ * Checks that a watch's revisions never decrease, that the events of one revision are in order, and
+ * that no snapshot is older than what was already delivered (contract W1). Without a session, a new
+ * connection may be behind the previous one.
  */
 import { revisionOfItem, type WatchStep, watchChecker } from './steps.js';
 
@@ -17,7 +18,10 @@ export const ordered = watchChecker('ordered', 'I16 ordered', (step, { watch }) 
   return item.revision < newest ? `was shown ${item.revision} after ${newest}` : undefined;
 });
 
-/** A session never goes back, whatever it asks for. */
+/**
+ * Returns the newest revision delivered before this item. Within a session, even a requested
+ * snapshot must not be older.
+ */
 function newestBefore({ item }: WatchStep, items: readonly WatchStep['item'][]): number {
   let newest = 0;
   for (const other of items) {

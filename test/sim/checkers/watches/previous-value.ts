@@ -1,4 +1,4 @@
-/** A deleted node is shown as it was last: data, stat and all. */
+/** Checks that a delete event carries the node's last data and stat. */
 import type { TreeEvent } from '../../../../src/model/event.js';
 import { nodeDifference } from '../model/equal.js';
 import { type Replay, replayOf } from '../model/replay.js';
@@ -20,13 +20,14 @@ export const previousValue = watchChecker(
 
 function problemOf(event: TreeEvent, { versions, batchAt }: Replay): string | undefined {
   const { path, stat, data, revision, override } = event;
-  // What its own revision did to it or below it before is in its stat.
+  // Skip revisions that also contain other changes or delete a descendant, because those may have
+  // changed the node's stat first.
   const events = batchAt.get(revision)?.events ?? [];
   if (events.some((other) => other.type !== 'deleted' || other.path.startsWith(`${path}/`)))
     return undefined;
   const last = versions.at(path, revision - 1);
   if (last === undefined) return `${path}, which was not there`;
-  // An override may be the reason for it.
+  // Use the event's own override, because an override may have caused the deletion.
   const { override: _, ...bare } = last;
   const expected = override === undefined ? bare : { ...bare, override };
   return nodeDifference(

@@ -1,6 +1,6 @@
 /**
- * Nothing is left out between what is shown and what was shown before; only a snapshot that says so may skip, and
- * it is the whole state of its revision (contract W1, W7).
+ * Checks that a watch has no gaps. Only a snapshot that is marked as a resync may skip events, and
+ * a snapshot must contain the complete state at its revision (contract W1, W7).
  */
 import { comparePaths } from '../../../../src/model/path.js';
 import type { History, WatchItem, WatchRecord } from '../history.js';

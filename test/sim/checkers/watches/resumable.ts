@@ -1,4 +1,7 @@
-/** What comes first after a new connection goes on where the last one ended (contract W6). */
+/**
+ * Checks that a watch resumes on a new connection exactly where it stopped on the previous one
+ * (contract W6).
+ */
 import type { WatchItem } from '../history.js';
 import { revisionOfItem, type WatchStep, watchChecker } from './steps.js';
 

@@ -1,18 +1,30 @@
-/** A watch, item by item, with what its reader had been shown before each. */
+/**
+ * Iterates over a recorded watch item by item, pairing each item with what the consumer had
+ * received before it.
+ */
 import type { Checker, History, Violation, WatchItem, WatchRecord } from '../history.js';
 import { type Channel, channelOf } from './channels.js';
 
 export interface WatchStep {
   readonly item: WatchItem;
-  /** Everything up to here has been shown; undefined: it is not known from where on. */
+  /**
+   * The revision up to which all events have been delivered, or undefined if the starting point is
+   * not known yet.
+   */
   readonly position: number | undefined;
-  /** It asked for a snapshot and has not been shown one since. */
+  /** Whether the watch has requested a snapshot and not received one yet. */
   readonly isFresh: boolean;
-  /** The revision that it began from; undefined: none, or a marked snapshot of before came in place of the rest. */
+  /**
+   * The revision after which the watch started. Undefined if it had none, or if it restarted with
+   * an older resync snapshot.
+   */
   readonly after: number | undefined;
 }
 
-/** Says what is wrong with one item of one watch; undefined: nothing. */
+/**
+ * Checks one item of one watch. Returns a description of the violation, or undefined if there is
+ * none.
+ */
 export type StepJudge = (
   step: WatchStep,
   of: { readonly watch: WatchRecord; readonly channel: Channel; readonly history: History },
@@ -20,7 +32,10 @@ export type StepJudge = (
 
 const known = new WeakMap<WatchRecord, readonly WatchStep[]>();
 
-/** Every checker asks for the same; a watch that goes on is walked again. */
+/**
+ * Returns the steps of a watch. They are cached for all checkers, and recomputed if the watch has
+ * received more items.
+ */
 export function stepsOf(watch: WatchRecord): readonly WatchStep[] {
   const before = known.get(watch);
   if (before?.length === watch.items.length) return before;
@@ -50,13 +65,13 @@ function walk(watch: WatchRecord): readonly WatchStep[] {
   });
 }
 
-/** 0: none. */
+/** Returns the revision of a watch item, or 0 if it has none. */
 export function revisionOfItem(item: WatchItem): number {
   if (item.type === 'events') return item.batch.revision;
   return item.type === 'stale' ? 0 : item.revision;
 }
 
-/** A checker out of what may be wrong with single items. */
+/** Creates a checker that applies a per-item check to every item of every watch. */
 export function watchChecker(name: string, rule: string, judge: StepJudge): Checker {
   const check: Checker = (history) =>
     history.watches.flatMap((watch) => {

@@ -1,10 +1,16 @@
-/** Once all is well, a watch that is still open is told of everything (I21): no stream stays stuck or stale. */
+/**
+ * Checks liveness (I21): after all faults have healed, every open watch eventually receives all its
+ * events, so no stream stays stuck or stale.
+ */
 import { getClientDeathTimes } from '../deadlines.js';
 import type { Checker, History, Violation, WatchRecord } from '../history.js';
 import { channelOf } from './channels.js';
 import { nameOf, revisionOfItem, stepsOf } from './steps.js';
 
-/** A new connection, a full buffer and a round of confirmation, all behind each other. */
+/**
+ * Time allowed for delivery: enough for a reconnect, draining a full buffer and a leader
+ * confirmation round, one after another.
+ */
 export const WITHIN_MS = 3_000;
 
 export const toldAtLast: Checker = (history) => {
@@ -25,7 +31,10 @@ export const toldAtLast: Checker = (history) => {
   return found;
 };
 
-/** In its own words, everything up to here has been shown. Where it was to begin counts if there ever was such a revision. */
+/**
+ * Returns the revision up to which the watch claims to have delivered everything. Its start
+ * revision counts only if the cluster ever reached it.
+ */
 function positionOf(watch: WatchRecord, { truth }: History): number {
   const { start, items } = watch;
   const last = stepsOf(watch).at(-1);
@@ -38,7 +47,7 @@ function isExpectant(watch: WatchRecord, history: History): boolean {
   const { client, end, isComplete, items, startMs } = watch;
   const { sessions, endMs } = history;
   if (end !== undefined || !isComplete || endMs - startMs < WITHIN_MS) return false;
-  // From when on `now` is, is not known before anything was shown.
+  // The start revision of a watch from `now` is unknown until it has delivered something.
   if (items.length === 0 && watch.start === 'now') return false;
   if (getClientDeathTimes(history).has(client)) return false;
   return !sessions.some(
@@ -46,7 +55,10 @@ function isExpectant(watch: WatchRecord, history: History): boolean {
   );
 }
 
-/** Without entries nobody knows when anything happened. */
+/**
+ * Returns the newest revision that was applied by the given time, or 0 if the ground truth has no
+ * entry timestamps.
+ */
 export function newestBefore({ truth }: Pick<History, 'truth'>, ms: number): number {
   return (truth.entries ?? []).reduce(
     (newest, { revision, appliedMs }) => (appliedMs <= ms ? Math.max(newest, revision) : newest),

@@ -1,4 +1,4 @@
-/** No event is shown twice, whatever connections the watch had (contract W1). */
+/** Checks that no event is delivered twice, even across reconnects (contract W1). */
 import { watchChecker } from './steps.js';
 
 export const unique = watchChecker('unique', 'I16 unique', ({ item, position }) => {

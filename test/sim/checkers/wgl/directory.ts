@@ -1,6 +1,7 @@
 /**
- * Some directories with what stands in them, changed in place and taken back: what can be known of nodes without
- * believing any revision: names, data, versions, owners, and how many were ever made below each directory.
+ * Model of a set of directories (parent nodes and their children) for the linearizability search,
+ * with in-place updates and undo. It tracks only what can be checked without trusting revisions:
+ * names, data, versions, owners, and each directory's create count.
  */
 
 import type { Create, Guard, SetData, TransactOperation } from '../../../../src/model/command.js';
@@ -24,27 +25,27 @@ export type Act =
       readonly guards: readonly Guard[];
     }
   | { readonly type: 'clear'; readonly path: string }
-  /** A container or a ttl node goes by itself. */
+  /** The leader reaps a container or TTL node. */
   | { readonly type: 'reap'; readonly path: string }
   | { readonly type: 'read'; readonly query: Query }
-  /** The session is over, and its nodes go. */
+  /** A session ends, and its ephemeral nodes are deleted. */
   | { readonly type: 'end' };
 
 export interface DirectoryStep extends Step {
   readonly act: Act;
   readonly session: number;
-  /** undefined: nobody was told. */
+  /** The result or error code that the client observed, or undefined if it got no response. */
   readonly seen: Outcome | QueryResult | string | undefined;
 }
 
 type Undo = () => void;
 
 export interface Beginning {
-  /** What stands in the directories. */
+  /** The initial children of the modeled directories. */
   readonly nodes: readonly TreeNode[];
-  /** How many were ever made below each. */
+  /** The number of children ever created under each directory. */
   readonly creates: ReadonlyMap<string, number>;
-  /** What stands elsewhere, and does not change. */
+  /** Looks up a node outside the modeled directories. Such nodes do not change. */
   readonly fixed: (path: string) => TreeNode | undefined;
 }
 
@@ -99,7 +100,9 @@ export class Directories implements SearchState<DirectoryStep> {
     return this.#delete(path) === undefined;
   }
 
-  /** A node and everything below it. */
+  /**
+   * Deletes a node and its subtree. Returns whether that is consistent with the observed result.
+   */
   #clear(path: string, seen: Outcome | string | undefined): boolean {
     const wanted = refusalOf(seen);
     if (!this.#entries.has(path)) return seen === undefined || wanted === 'NO_NODE';
@@ -113,7 +116,7 @@ export class Directories implements SearchState<DirectoryStep> {
 
   #change({ operations, guards }: Act & { type: 'change' }, step: DirectoryStep): boolean {
     const wanted = refusalOf(step.seen);
-    // What guards say of revisions is not to be known here.
+    // The model has no revisions, so it cannot evaluate the revision conditions of a guard.
     const isHeld = guards.every((guard) => this.#holds(guard));
     if (!isHeld) return wanted === undefined ? step.seen === undefined : wanted === 'GUARD_FAILED';
     if (wanted === 'GUARD_FAILED') return guards.some(hasRevision);
@@ -128,7 +131,10 @@ export class Directories implements SearchState<DirectoryStep> {
     return wanted === undefined;
   }
 
-  /** Why not; undefined: it is done, and was seen to come to that. */
+  /**
+   * Applies one operation. Returns its error code, `differs` if it contradicts the observed result,
+   * or undefined on success.
+   */
   #operate(
     operation: TransactOperation,
     of: { readonly session: number; readonly seen: Outcome | undefined },
@@ -264,7 +270,7 @@ function factOf(path: string, { data, version, owner, kind }: Entry): string {
   return `${path}=${version}/${owner}/${kind}/${data}`;
 }
 
-/** Latin-1: a string for each byte sequence. */
+/** Decodes bytes as Latin-1, which maps every byte sequence to a distinct string. */
 function latin(data: Uint8Array): string {
   return Buffer.from(data.buffer, data.byteOffset, data.byteLength).toString('latin1');
 }
@@ -273,7 +279,7 @@ function hasRevision({ createRevision, modifyRevision, childrenRevision }: Guard
   return (createRevision ?? modifyRevision ?? childrenRevision) !== undefined;
 }
 
-/** Why it was refused, if it was. */
+/** Returns the error code of an observed result, or undefined if it was not rejected. */
 export function refusalOf(seen: DirectoryStep['seen']): string | undefined {
   if (typeof seen === 'string') return seen;
   return seen?.type === 'refused' ? seen.code : undefined;

@@ -1,8 +1,9 @@
 /**
- * Cuts a history into parts that can be judged one by one. A part is made of directories, not of nodes: what is made
- * or removed changes its parent's list. Directories that come and go belong to those above them, and those that one
- * transaction touches belong together. What is done to the roll or to access lists, by leaders or by those whom
- * nobody records, is not judged here.
+ * Partitions a history into independent parts whose linearizability can be checked separately. A
+ * part consists of directories rather than single nodes, because a create or delete changes the
+ * parent's child list. A directory that is created or deleted joins its parent's part, and
+ * directories that one transaction touches share a part. Changes to the catalog or to ACLs, by the
+ * leader, or by unrecorded clients are not checked here.
  */
 import type { CommandBody } from '../../../../src/model/command.js';
 import { parentPath } from '../../../../src/model/path.js';
@@ -34,17 +35,20 @@ export function partsOf(history: History): readonly Part[] {
   return new Cutting(history).parts();
 }
 
-/** Nobody was told, and it need not have been. */
+/** Defaults for a step that no client observed, and that may not have happened at all. */
 const NEVER = { endMs: Infinity, isOptional: true, chain: 0, index: 0, seen: undefined } as const;
-/** Behind those of sessions. */
+/**
+ * Offset for the negative IDs of reap steps, so that they do not collide with those of session end
+ * steps.
+ */
 const REAP_IDS = 1_000_000_000;
 
 class Cutting {
   readonly #history: History;
   readonly #replay: Replay;
-  /** The state before anything that was recorded. */
+  /** The revision of the state before the first recorded write. */
   readonly #from: number;
-  /** When that state stood. */
+  /** When the starting revision was applied. */
   readonly #fromMs: number;
   readonly #groups = new Groups();
   readonly #skipped = new Set<string>();
@@ -101,7 +105,10 @@ class Cutting {
     };
   }
 
-  /** Any session that owned something here may have ended at any time, or not. */
+  /**
+   * Creates an optional end step for each session that owned a node in this part, because it may
+   * have ended at any time.
+   */
   #ends(steps: readonly DirectoryStep[], within: ReadonlySet<string>): DirectoryStep[] {
     const owners = new Set(steps.filter(makesEphemerals).map(({ session }) => session));
     const here = [...within].flatMap((path) => this.#replay.versions.childrenAt(path, this.#from));
@@ -117,7 +124,10 @@ class Cutting {
     }));
   }
 
-  /** Containers and ttl nodes may go by themselves, each as often as it may have been made. */
+  /**
+   * Creates an optional reap step for each container or TTL node, once for every time that it may
+   * have been created.
+   */
   #reaps(steps: readonly DirectoryStep[], within: ReadonlySet<string>): DirectoryStep[] {
     const here = [...within].flatMap((path) => this.#replay.versions.childrenAt(path, this.#from));
     const standing = here.filter(({ stat }) => goesByItself(stat.kind));
@@ -135,7 +145,7 @@ class Cutting {
     }));
   }
 
-  /** Of each path, the revisions at which it went by itself. */
+  /** Returns the revisions at which each path in these directories was reaped. */
   #reapedWithin(within: ReadonlySet<string>): ReadonlyMap<string, number[]> {
     const reaped = new Map<string, number[]>();
     for (const { revision, events } of this.#history.truth.batches)
@@ -151,7 +161,8 @@ class Cutting {
     const judged =
       request.type === 'read' ? readOf(operation) : this.#changeOf(operation, request.body);
     if (judged === undefined || judged.directories.includes('')) return undefined;
-    // It may have seen what stood before those came who are not recorded.
+    // Skip an early read or rejected write, because it may have observed a state from before the
+    // unrecorded setup writes.
     const isEarly = operation.startMs < this.#fromMs && changesNothing(judged.step);
     return isEarly ? undefined : judged;
   }
@@ -170,7 +181,10 @@ class Cutting {
     return { step, directories: directoriesOf(act) };
   }
 
-  /** Where it says that it was applied, or where the truth has it. */
+  /**
+   * Returns the revision at which a write was probably applied: the one in its response, or else
+   * the one in the ground truth.
+   */
   #hintOf(operation: OperationRecord, body: CommandBody): number {
     const { session, seq } = operation;
     const revision = revisionOf(operation);
@@ -180,7 +194,10 @@ class Cutting {
     return this.#applied.get(key)?.shift() ?? Infinity;
   }
 
-  /** Changes of a session apply in the order of asking. */
+  /**
+   * Returns the ID of the operation's ordering chain, one per session, because a session's writes
+   * apply in request order.
+   */
   #chainOf({ client, session, seq }: OperationRecord): number {
     if (seq === 0) return 0;
     const key = `${client}/${session}`;
@@ -197,7 +214,10 @@ class Cutting {
     return isKnown;
   }
 
-  /** Changes by nobody who is recorded, and nodes that go by themselves. */
+  /**
+   * Excludes directories that were changed by unrecorded clients, operators, takeovers or
+   * registrations.
+   */
   #skipForeign(): void {
     const own = ownOf(this.#history.operations);
     for (const { revision, events } of this.#history.truth.batches) {
@@ -215,7 +235,7 @@ class Cutting {
     return this.#skipped.has(path);
   }
 
-  /** It stands there from before the beginning to the end. */
+  /** Returns whether a node exists throughout the history. */
   #isFixed(path: string): boolean {
     if (path === '' || path === '/') return true;
     const { versions } = this.#replay;
@@ -233,19 +253,25 @@ class Cutting {
   }
 }
 
-/** Where what was asked for is in the truth: by session and seq, or by what it is. */
+/**
+ * Indexes the revisions of successful writes in the ground truth, both by session and sequence
+ * number and by content.
+ */
 function appliedOf({ truth }: History, { decided }: Replay): ReadonlyMap<string, number[]> {
   const applied = new Map<string, number[]>();
   for (const { session, seq, body, revision, outcome } of truth.entries ?? []) {
     if (!decided.has(revision) || outcome.type === 'refused') continue;
-    // Clients need not know their seqs.
+    // Index by content too, because some clients do not know their sequence numbers.
     const keys = seq > 0 ? [`${session}/${seq}`, keyOf(body)] : [keyOf(body)];
     for (const key of keys) applied.set(key, [...(applied.get(key) ?? []), revision]);
   }
   return applied;
 }
 
-/** Where it was applied first, if it was, whatever its client was told. */
+/**
+ * Returns the revision at which an operation was first applied, if any, even if its client got no
+ * response.
+ */
 function firstOf(
   operation: OperationRecord,
   applied: ReadonlyMap<string, readonly number[]>,
@@ -256,7 +282,7 @@ function firstOf(
   return applied.get(seq > 0 ? `${session}/${seq}` : keyOf(request.body))?.[0];
 }
 
-/** Which belong together. */
+/** Union-find structure that groups the directories which must be checked together. */
 class Groups {
   readonly #above = new Map<string, string>();
 
@@ -279,7 +305,7 @@ class Groups {
   }
 }
 
-/** What clients may have written, by name and data. */
+/** Returns every path and data pair that recorded clients may have written. */
 function ownOf(operations: readonly OperationRecord[]): ReadonlySet<string> {
   const own = new Set<string>();
   for (const { request } of operations) {
@@ -292,7 +318,10 @@ function ownOf(operations: readonly OperationRecord[]): ReadonlySet<string> {
   return own;
 }
 
-/** A sequential name was completed by ten digits. */
+/**
+ * Returns whether a recorded client wrote this path and data, allowing for the ten-digit suffix of
+ * a sequential node.
+ */
 function isOwn(own: ReadonlySet<string>, path: string, data: Uint8Array): boolean {
   const text = textOf(data);
   return own.has(`${path}=${text}`) || own.has(`${path.slice(0, -10)}=${text}`);

@@ -1,34 +1,50 @@
 /**
- * Whether some order of operations explains all their results: each between its call and its return, those of a
- * chain in their order (Wing, Gong and Lowe's search; what was tried once with the same operations done and the same
- * state is not tried again). It knows nothing of what the operations do.
+ * Linearizability search by the Wing-Gong-Lowe algorithm. It looks for an order of operations that
+ * explains all their results, with each operation between its call and its return, and the
+ * operations of a chain in chain order. Combinations of completed operations and state are
+ * memoized. The search is independent of what the operations do.
  */
 
 export interface Step {
   readonly id: number;
   readonly startMs: number;
-  /** Infinity: it may have happened at any time since, or never. */
+  /**
+   * When the operation returned. Infinity means that it may have taken effect at any time after its
+   * start, or never.
+   */
   readonly endMs: number;
   readonly isOptional: boolean;
-  /** 0: in none. An operation never comes before one of the same chain with a lower index. */
+  /**
+   * ID of the ordering chain, or 0 for none. An operation never precedes one of the same chain with
+   * a lower index.
+   */
   readonly chain: number;
   readonly index: number;
-  /** Where it may stand: what is lower is tried first. Believed of no verdict. */
+  /**
+   * Heuristic for the search order: steps with a lower hint are tried first. It never affects the
+   * result's correctness.
+   */
   readonly hint: number;
 }
 
-/** What the operations act upon. */
+/** The model state that the operations act on. */
 export interface SearchState<S extends Step> {
-  /** Takes it back; undefined: its result does not fit, and nothing was done. */
+  /**
+   * Applies a step and returns an undo function. Returns undefined, with no change, if the step's
+   * observed result does not fit the state.
+   */
   apply(step: S): (() => void) | undefined;
-  /** Two numbers: equal states have equal ones. */
+  /** The two halves of the state's hash. Equal states have equal hashes. */
   readonly high: number;
   readonly low: number;
 }
 
 export type Verdict<S extends Step> =
   | { readonly type: 'fits' }
-  /** No order does, or none was found in so many steps; the furthest went up to before these. */
+  /**
+   * No valid order exists, or none was found within the step limit. `stuck` lists the candidates at
+   * the furthest point that the search reached.
+   */
   | { readonly type: 'violation' | 'undecided'; readonly stuck: readonly S[] };
 
 interface Link<S> {
@@ -58,7 +74,7 @@ class Search<S extends Step> {
   readonly #state: SearchState<S>;
   readonly #head: Link<S>;
   readonly #tried = new Set<string>();
-  /** Of each chain, the index of the latest that is done. */
+  /** The index of the last completed step in each chain. */
   readonly #done = new Map<number, number>();
   #stepsLeft: number;
   #required: number;
@@ -91,7 +107,10 @@ class Search<S extends Step> {
     return candidates.some((link) => this.#try(link));
   }
 
-  /** It fits, must be, and changes nothing: if any order goes on from here, then one that begins with it. */
+  /**
+   * Returns whether a step is required, fits the state and does not change it. If any valid order
+   * continues from here, one starts with such a step.
+   */
   #isHarmless({ step }: Link<S>, candidates: readonly Link<S>[]): boolean {
     const { isOptional, chain, index } = step!;
     const isLate = ({ step: other }: Link<S>) =>
@@ -104,7 +123,10 @@ class Search<S extends Step> {
     return undo !== undefined && isSame;
   }
 
-  /** Those that may come next: nothing that is open had returned before they were called. */
+  /**
+   * Yields the steps that may come next: those that started before any remaining required step
+   * returned.
+   */
   *#candidates(): Iterable<Link<S>> {
     const blocked = new Set<number>();
     let firstEndMs = Infinity;
@@ -169,7 +191,7 @@ class Search<S extends Step> {
   }
 }
 
-/** Of a number, another that has nothing to do with it. */
+/** Integer hash function that maps a number to a pseudo-random 32-bit value. */
 export function scatter(n: number): number {
   let x = Math.imul(n ^ (n >>> 16), 0x45d9f3b);
   x = Math.imul(x ^ (x >>> 16), 0x45d9f3b);

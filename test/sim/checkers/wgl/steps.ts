@@ -1,4 +1,7 @@
-/** What single operations are to the search: what they do, where, and what must come of it. */
+/**
+ * Converts recorded operations to steps for the linearizability search: the action, the directories
+ * that it touches, and the observed result.
+ */
 import type { CommandBody, TreeOperation } from '../../../../src/model/command.js';
 import { parentPath } from '../../../../src/model/path.js';
 import type { OperationRecord } from '../history.js';
@@ -9,7 +12,7 @@ export interface Judged {
   readonly directories: readonly string[];
 }
 
-/** Of refusals, those that follow from names, versions and data. */
+/** The error codes that the model can predict from names, versions and data. */
 const JUDGED: ReadonlySet<string> = new Set([
   'NO_NODE',
   'NODE_EXISTS',
@@ -20,7 +23,10 @@ const JUDGED: ReadonlySet<string> = new Set([
   'GUARD_FAILED',
 ]);
 
-/** Of a linearizable read that was answered with all there is. */
+/**
+ * Converts a linearizable read with a complete response to a step. Returns undefined for any other
+ * operation.
+ */
 export function readOf({
   id,
   request,
@@ -40,7 +46,10 @@ export function readOf({
   return { step: { id, session, ...times, act, seen: result.answer }, directories: [directory] };
 }
 
-/** What must come out; undefined: nobody was told; 'nothing': it says nothing about what stands here. */
+/**
+ * Returns the result that the model must reproduce. Undefined means that the client got no definite
+ * response, and 'nothing' that the result reveals nothing about the modeled state.
+ */
 export function wantedOf({ result }: OperationRecord): DirectoryStep['seen'] | 'nothing' {
   if (result === undefined) return undefined;
   if (result.type === 'failure' && result.outcome === 'unknown') return undefined;
@@ -58,12 +67,13 @@ export function actOf(body: CommandBody): Extract<Act, { readonly type: 'change'
 }
 
 export function directoriesOf(act: ReturnType<typeof actOf>): readonly string[] {
-  // What is below a node that comes and goes belongs to it anyway.
+  // Descendants need no entry, because a directory that is created or deleted joins its parent's
+  // part anyway.
   if (act.type === 'clear') return [parentPath(act.path) ?? '', act.path];
   return [...act.operations, ...act.guards].map(({ path }) => parentPath(path) ?? '');
 }
 
-/** It read, or was refused. */
+/** Returns whether a step is a read or a rejected write. */
 export function changesNothing({ act, seen }: DirectoryStep): boolean {
   return act.type === 'read' || refusalOf(seen) !== undefined;
 }
@@ -77,7 +87,10 @@ export function goesByItself(kind: string): boolean {
   return kind === 'container' || kind === 'ttl';
 }
 
-/** What it may have made that goes by itself; of names in sequence those that were told. */
+/**
+ * Returns the container and TTL nodes that a step may have created. A sequential node is included
+ * only if the response gave its name.
+ */
 export function mortalsOf({ act, seen }: DirectoryStep): readonly string[] {
   if (act.type !== 'change') return [];
   const results = typeof seen === 'object' && seen.type === 'transacted' ? seen.results : [seen];

@@ -1,4 +1,6 @@
-/** Requests of a connection are answered in their order, each once. */
+/**
+ * Checks that each request on a ZooKeeper connection gets exactly one response, in request order.
+ */
 import type { Rule } from './rules.js';
 
 export const answersInOrder: Rule = ({ lines }) => {

@@ -1,4 +1,7 @@
-/** The rules that only the door for ZooKeeper's clients has, over what each of them said and was told. */
+/**
+ * Checks the rules specific to the ZooKeeper protocol against each client's log of requests,
+ * responses and watch events.
+ */
 import type { Violation } from '../history.js';
 import { answersInOrder } from './answers-in-order.js';
 import type { ZooKeeperLog } from './log.js';

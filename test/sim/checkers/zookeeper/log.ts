@@ -1,26 +1,27 @@
 /**
- * What one client of ZooKeeper's protocol said and was told in one session, in its order, over all connections.
- * Like the rest of a history it is plain data: the rules that only that door has are judged from it.
+ * The requests, responses and watch events of one ZooKeeper client session, in order, across all
+ * its connections. Like the rest of a history, it is plain data, from which the ZooKeeper-specific
+ * rules are checked.
  */
 import type { ZkRequest } from '../../../support/zookeeper/asks.js';
 
 export type Line =
-  /** Let in on a new connection. */
+  /** The session was accepted on a new connection. */
   | { readonly type: 'connected' }
   | { readonly type: 'asked'; readonly xid: number; readonly ask: ZkRequest }
   | {
       readonly type: 'answered';
       readonly xid: number;
       readonly zxid: number;
-      /** 0: a success. */
+      /** The ZooKeeper error code, or 0 for success. */
       readonly code: number;
     }
   | Told;
 
-/** An event. */
+/** A watch event that the client received. */
 export interface Told {
   readonly type: 'told';
-  /** ZooKeeper's number: created, deleted, data changed, children changed. */
+  /** ZooKeeper's event type: 1 created, 2 deleted, 3 data changed, 4 children changed. */
   readonly kind: number;
   readonly path: string;
   readonly zxid: number;
@@ -28,10 +29,10 @@ export interface Told {
 
 export interface ZooKeeperLog {
   readonly client: string;
-  /** Of the cluster that the session was of. */
+  /** The cluster epoch that the session belonged to. */
   readonly history?: string | undefined;
   readonly session: number;
   readonly lines: readonly Line[];
-  /** It is connected to the end, and hears. */
+  /** Whether the client stayed connected and receiving until the end of the run. */
   readonly isListening: boolean;
 }

@@ -1,12 +1,15 @@
-/** What there was to be told of in ZooKeeper's terms, from the truth, and which kinds of watches it concerns. */
+/**
+ * Derives from the ground truth the ZooKeeper watch events that should have fired, and which kinds
+ * of watch each one triggers.
+ */
 import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
 import { parentPath } from '../../../../src/model/path.js';
 import { count } from '../windows.js';
 import type { Told } from './log.js';
 
 /**
- * Of a node's data; of a node that is not there; of its children; of all of that for good; and of what is below.
- * ZooKeeper's clients keep these lists, and name them when they come back on another connection.
+ * The kinds of ZooKeeper watch: data, existence, child, persistent and persistent recursive.
+ * Clients keep one list per kind, and send the lists again when they reconnect.
  */
 export const LISTS = ['data', 'exist', 'child', 'persistent', 'recursive'] as const;
 export type List = (typeof LISTS)[number];
@@ -47,7 +50,7 @@ export class Notices {
     }));
   }
 
-  /** After one zxid and up to another. */
+  /** Yields the expected events with a zxid after `after`, up to and including `upTo`. */
   *between(after: number, upTo: number): Iterable<Notice> {
     const batches = this.#batches;
     for (let i = count(batches, ({ zxid }) => zxid <= after); i < batches.length; i++) {
@@ -61,7 +64,10 @@ export class Notices {
   }
 }
 
-/** What becomes of a node, and of the list that it stands in. */
+/**
+ * Returns the ZooKeeper events for a tree event: one for the node and, for a create or delete, one
+ * for its parent's children.
+ */
 function noticesOf({ type, path, revision: zxid }: TreeEvent): readonly Notice[] {
   const own: Notice = { kind: KINDS[type], path, zxid };
   const parent = parentPath(path);

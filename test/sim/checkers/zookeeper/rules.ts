@@ -1,11 +1,14 @@
-/** What a rule of ZooKeeper's protocol is: what is wrong with one client's log, in words. */
+/**
+ * Types for the ZooKeeper protocol rules. A rule returns a message for each violation in one
+ * client's log.
+ */
 import type { GroundTruth } from '../history.js';
 import type { ZooKeeperLog } from './log.js';
 import { Notices } from './notices.js';
 
 export interface Known {
   readonly notices: Notices;
-  /** All that has happened up to there must have been told in the end. */
+  /** All events up to this zxid must have been delivered by the end of the run. */
   readonly settled: number;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Whoever watches is told of a change before any answer that shows it. In the end, when all is well, that goes for
- * everything that has happened: no watch is lost, neither here nor on the way to another member.
+ * Checks that a watcher is notified of a change before it receives any response that reflects the
+ * change. At the end of the run, once the cluster is healthy, it must have been notified of every
+ * change: no watch is lost, on one member or when moving to another.
  */
 import { DELETED, type List, type Notice, nameOf } from './notices.js';
 import type { Known, Rule } from './rules.js';
@@ -30,7 +31,10 @@ export const toldFirst: Rule = (log, known) => {
 interface Heard {
   readonly told: ReadonlySet<string>;
   readonly upTo: number;
-  /** It was away: the state is told, and of lasting watches what is still known. */
+  /**
+   * True for the setWatches response after a reconnect. The client is then notified based on the
+   * current state, and persistent watches receive only the events that are still retained.
+   */
   readonly isReturning: boolean;
 }
 
@@ -51,7 +55,11 @@ function firstUntold(meant: readonly Notice[], { told, isReturning }: Heard): No
   return isReturning ? undefined : meant.find((notice) => !told.has(nameOf(notice)));
 }
 
-/** It is still there, and so it was not told anything. What came and went is no news to who waits for it. */
+/**
+ * Returns the notification that a one-shot watch is owed. The watch is still set, so it has not
+ * fired. After a reconnect, an exists watch is owed nothing for a node that was created and deleted
+ * again.
+ */
 function owedTo(list: List, meant: readonly Notice[], { isReturning }: Heard): Notice | undefined {
   const last = meant.at(-1);
   return isReturning && list === 'exist' && last?.kind === DELETED ? undefined : last;

@@ -1,13 +1,15 @@
 /**
- * Nobody is told of what it does not watch: a one-time watch fires at most once. And what is told has happened, as
- * often as it is told. Whoever comes back is told of the state instead, at most once for each of its watches.
+ * Checks that a client is only notified of what it watches, and that a one-shot watch fires at most
+ * once. Every notification must match a real event, and is delivered no more often than the event
+ * occurred. A reconnecting client is notified based on the current state instead, at most once per
+ * watch.
  */
 import type { Told } from './log.js';
 import { concerns, type Notice, nameOf } from './notices.js';
 import type { Known, Rule } from './rules.js';
 import { ONE_SHOT, stepsOf, type WatchTable } from './watch-table.js';
 
-/** Why it should not have been told. */
+/** Returns the reason why a notification should not have been sent, or undefined if it is valid. */
 type Judge = (line: Told, table: WatchTable) => string | undefined;
 
 export const toldOnce: Rule = (log, known) => {
@@ -24,7 +26,10 @@ export const toldOnce: Rule = (log, known) => {
   return found;
 };
 
-/** The answer that ends the return of a client with watches. */
+/**
+ * Returns true for the response to setWatches, which completes the reconnect of a client with
+ * watches.
+ */
 export function isReturn(table: WatchTable, xid: number): boolean {
   return table.askedAs(xid)?.op.startsWith('setWatches') === true;
 }

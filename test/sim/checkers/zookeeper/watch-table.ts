@@ -1,19 +1,23 @@
 /**
- * The watches of one session as its client has them, from what it asked and was told. Each stands with the zxid
- * up to which everything that concerns it was told, if the member keeps its promises: that of the newest answer.
+ * Client-side watch table of one session, reconstructed from its requests and notifications. Each
+ * watch stores the zxid of the latest response, up to which a correct member has delivered all
+ * matching notifications.
  */
 import type { ZkRequest } from '../../../support/zookeeper/asks.js';
 import type { Line, ZooKeeperLog } from './log.js';
 import { concerns, LISTS, type List, type Notice } from './notices.js';
 
 const NO_NODE = -101;
-/** What clients call them when they look for them, or take them away. */
+/**
+ * Maps ZooKeeper's watcher type, as sent in checkWatches and removeWatches, to the watch lists it
+ * covers.
+ */
 const CALLED: Readonly<Record<number, readonly List[]>> = {
   1: ['child'],
   2: ['data', 'exist'],
   3: LISTS,
 };
-/** Told once, then gone. */
+/** Watch lists whose watches fire once and are then removed. */
 export const ONE_SHOT = ['data', 'exist', 'child'] as const;
 
 export class WatchTable {
@@ -34,23 +38,23 @@ export class WatchTable {
     return [...this.lists[list].keys()];
   }
 
-  /** What an answer that has not come yet is to. */
+  /** Returns the request with this xid, if its response is still outstanding. */
   askedAs(xid: number): ZkRequest | undefined {
     return this.#asked.get(xid);
   }
 
-  /** Each with the zxid up to which it was told everything. */
+  /** Yields each watch with the zxid up to which all its notifications have been delivered. */
   *watches(): Iterable<readonly [list: List, path: string, since: number]> {
     for (const list of LISTS)
       for (const [path, since] of this.lists[list]) yield [list, path, since];
   }
 
-  /** Of those that a request looks for, the ones that are set there. */
+  /** Returns the lists of the given watcher type that have a watch on the path. */
   listsAt(path: string, called: number): readonly List[] {
     return CALLED[called]!.filter((list) => this.lists[list].has(path));
   }
 
-  /** Whether anything that is set is told of it. */
+  /** Returns true if any registered watch matches the notification. */
   isTold(notice: Notice): boolean {
     return [...this.watches()].some(([list, path]) => concerns(list, path, notice));
   }
@@ -84,7 +88,7 @@ function listSetBy(ask: ZkRequest, code: number): List | undefined {
   return ask.op === 'exists' || ask.op === 'getData' ? 'data' : 'child';
 }
 
-/** Each line, with the watches as they stand before it. */
+/** Yields each line of the log together with the watch table as it was before that line. */
 export function* stepsOf({
   lines,
 }: ZooKeeperLog): Iterable<{ readonly line: Line; readonly table: WatchTable }> {

@@ -1,4 +1,7 @@
-/** Who looks for its watches finds those that it has, and no others. */
+/**
+ * Checks that checkWatches and removeWatches find exactly the watches that the client has
+ * registered.
+ */
 import type { Rule } from './rules.js';
 import { stepsOf } from './watch-table.js';
 

@@ -1,4 +1,6 @@
-/** No answer is of an older state than the client was shown before, on whatever connection. */
+/**
+ * Checks that no response has a lower zxid than one the client has already seen, on any connection.
+ */
 import type { Rule } from './rules.js';
 
 export const zxidsRise: Rule = ({ lines }) => {

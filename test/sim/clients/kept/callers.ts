@@ -1,6 +1,6 @@
 /**
- * One caller at each member, who tells it how his calls went. What that member says of them afterwards, by service, by instance and by
- * minute, is held against what he has told (T1).
+ * Runs one caller per member, which reports call statistics to that member. The member's totals by
+ * service, by instance and by minute are then compared with what was reported (T1).
  */
 
 import { CallTimes } from '../../../../src/lib/latency-histogram.js';
@@ -21,7 +21,7 @@ const DEAF: Sink = { deliver: () => {}, unsentBytes: () => 0 };
 export class Callers {
   readonly #cluster: SimCluster;
   readonly #random = new SeededRandom(1);
-  /** Only runs that have such servers have callers of theirs. */
+  /** Enabled only in runs that include servers with TTL registrations. */
   isOn = false;
 
   constructor(cluster: SimCluster) {
@@ -34,12 +34,13 @@ export class Callers {
       if (!this.isOn) return;
       const before = described(told);
       const instances = ['a', 'b'].map((id) => ({ id, times: this.#calls().row }));
-      // A member does not listen to one connection that often.
+      // Use a new connection for each report, because a member limits how often one connection may
+      // report.
       const attachment = service.attach({ ...CALLER, ordered: false }, DEAF);
       attachment.submit([{ type: 'calls', services: [{ service: SERVICE, instances }] }]);
       attachment.close('peerClosed');
       const page = service.calls({ service: SERVICE, minutes: CALLS_MINUTES }, CALLER);
-      // Nothing is kept of a service that this member has never heard of.
+      // A member keeps no statistics for a service that it does not know yet.
       if (told.count === 0 && page.services.length === 0) return;
       for (const { times } of instances) told.merge(times);
       this.#cluster.world.count('reports of calls');

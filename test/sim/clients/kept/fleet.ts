@@ -1,6 +1,7 @@
 /**
- * Servers that hold no call open: each says again and again, to whichever member, that it lives. Their sessions are written down as
- * all others are, so the same promises are held against them.
+ * Fleet of simulated servers with TTL registrations: each sends periodic heartbeats to a random
+ * member and keeps no stream open. Their sessions are recorded like all others, so the same
+ * guarantees are checked.
  */
 import type { Fleet, SimCluster } from '../../parts.js';
 import type { SimMember } from '../../sim-member.js';
@@ -10,7 +11,7 @@ import { Callers } from './callers.js';
 import { Polls } from './polls.js';
 import { KeptServer, SERVICE } from './server.js';
 
-/** Longer than the longest ttl. */
+/** Duration of the outage. It exceeds the longest TTL. */
 const OUTAGE_MS = 4_000;
 
 /**
@@ -19,7 +20,8 @@ const OUTAGE_MS = 4_000;
  */
 function drawOutage({ world }: SimCluster, random: SeededRandom): () => boolean {
   if (random.below(2) === 0) return () => false;
-  // The faults end meanwhile: each new leader starts all countdowns anew, so under faults nobody would expire.
+  // Fault injection ends during the outage. Each new leader restarts all expiry timers, so no
+  // session would expire under faults.
   const afterMs = 4_000 + random.below(1_500);
   let fromMs: number | undefined;
   return () => {

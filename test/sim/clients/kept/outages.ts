@@ -18,7 +18,10 @@ import { KeptServer, type MemberCall, OWN_CALLER, type ServerTerms } from './ser
 const TTL_MS = 2_000;
 /** The faults last 6 s, and a stable leader follows for as long. */
 const CALM_FROM_MS = 6_500;
-/** Until every instance has timed out, and the leader has evaluated that. */
+/**
+ * Duration of an outage: long enough for every instance to time out and for the leader to evaluate
+ * that.
+ */
 const OUTAGE_MS = TTL_MS + 1_100;
 /** Instances start, and so send heartbeats and return, up to this far apart. */
 const STAGGER_MS = 500;
@@ -66,7 +69,10 @@ class Service implements SimProgram {
   readonly name: string;
   readonly isGone = false;
   readonly #parts: Parts;
-  /** Its outage begins after the faults. Otherwise its suspects are to expire under a new leader. */
+  /**
+   * True if the service's outage begins after fault injection ends. Otherwise its suspects are
+   * meant to expire under a new leader.
+   */
   readonly #isCalm: boolean;
   readonly #servers: readonly KeptServer[];
 

@@ -1,6 +1,6 @@
 /**
- * Readers that ask each member again and again who is there, as those who poll over HTTP do. What they are shown is held against
- * what really was at that revision (K4).
+ * Simulated readers that poll each member for a service's instance list, like HTTP long-polling
+ * clients. Each result is compared with the ground truth at its revision (K4).
  */
 
 import { CatalogCache } from '../../../../src/api/cache/catalog-cache.js';
@@ -28,7 +28,7 @@ interface Shown extends Pick<ServiceState, 'revision' | 'clusterEpoch'> {
 export class Polls {
   readonly #cluster: SimCluster;
   readonly #shown: Shown[] = [];
-  /** Only runs that have such servers have such readers. */
+  /** Enabled only in runs that include servers with TTL registrations. */
   isOn = false;
 
   constructor(cluster: SimCluster) {

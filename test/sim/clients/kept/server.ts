@@ -1,4 +1,7 @@
-/** One of them: registers by `Catalog.RegisterTtl`, each time through a connection of its own, as a script would. */
+/**
+ * A simulated server with a TTL registration. It calls `Catalog.RegisterTtl` over a new connection
+ * each time, as a script would.
+ */
 import type { CallContext } from '../../../../src/api/fault-isolation.js';
 import { TtlRegistrations } from '../../../../src/api/ttl-registration.js';
 import { instancePath } from '../../../../src/codec/instance.js';
@@ -20,7 +23,7 @@ export const SERVICE = 'kept';
 const TIMEOUT_MS = 1_000;
 const { Catalog } = services;
 
-/** The caller of what a member does by itself. */
+/** Caller identity for calls that a member makes on its own behalf. */
 export const OWN_CALLER = {
   principal: { identities: ['ip:10.0.0.7'] },
   address: '10.0.0.7',
@@ -33,7 +36,7 @@ export interface ServerTerms {
   readonly service: string;
   readonly address: string;
   readonly ttlMs: number;
-  /** It never changes its port, and never leaves. */
+  /** If true, the server never changes its port and never deregisters. */
   readonly isSteady: boolean;
   isCutOff(): boolean;
   /** While it is cut off, a member renews its session and reports that its probes time out. */
@@ -51,10 +54,13 @@ export class KeptServer implements SimProgram {
   readonly #caller: Caller;
   readonly #recorder: ClientRecorder;
   readonly #sessions = new Map<number, SessionRecorder>();
-  /** Of the cluster that answered last. */
+  /** Cluster epoch of the most recent response. */
   #history: string | undefined;
   #port = 80;
-  /** It has asked to leave and heard of no end: that may still reach a member, and end what it has begun since. */
+  /**
+   * True while a deregistration is unconfirmed. The request may still reach a member and end a
+   * session that the server has opened since.
+   */
   #isLeaving = false;
   isGone = false;
 
@@ -92,7 +98,10 @@ export class KeptServer implements SimProgram {
     return [];
   }
 
-  /** What it says differs now and then, and now and then it goes for a while. */
+  /**
+   * Sends a heartbeat. Occasionally changes the port first, or deregisters until the next
+   * heartbeat.
+   */
   async #act(): Promise<void> {
     const chance = this.#terms.isSteady ? undefined : this.#random.below(20);
     if (chance === 0) this.#port++;
@@ -155,9 +164,12 @@ export class KeptServer implements SimProgram {
     this.#isLeaving = false;
   }
 
-  /** Whose session that is, the members know; nothing when it is over by now. */
+  /**
+   * Records an acknowledged heartbeat. Looks up the owning session in the members' state, and does
+   * nothing if it has already ended.
+   */
   #heard(incarnation: number, sentMs: number, history: string | undefined): void {
-    // Another cluster counts its sessions from the beginning.
+    // Session IDs start over in a new cluster epoch.
     if (history !== this.#history) this.#sessions.clear();
     this.#history = history;
     const path = instancePath(this.#terms.service, this.name);

@@ -1,6 +1,6 @@
 /**
- * Everything between the machines of clients and those of members: who listens where, the ways in both
- * directions, and the connections that are open, for faults to act on. One for each simulated cluster.
+ * The simulated network between clients and members: the listeners, the routes in both directions,
+ * and the open connections that faults act on. There is one per simulated cluster.
  */
 import type { SimCluster } from '../../parts.js';
 import type { SimProcess } from '../../process.js';
@@ -20,20 +20,20 @@ export interface Path {
 }
 
 interface Host {
-  /** Another one, once the cluster is replaced. */
+  /** The member on this host. It changes when the cluster is replaced. */
   member: SimMember;
   life: Life | undefined;
   grpc: GrpcDoor | undefined;
-  /** Opened when the first client knocks: most runs have none. */
+  /** Created when the first ZooKeeper client connects, since most runs have none. */
   zookeeper: ZooKeeperDoor | undefined;
-  /** Its machine has no power. */
+  /** True while the host is powered off. */
   isDark: boolean;
 }
 
 export interface Caller {
   readonly name: string;
   readonly process: SimProcess;
-  /** HOST:PORT as members see it. */
+  /** The client's HOST:PORT, as members see it. */
   readonly peer: string;
 }
 
@@ -48,12 +48,12 @@ export class ClientNet {
   readonly #random: SeededRandom;
   readonly #keepalive: Keepalive;
   readonly #hosts = new Map<string, Host>();
-  /** By client and endpoint. */
+  /** Network paths, keyed by client name and endpoint. */
   readonly #paths = new Map<string, Path>();
   #links: Link<MemberSide>[] = [];
-  /** Faults are due: machines of clients may stand still too. */
+  /** True while fault injection is active, during which client machines may also be paused. */
   isDisturbed = false;
-  /** Until then one of them may stand still, though nothing else is wrong any more. */
+  /** Time until which a client may remain paused, even after all other faults have ended. */
   stillUntilMs = 0;
 
   constructor(cluster: SimCluster) {
@@ -72,17 +72,17 @@ export class ClientNet {
     return [...this.#hosts.keys()];
   }
 
-  /** Of the cluster that stands there now. */
+  /** Cluster epoch of the current cluster. */
   get history(): string {
     return this.cluster.history;
   }
 
-  /** Those of clients that exist. */
+  /** Network paths of all live clients. */
   get paths(): readonly Path[] {
     return [...this.#paths.values()];
   }
 
-  /** Of the same client, to every member. */
+  /** Returns the paths to all members from the client that `path` belongs to. */
   pathsBeside(path: Path): readonly Path[] {
     const key = [...this.#paths].find(([, each]) => each === path)?.[0].split('>')[0];
     return [...this.#paths].filter(([each]) => each.startsWith(`${key}>`)).map(([, each]) => each);
@@ -93,7 +93,7 @@ export class ClientNet {
     return this.#links;
   }
 
-  /** Of each member that is up, its doors. */
+  /** The protocol listeners of each running member. */
   get doors(): readonly (readonly Pick<GrpcDoor, 'moveAll'>[])[] {
     const up = [...this.#hosts.values()].filter(({ grpc }) => grpc !== undefined);
     return up.map(({ grpc, zookeeper }) => [
@@ -106,12 +106,12 @@ export class ClientNet {
     return this.#dial(caller, endpoint, { end, doorOf: ({ grpc }) => grpc });
   }
 
-  /** The port for ZooKeeper's clients, at the same machine. */
+  /** Connects to the ZooKeeper port on the endpoint's host. */
   dialZooKeeper(caller: Caller, endpoint: string, end: ClientEnd): Link<SocketEnd> {
     return this.#dial(caller, endpoint, { end, doorOf: (host) => this.#zookeeperOf(host) });
   }
 
-  /** A client is gone, and with it what leads to it. */
+  /** Removes the network paths of a client that has exited. */
   forget({ name }: Caller): void {
     for (const endpoint of this.endpoints) this.#paths.delete(`${name}>${endpoint}`);
   }
@@ -136,7 +136,8 @@ export class ClientNet {
     const empty = { life: undefined, grpc: undefined, zookeeper: undefined };
     const endpoint = `${member.name}:1`;
     const host: Host = this.#hosts.get(endpoint) ?? { member, ...empty, isDark: false };
-    // A newcomer of the same name has no doors yet: those that stand there are not its own.
+    // A joining member with the same name has no listeners yet. The existing ones belong to its
+    // predecessor.
     if (host.life === undefined) host.member = member;
     this.#hosts.set(endpoint, host);
     member.onDoors((life) => {
@@ -184,7 +185,10 @@ export class ClientNet {
 
 const nets = new WeakMap<SimCluster, ClientNet>();
 
-/** The one of the cluster; made before its members start. */
+/**
+ * Returns the cluster's client network, creating it on first use. It must be created before the
+ * members start.
+ */
 export function clientNetOf(cluster: SimCluster): ClientNet {
   const net = nets.get(cluster) ?? new ClientNet(cluster);
   nets.set(cluster, net);

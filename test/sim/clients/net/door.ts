@@ -1,6 +1,7 @@
 /**
- * Where clients come in, in one life of a member: everything that arrives goes through the member's process, so
- * it stands still and dies with that. What is behind it is a door of the member, with virtual time as its ports.
+ * Base class of the simulated client listeners, one per boot of a member. All input goes through
+ * the member's process, so the listener pauses and dies with it. Behind it runs the real protocol
+ * adapter, on virtual time.
  */
 
 import type { Logger } from '../../../../src/lib/environment.js';
@@ -33,7 +34,10 @@ export const METRICS = {
   dnsQuery() {},
 };
 
-/** What production contains in one call ends a simulation: it is a bug all the same. */
+/**
+ * Logger that throws on errors. Production isolates such a fault to one call, but it is still a
+ * bug, so it fails the simulation.
+ */
 export const FAULTS: Logger = {
   debug: () => {},
   info: () => {},
@@ -71,7 +75,7 @@ export abstract class MemberDoor<E extends MemberSide> {
     this.#links.clear();
   }
 
-  /** Its clients are sent elsewhere, as when the member leaves. */
+  /** Redirects all clients to other members, as when the member shuts down. */
   abstract moveAll(): void;
 
   protected abstract open(link: Link<E>): E;

@@ -1,7 +1,7 @@
 /**
- * One connection between a client's process and one life of a member: what either side sends, and the ways in
- * which it ends. A side that dies with its process ends it for the other; one that loses its power says
- * nothing, and the other finds out by keepalive, or never.
+ * A simulated connection between a client process and one boot of a member: carries data in both
+ * directions and models how connections end. If a process dies, the peer sees the connection close.
+ * If a machine loses power, the peer finds out only by keepalive, or never.
  */
 import type { SimProcess } from '../../process.js';
 import type { World } from '../../world.js';
@@ -9,10 +9,10 @@ import type { MemberDoor, MemberSide } from './door.js';
 import { Pipe } from './pipe.js';
 import type { Way } from './way.js';
 
-/** A small packet: settings, a ping, an end. */
+/** Size of a control packet such as settings, ping or close. */
 const SMALL_BYTES = 64;
 
-/** After which TCP asks again for a connection. */
+/** Delay after which TCP retries an unanswered connection attempt. */
 const KNOCK_MS = 1_000;
 
 /** How a connection ended, as its member's side sees it. */
@@ -20,9 +20,9 @@ export type LinkEnd = 'peer' | 'silence' | 'own';
 
 export interface ClientEnd {
   connected(): void;
-  /** Once. */
+  /** Called once, when the client learns that the connection is closed. */
   lost(): void;
-  /** Something between the machines cuts it: its process does not know yet. */
+  /** Called when the network cuts the connection, before the client process knows about it. */
   cut(): void;
 }
 
@@ -32,7 +32,10 @@ export interface LinkTerms<E extends MemberSide> {
   readonly peer: string;
   readonly out: Way;
   readonly back: Way;
-  /** Who stands there now: undefined when nobody listens, `dark` when nothing is there at all. */
+  /**
+   * Returns the current listener, `refused` if nothing listens on the port, or `dark` if the host
+   * is powered off.
+   */
   readonly listener: () => MemberDoor<E> | 'refused' | 'dark';
   readonly end: ClientEnd;
 }
@@ -75,19 +78,22 @@ export class Link<E extends MemberSide> {
     return () => isAnswered;
   }
 
-  /** Waiting at the client. */
+  /** Number of packets queued at the client. */
   get unsent(): number {
     return this.#up.waiting;
   }
 
-  /** In good order or with its process: the member hears of it, if the way is open. */
+  /**
+   * Closes the client's side, gracefully or because its process exited. The member is notified
+   * unless the route is blocked.
+   */
   closeByClient(): void {
     if (this.#isClientOver) return;
     this.#up.send(SMALL_BYTES, () => this.#endMember('peer'));
     this.#isClientOver = true;
   }
 
-  /** The client's machine is gone: nobody hears of it. */
+  /** Simulates the loss of the client's machine. The member is not notified. */
   vanish(): void {
     this.#isClientOver = true;
   }
@@ -102,13 +108,16 @@ export class Link<E extends MemberSide> {
     this.#down.send(SMALL_BYTES + bytes, arrive, taken);
   }
 
-  /** The member's own doing: `silence` when nobody answered. */
+  /** Closes the member's side. The cause is `silence` if a keepalive ping timed out. */
   closeByMember(how: 'silence' | 'own'): void {
     this.#down.send(SMALL_BYTES, () => this.#endClient());
     this.#endMember(how);
   }
 
-  /** Asks the client for a sign of life; what it gives says whether one came. */
+  /**
+   * Sends a keepalive ping to the client. The returned function reports whether it was
+   * acknowledged.
+   */
   pingClient(): () => boolean {
     let isAnswered = false;
     const answered = () => {
@@ -118,16 +127,22 @@ export class Link<E extends MemberSide> {
     return () => isAnswered;
   }
 
-  /** Its process has ended, and what runs the machine says so; or it has lost its power. */
+  /**
+   * Handles the member's death. If its process was killed, the OS closes the connection; after a
+   * power loss, the client is not notified.
+   */
   memberDied(how: 'kill' | 'power'): void {
     if (how === 'kill') this.#down.send(SMALL_BYTES, () => this.#endClient());
     this.#isMemberOver = true;
     this.#member = undefined;
   }
 
-  // ---- In between ----
+  // ---- The network between them ----
 
-  /** Something on the way resets it: both sides are told, and what was under way is lost. */
+  /**
+   * Simulates a connection reset by the network: both sides are notified, and data in flight is
+   * lost.
+   */
   reset(): void {
     const { world, process, out, back } = this.#terms;
     this.#terms.end.cut();
@@ -143,7 +158,10 @@ export class Link<E extends MemberSide> {
     return this.#isClientOver || this.#isMemberOver;
   }
 
-  /** The first parcel finds whoever listens; later ones find who was there then. */
+  /**
+   * Delivers a packet to the member. The first packet selects the current listener, and later
+   * packets go to that same listener.
+   */
   #reachMember(task: () => void): void {
     const door = this.#door ?? this.#knock();
     if (door === undefined) return;
@@ -154,7 +172,7 @@ export class Link<E extends MemberSide> {
   #knock(): MemberDoor<E> | undefined {
     const door = this.#terms.listener();
     if (door === 'dark') {
-      // Asked again and again, as TCP does, until somebody answers.
+      // Retry until the host responds, as TCP does.
       this.#terms.world.schedule(KNOCK_MS, () => {
         if (!this.#isClientOver) this.#up.send(SMALL_BYTES, () => undefined);
       });
@@ -174,7 +192,7 @@ export class Link<E extends MemberSide> {
     this.toClient(0, () => this.#terms.end.connected());
   }
 
-  /** Nobody is there who knows of it; a machine without power does not even say so. */
+  /** Refuses a packet that no listener accepts. A powered-off host sends no reset. */
   #refuse(): void {
     const { world, process, back, listener } = this.#terms;
     if (listener() === 'dark') return;

@@ -1,6 +1,6 @@
 /**
- * Disturbs what lies between clients and members: ways that take nothing in one or both directions, that are
- * slow or narrow, connections that are reset, and members that send their clients elsewhere.
+ * Nemesis for the client network. Injects routes blocked in one or both directions, high latency,
+ * low bandwidth, connection resets, and members that redirect their clients.
  */
 import type { Nemesis, SimCluster } from '../../parts.js';
 import type { SeededRandom } from '../../world.js';
@@ -42,7 +42,7 @@ export function createClientFaults(cluster: SimCluster, random: SeededRandom): N
   };
 }
 
-/** One client loses one member, or all of them. */
+/** Partitions one client from one member, or from all members. */
 function block(
   random: SeededRandom,
   net: ClientNet,

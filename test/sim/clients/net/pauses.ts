@@ -1,4 +1,7 @@
-/** Machines of clients that stand still now and then, for longer than their sessions live, while faults are due. */
+/**
+ * Pauses client machines periodically during fault injection, sometimes for longer than their
+ * session timeout.
+ */
 import type { SimCluster } from '../../parts.js';
 import type { SeededRandom } from '../../world.js';
 import { clientNetOf } from './client-net.js';
@@ -9,10 +12,13 @@ export interface Pauses {
 }
 
 const STANDS_STILL_MS_MAX = 3_500;
-/** Longer than any call waits: what is judged by its deadline stands still once at most. */
+/**
+ * Minimum time between two pauses. It exceeds every call timeout, so a call whose deadline is
+ * checked is paused at most once.
+ */
 const RUNS_MS_MIN = 1_500;
 
-/** A quarter of the machines. */
+/** Returns a random pause schedule for a quarter of the machines, and undefined for the rest. */
 export function drawPauses(random: SeededRandom): Pauses | undefined {
   if (random.below(4) > 0) return undefined;
   return { everyMs: 1_500 + random.below(3_000), forMsMax: STANDS_STILL_MS_MAX };

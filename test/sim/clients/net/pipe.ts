@@ -1,11 +1,15 @@
 /**
- * One direction of a connection: parcels go over a way in order, as fast as it and their receiver take them.
- * A window of bytes may be under way or unread; the rest waits with the sender, who is told when it has gone.
+ * One direction of a simulated connection, with flow control. Packets travel in order, limited by
+ * the route's bandwidth and by the receiver. At most one window of bytes is in flight or unread;
+ * the rest queues at the sender, which is notified when a packet is sent.
  */
 import type { World } from '../../world.js';
 import type { Way } from './way.js';
 
-/** What HTTP/2 and the kernels between them hold of a reader that does not read. */
+/**
+ * Flow-control window: the bytes that HTTP/2 and both kernels buffer for a receiver that does not
+ * read.
+ */
 const WINDOW_BYTES = 256 * 1024;
 
 interface Parcel {
@@ -17,15 +21,18 @@ interface Parcel {
 export interface PipeTerms {
   readonly world: World;
   readonly way: Way;
-  /** Something arrives at the machine: runs it in the process there, or never. */
+  /**
+   * Called when a packet arrives. Runs the task in the receiving process, or drops it if that
+   * process is gone.
+   */
   readonly deliver: (task: () => void) => void;
 }
 
 export class Pipe {
   readonly #terms: PipeTerms;
-  /** Not yet on its way. */
+  /** Packets that have not been sent yet. */
   #queue: Parcel[] = [];
-  /** Arrived where the way was blocked. */
+  /** Packets that were in flight when the route was blocked. */
   #held: Parcel[] = [];
   #unread = 0;
   #freeAtMs = 0;
@@ -37,7 +44,7 @@ export class Pipe {
     this.#terms = terms;
   }
 
-  /** Waiting at the sender. */
+  /** Number of packets queued at the sender. */
   get waiting(): number {
     return this.#queue.length;
   }
@@ -48,7 +55,7 @@ export class Pipe {
     if (!this.#isPumpDue) this.#pump();
   }
 
-  /** Nothing comes out of it any more. */
+  /** Cuts the pipe: drops all packets, and delivers nothing from now on. */
   cut(): void {
     this.#isCut = true;
     this.#queue = [];

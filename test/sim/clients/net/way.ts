@@ -1,10 +1,11 @@
 /**
- * The path from one machine to another, one direction of it: what is on it is delayed, and comes in order on
- * each connection, as over TCP. While it is blocked nothing comes; what was sent is sent again afterwards.
+ * One direction of the network route between two machines. Packets are delayed and arrive in order
+ * per connection, as over TCP. While the route is blocked nothing arrives; packets are
+ * retransmitted once it opens.
  */
 import type { SeededRandom, World } from '../../world.js';
 
-/** What TCP waits before it sends again, once the path is there. */
+/** Maximum delay before TCP retransmits after the route is restored. */
 const RESEND_MS_MAX = 200;
 
 export class Way {
@@ -12,7 +13,7 @@ export class Way {
   readonly #random: SeededRandom;
   readonly #waiting = new Set<() => void>();
   #isBlocked = false;
-  /** Longest; the shortest is a tenth of a millisecond. */
+  /** Maximum latency. The minimum is 0.1 ms. */
   delayMsMax = 1;
   bytesPerMs = Number.POSITIVE_INFINITY;
 
@@ -41,7 +42,7 @@ export class Way {
     this.#waiting.clear();
   }
 
-  /** Called once, some time after it was opened. */
+  /** Calls `wake` once, a random retransmission delay after the route is opened. */
   whenOpen(wake: () => void): void {
     this.#waiting.add(wake);
   }

@@ -1,6 +1,7 @@
 /**
- * What a simulated client asks for: nodes that stay and nodes that die with it, a few nodes that everyone fights over,
- * its own node, its place on the roll, and now and then what operators do.
+ * Generates the random writes of a simulated client: persistent and ephemeral nodes, a few
+ * contended shared nodes, the client's own node, its service registration, and occasional operator
+ * commands.
  */
 import { encodeInstance } from '../../../../src/codec/instance.js';
 import { encodeSettings } from '../../../../src/codec/settings.js';
@@ -16,18 +17,18 @@ import type { Outcome } from '../../../../src/model/outcome.js';
 import { spec } from '../../../support/instance.js';
 import type { SeededRandom } from '../../world.js';
 
-/** A place on the roll, and the revision that gave it. */
+/** An instance ID that the client has registered, and the revision of that registration. */
 export interface Claim {
   readonly id: string;
   readonly incarnation: Revision;
 }
 
-/** What it may build upon. */
+/** The client's current knowledge, on which generated commands can depend. */
 export interface Known {
   readonly claim: Claim | undefined;
-  /** Of nodes that it has read or written: their versions. */
+  /** Last known versions of the nodes that the client has read or written. */
   readonly versions: ReadonlyMap<string, number>;
-  /** Sessions of others. */
+  /** Session IDs of the other clients. */
   readonly others: readonly number[];
 }
 
@@ -36,16 +37,16 @@ export const EPH = '/eph';
 export const OWN = '/own';
 export const SERVICES = '/services';
 export const WEB = '/services/web';
-/** Everyone changes what is below. */
+/** Parents of the nodes that all clients write concurrently. */
 export const SHARED = ['/a', '/b'];
 
 const IDS = ['a', 'b', 'c'];
 const NAMES = ['k0', 'k1', 'k2', 'k3', 'k4'];
 const SERVICE = 'web';
 const BY = { actor: 'sim', reason: 'chance' };
-/** In whose names transactions are made, by the last letter of what they write. */
+/** Actors of transactions, selected by the last character of the written marker. */
 const PEOPLE = [undefined, { actor: 'ann', reason: 'chance' }, { actor: 'bob', reason: '' }];
-/** All but writing; all but deleting below; all. */
+/** ACL permission masks: everything except write, everything except delete, and everything. */
 const PERMISSIONS = [29, 23, 31];
 const NODE = {
   kind: 'create',
@@ -66,7 +67,7 @@ export class Changes {
     this.#random = random;
   }
 
-  /** First of all: the node that only this client writes. */
+  /** Returns the client's first command, which creates the node that only this client writes. */
   own(mark: string): CommandBody {
     return { ...NODE, path: this.#own, data: bytes(mark) };
   }
@@ -82,7 +83,7 @@ export class Changes {
     return this.#transact(mark, known);
   }
 
-  /** What needs no session. */
+  /** Returns a random command that needs no session. */
   outside(mark: string, known: Known): CommandBody {
     return this.#random.below(3) === 0 ? this.#transact(mark, known) : this.#shared(mark, known);
   }
@@ -107,7 +108,10 @@ export class Changes {
     return this.#create(path, mark);
   }
 
-  /** Containers get children, or are left empty; those of a short life go by themselves. */
+  /**
+   * Returns a random create. Containers may get children or stay empty; TTL nodes expire on their
+   * own.
+   */
   #create(path: string, mark: string): Create {
     const plain = { ...NODE, path, data: bytes(mark) };
     const chance = this.#random.below(10);
@@ -194,7 +198,7 @@ export class Changes {
     return { kind: 'setQuota', path: this.#random.pick(SHARED), limits, ...BY };
   }
 
-  /** Reading and changing the list itself stay open to all. */
+  /** Returns a random ACL change. The read and admin permissions always stay open to everyone. */
   #acl(): CommandBody {
     const permissions = this.#random.pick(PERMISSIONS);
     const acl = [{ scheme: 'world', id: 'anyone', permissions }];
@@ -202,7 +206,7 @@ export class Changes {
   }
 }
 
-/** What it believes to hold after an answer. */
+/** Returns the registration that the client believes it holds after this outcome. */
 export function claimAfter(
   claim: Claim | undefined,
   body: CommandBody,

@@ -1,7 +1,8 @@
 /**
- * A client in virtual time, over the service interface that doors use. It opens a session, changes, reads, touches and
- * watches, moves to another member when one falls silent, and writes down what it was promised. It keeps the rules of
- * the protocol itself, but for messages that arrive late or twice.
+ * A simulated client in virtual time that calls the member's service interface directly, as
+ * protocol adapters do. It opens a session, writes, reads, touches and watches, fails over when a
+ * member stops responding, and records what it observes. It follows the protocol, except that it
+ * sends some messages late or twice.
  */
 
 import type { ErrorCode } from '../../../../src/model/errors.js';
@@ -21,29 +22,35 @@ import { Writes, type Written } from './writes.js';
 export interface RawClientOptions {
   readonly name: string;
   readonly cluster: SimCluster;
-  /** Its own. */
+  /** Random stream that only this client uses. */
   readonly random: SeededRandom;
   readonly timeoutMs: number;
   readonly graceMs: number;
-  /** It touches no more than it must, and seldom does anything else. */
+  /** If true, the client sends only the necessary touches and rarely does anything else. */
   readonly isQuiet: boolean;
-  /** It does not always read what it is sent. */
+  /** If true, the client sometimes stops reading, which causes backpressure. */
   readonly isSlow: boolean;
-  /** Where its instance says it listens: a server that starts again has the same one. */
+  /** Port of the client's instance. A restarted server reuses its port. */
   readonly port: number;
-  /** Of the other clients. */
+  /** Returns the session IDs of the other clients. */
   readonly others: () => readonly number[];
 }
 
 const SILENCE_MS = 700;
 const OPEN_MAX = 20;
-/** One of so many looks with something to do, and until its connection is closed. */
+/**
+ * One in this many busy ticks reads from another member, over a connection that stays open for
+ * `SIDE_READ_MS`.
+ */
 const GLANCES = 20;
 const GLANCE_MS = 2_500;
-/** One of so many, and what a touch and its report may take besides two ticks. */
+/**
+ * One in this many busy ticks starts a sleep. `TOUCH_TRANSIT_MS` is the time that a touch and its
+ * report to the leader may take beyond two session ticks.
+ */
 const SLEEPS = 100;
 const ON_THE_WAY_MS = 60;
-/** Of 400 looks with something to do; each is 20 to 50 ms after the last. */
+/** Probabilities per 400 busy ticks. Ticks are 20 to 50 ms apart. */
 const CHANCES = { leave: 1, watch: 8, late: 4, twice: 10 };
 
 export class RawClient implements SimProgram {
@@ -60,14 +67,17 @@ export class RawClient implements SimProgram {
   readonly #touchSent = new Map<number, number>();
   #session: SessionId | undefined;
   #record: SessionRecorder | undefined;
-  /** Closed while no answer had told of a session: the open that was sent there may still be applied. */
+  /**
+   * Times at which the client closed a connection before learning its session ID. The open request
+   * sent on it may still be applied.
+   */
   readonly #closedBeforeMs: number[] = [];
   #link: Link | undefined;
-  /** The connection before this one, which the member may not know to be left. */
+  /** The previous connection, which the member may not know to be abandoned. */
   #old: Link | undefined;
   #isAttached = false;
   #attachSentMs = 0;
-  /** With which it is attached; of the last connection otherwise. */
+  /** Attach epoch of the current connection, or of the last one while detached. */
   #epoch = 0;
   #claim: Claim | undefined;
   #seen = 0;
@@ -82,7 +92,7 @@ export class RawClient implements SimProgram {
     const { name, random, cluster, port } = options;
     this.name = name;
     this.options = options;
-    // It knows one cluster, and ends with it.
+    // This client only knows one cluster epoch, and dies when the cluster is replaced.
     const { history } = cluster;
     this.#recorder = cluster.recorder.client(name, () => history);
     this.#changes = new Changes(name, port, random);
@@ -168,7 +178,10 @@ export class RawClient implements SimProgram {
     else this.#work(link);
   }
 
-  /** After a touch, silent for as long as its session may be: it asks again about when that is ended. */
+  /**
+   * Occasionally sends a touch and then sleeps for the session timeout, so that the next request
+   * races with the session's expiry.
+   */
   #sleep(link: Link): void {
     const { timeoutMs, cluster } = this.options;
     if (this.#habits.below(SLEEPS) > 0) return;
@@ -203,7 +216,10 @@ export class RawClient implements SimProgram {
     this.#sleep(link);
   }
 
-  /** Looks at another member for a moment, as a program does that has several connections. */
+  /**
+   * Occasionally reads from another member over a short-lived connection, like a program with
+   * several connections.
+   */
   #glance(): void {
     const { cluster } = this.options;
     const random = this.#habits;
@@ -235,7 +251,7 @@ export class RawClient implements SimProgram {
     this.#link = link;
     this.#watches.detach();
     this.#askForSession(link);
-    // The answer is lost, and the session may be there.
+    // Simulate a lost response: the session may have been opened without the client knowing.
     if (this.#session === undefined && random.below(4) === 0)
       cluster.world.schedule(random.below(60), () => {
         if (this.#link === link && !this.#isAttached) this.#leave();
@@ -278,7 +294,7 @@ export class RawClient implements SimProgram {
     else link.ask(...this.#writes.open.map((written) => this.#writes.asked(written, link)));
   }
 
-  /** Closes the connection, or just vanishes, as a dead machine does. */
+  /** Closes the connection, or abandons it without closing, as a crashed machine does. */
   #leave(): void {
     const link = this.#link;
     const wasAttached = this.#isAttached;
@@ -307,7 +323,7 @@ export class RawClient implements SimProgram {
     if (this.#nowMs() - this.#touchedAtMs >= everyMs / 3) this.#touch(link);
   }
 
-  /** A few changes and reads at once, each of which must find its place. */
+  /** Pipelines a few writes and reads, all of which must be executed in order. */
   #pipeline(link: Link): void {
     const { random } = this.options;
     for (let left = 1 + random.below(4); left > 0; left--) {
@@ -339,12 +355,15 @@ export class RawClient implements SimProgram {
     const timeoutMs = this.options.random.pick([1_000, 3_000, 10_000]);
     const written = this.#writes.begin(body, this.#session!, timeoutMs);
     const asked = this.#writes.asked(written, link);
-    // The same frame may come twice, which must be one change.
+    // The same frame may arrive twice, and must be applied only once.
     if (this.#chance(CHANCES.twice)) link.ask(asked, asked);
     else link.ask(asked);
   }
 
-  /** On the connection before this one, which speaks for the session no longer (contract S11). */
+  /**
+   * Sends a write on the previous connection, which is no longer attached to the session (contract
+   * S11).
+   */
   #askLate(): void {
     this.#old?.askLate(this.#writes.late(this.#changes.own('late')));
   }

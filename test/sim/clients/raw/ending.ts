@@ -1,4 +1,7 @@
-/** What a client must find in the end, after healing: its session, and all that its watches were to tell it. */
+/**
+ * Checks a client's state at the end of a run, after healing: its session must exist, and its
+ * watches must have delivered every change.
+ */
 import type { SessionId } from '../../../../src/model/ids.js';
 import type { SimCluster } from '../../parts.js';
 import type { RawWatch } from './watch.js';

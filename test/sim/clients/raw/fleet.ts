@@ -1,4 +1,6 @@
-/** Clients over the service interface as a fleet of the simulator. */
+/**
+ * Creates the simulator's fleet of raw clients, which call the member's service interface directly.
+ */
 import type { Fleet, SimCluster } from '../../parts.js';
 import type { SeededRandom } from '../../world.js';
 import { EPH, LOG, OWN, SERVICES, SHARED, WEB } from './changes.js';
@@ -33,7 +35,9 @@ export function createRawFleet(cluster: SimCluster): Fleet {
   };
 }
 
-/** Often that of one who is gone: a server that starts again. */
+/**
+ * Picks an instance port. Often reuses the port of an exited client, to simulate a server restart.
+ */
 function drawPort(clients: readonly RawClient[], random: SeededRandom): number {
   const gone = clients.filter(({ isGone }) => isGone);
   const isRestart = gone.length > 0 && random.below(2) === 0;

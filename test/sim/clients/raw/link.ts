@@ -1,6 +1,7 @@
 /**
- * One connection of a client to one member, over the service interface that doors use. What was asked on it is answered
- * once: by the member, or with `undefined` when the client turns away from it. It may be slow to read.
+ * One connection from a raw client to a member, over the service interface that protocol adapters
+ * use. Each request's callback runs exactly once: with the member's reply, or with `undefined` when
+ * the client abandons the connection. The connection can simulate a slow reader.
  */
 import type { Delivery, Request } from '../../../../src/server/service.js';
 import type { Connection, SimMember } from '../../sim-member.js';
@@ -16,15 +17,15 @@ export interface LinkOptions {
   readonly world: World;
   readonly random: SeededRandom;
   readonly member: SimMember;
-  /** Everything that answers no question. */
+  /** Receives every delivery that is not a reply to a request. */
   readonly tell: (delivery: Delivery) => void;
-  /** An answer to what was asked after the client turned away. */
+  /** Receives replies to requests that were sent after the client abandoned the connection. */
   readonly late: (reply: Reply) => void;
 }
 
-/** Until a member notices that a client vanished. */
+/** Time until a member notices that a client has vanished. */
 const VANISHED_MS = 2_000;
-/** Ids of what is asked after the client turned away. */
+/** Base of the IDs of requests sent after the client abandoned the connection. */
 const LATE_IDS = 1_000_000;
 
 export class Link {
@@ -55,7 +56,7 @@ export class Link {
     return this.#isLeft;
   }
 
-  /** All at once, as in one frame; of each what is to happen with its answer. */
+  /** Sends several requests in one frame, each with a callback for its reply. */
   ask(...asked: readonly (readonly [question: Question, waiting: Waiting])[]): void {
     const requests = asked.map(([question, waiting]) => {
       const id = ++this.#lastId;
@@ -65,7 +66,10 @@ export class Link {
     this.submit(...requests);
   }
 
-  /** As a message that was long on its way: the client has turned away since. */
+  /**
+   * Sends a request as if it had been delayed in the network until after the client abandoned the
+   * connection.
+   */
   askLate(question: Question): void {
     this.submit({ ...question, id: LATE_IDS + ++this.#lastId } as Request);
   }
@@ -78,7 +82,7 @@ export class Link {
     this.#connection.use((attachment) => attachment.acknowledge(seq));
   }
 
-  /** Reads nothing for a while: the connection fills up. */
+  /** Stops reading for a random time, so that the member's send buffer fills up. */
   stall(): void {
     const { world, random } = this.#options;
     this.#unsentBytes = Number.POSITIVE_INFINITY;
@@ -89,13 +93,16 @@ export class Link {
     });
   }
 
-  /** The client's side ends it, and the member sees that. */
+  /** Closes the connection from the client's side, which the member sees immediately. */
   close(): void {
     this.#leave();
     this.#connection.use((attachment) => attachment.close('peerClosed'));
   }
 
-  /** As when the client's machine is gone, or the way to it: the member closes it some time. */
+  /**
+   * Simulates the loss of the client's machine or route. The member closes the connection after a
+   * delay.
+   */
   vanish(): void {
     this.#leave();
     const { world } = this.#options;

@@ -1,4 +1,7 @@
-/** What one client reads, of its own and of what all share, and what it learns from that for its next changes. */
+/**
+ * Generates and records the reads of one raw client, of its own node and of shared nodes, and
+ * remembers the versions for its next writes.
+ */
 
 import type { ErrorCode } from '../../../../src/model/errors.js';
 import { asRevision } from '../../../../src/model/ids.js';
@@ -18,7 +21,7 @@ export interface ReadsHost {
   count(what: string): void;
   problem(text: string): void;
   session(): number;
-  /** The newest revision that the client was shown. */
+  /** Returns the highest revision that the client has seen. */
   seen(): number;
   shown(revision: number): void;
 }
@@ -59,7 +62,10 @@ export class Reads {
     return [question, (reply) => this.#replied(open, reply)];
   }
 
-  /** On a connection of its own, at a member that may be far behind: it must not answer before it is not (contract C4). */
+  /**
+   * Returns a session read for a separate connection to a member that may lag far behind. The
+   * member must not respond until it has caught up (contract C4).
+   */
   glance(): readonly [Question, Waiting] {
     const { name, count, problem, seen } = this.#host;
     const minRevision = asRevision(seen());
@@ -73,7 +79,7 @@ export class Reads {
     return [{ ...base, minRevision }, waiting];
   }
 
-  /** Whoever waits has waited for long enough. */
+  /** Fails the pending reads whose deadline has passed. */
   tick(): void {
     const nowMs = this.#host.nowMs();
     for (const open of this.#open) if (nowMs >= open.deadlineMs) this.#fail(open, 'TIMEOUT');

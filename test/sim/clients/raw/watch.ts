@@ -1,6 +1,7 @@
 /**
- * One watch of a client over all its connections: it believes every delivery, writes it down as its application would
- * be shown it, and asks each new member for what it has not seen. It judges nothing.
+ * One watch of a raw simulated client, across all its connections. It records every delivery as the
+ * application would receive it, and resumes on each new member from the last revision that it has
+ * seen. It performs no checks itself.
  */
 
 import type { EventBatch } from '../../../../src/model/event.js';
@@ -25,21 +26,27 @@ interface Scan {
 }
 
 export class RawWatch {
-  /** Names it on every connection. */
+  /** Identifies the watch on every connection. */
   readonly id: number;
   readonly place: WatchPlace;
-  /** Everything up to here was shown. */
+  /** The revision up to which all events have been delivered. */
   revision: number;
   isEnded = false;
-  /** What stands there as far as it was told; meaningless unless it began with a snapshot. */
+  /**
+   * The watched nodes, as built from the deliveries. It is valid only if the watch started with a
+   * snapshot.
+   */
   nodes = new Map<string, TreeNode>();
   readonly #record: WatchRecorder;
-  /** Of a watch that began now: what its client had seen by then is no news, wherever the member stands. */
+  /**
+   * For a watch that starts at `now`: the revision that its client had already seen. Events up to
+   * it are suppressed, even if the member lags.
+   */
   #quietTo = 0;
   #needsSnapshot: boolean;
   hasShown = false;
   #hasBegun = false;
-  /** On this connection. */
+  /** Whether the member has confirmed the watch on the current connection. */
   #isStarted = false;
   #scan: Scan | undefined;
 
@@ -52,7 +59,10 @@ export class RawWatch {
     this.revision = typeof start === 'number' ? start : 0;
   }
 
-  /** What to ask of a member, for the first time or again; `seen`: what its client has seen of anything. */
+  /**
+   * Builds the request that starts or resumes the watch on a member. `seenRevision` is the newest
+   * revision that the client has observed.
+   */
   question(seen: number): Question {
     const { path, scope, start } = this.place;
     const base = { type: 'watch', timeoutMs: 5_000, watch: this.id, path, scope } as const;
@@ -63,18 +73,23 @@ export class RawWatch {
     return { ...base, start: 'now' };
   }
 
-  /** What a new connection says goes for it only once it was begun there. */
+  /**
+   * Ignores bookmarks and stale notices from a new connection until the watch has started on it.
+   */
   detach(): void {
     this.#isStarted = false;
   }
 
-  /** The connection is left: what the next one says is of no watch until it has begun there. */
+  /**
+   * Called when the client leaves a connection. Discards a partial snapshot, and waits for the
+   * watch to start on the next connection.
+   */
   left(): void {
     this.#isStarted = false;
     this.#scan = undefined;
   }
 
-  /** The member has begun it, at this revision. */
+  /** Called when the member confirms that the watch has started at this revision. */
   started(revision: number): void {
     this.#isStarted = true;
     const isNow = this.place.start === 'now' && !this.#hasBegun;
@@ -102,7 +117,10 @@ export class RawWatch {
     this.#showWhenCaughtUp(this.#scan, revision);
   }
 
-  /** Where it wanted to go on, this cluster has never been: it is shown what there is, however old. */
+  /**
+   * Resets the watch when this cluster never had the revision to resume from. The next snapshot is
+   * then accepted, however old it is.
+   */
   #startOver(): void {
     this.revision = 0;
     this.#needsSnapshot = true;
@@ -131,13 +149,19 @@ export class RawWatch {
     if (!this.isEnded) this.#record.abandon();
   }
 
-  /** Changes behind the cursor of a snapshot under way, or on the way to what was shown before. */
+  /**
+   * Merges events into a snapshot that is still being received, or that has not caught up with the
+   * revision delivered earlier.
+   */
   #merge(scan: Scan, batch: EventBatch): void {
     this.#apply(scan.nodes, batch);
     this.#showWhenCaughtUp(scan, batch.revision);
   }
 
-  /** A member that lags behind what was shown before is followed in silence until it has caught up. */
+  /**
+   * Delivers a complete snapshot once it has reached the last delivered revision. Until then,
+   * events from a lagging member are merged without being delivered.
+   */
   #showWhenCaughtUp(scan: Scan, revision: number): void {
     if (!scan.isComplete || revision < this.revision) return;
     const resync = scan.marked || this.hasShown;

@@ -1,4 +1,7 @@
-/** The watches of one client: some for its whole life, others begun and ended by chance, from any revision there ever was. */
+/**
+ * The watches of one raw simulated client. Some last for its whole life; others start and stop at
+ * random, from any past or future revision.
+ */
 import type { Delivery } from '../../../../src/server/service.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { SeededRandom } from '../../world.js';
@@ -11,12 +14,12 @@ export interface WatchesHost {
   readonly recorder: ClientRecorder;
   readonly random: SeededRandom;
   count(what: string): void;
-  /** The newest revision that the client was shown. */
+  /** Returns the newest revision that the client has observed. */
   seen(): number;
   failed(): void;
 }
 
-/** At once, for one client. */
+/** Maximum number of concurrent watches per client. */
 const WATCHES_MAX = 5;
 
 export class Watches {
@@ -28,18 +31,21 @@ export class Watches {
     this.#host = host;
   }
 
-  /** With the session: what it watches to its end. */
+  /** Starts the watches that last as long as the session. */
   begin(session: number): void {
     for (const path of [LOG, WEB])
       this.#add({ path, scope: 'children', start: 'snapshot' }, session);
   }
 
-  /** There is another connection, which knows of none of them yet. */
+  /** Called when the client switches to a new connection, on which no watch has started yet. */
   detach(): void {
     for (const watch of this.#all.values()) watch.detach();
   }
 
-  /** On a new connection, before anything else is asked: no answer may be newer than what they have told. */
+  /**
+   * Resumes all watches on a new connection. Call it before any other request, so that no response
+   * overtakes their events.
+   */
   attach(link: Link): void {
     link.ask(...[...this.#all.values()].map((watch) => this.#asked(watch, link)));
   }
@@ -48,7 +54,7 @@ export class Watches {
     for (const watch of this.#all.values()) watch.left();
   }
 
-  /** One more, or one less. */
+  /** Randomly starts a new watch or cancels an existing one. */
   change(link: Link, session: number): void {
     const { random, count } = this.#host;
     const extra = [...this.#all.values()].slice(2);
@@ -70,7 +76,7 @@ export class Watches {
     else if (delivery.type === 'stale') for (const watch of this.#all.values()) watch.stale();
   }
 
-  /** The newest revision that any of them was shown. */
+  /** The newest revision that any of the watches has delivered. */
   get revision(): number {
     let newest = 0;
     for (const { hasShown, revision } of this.#all.values())
@@ -78,7 +84,9 @@ export class Watches {
     return newest;
   }
 
-  /** Of what is told whole from the beginning: path and nodes. */
+  /**
+   * The watches that started with a snapshot, and therefore have a complete view of their nodes.
+   */
   get whole(): readonly RawWatch[] {
     return [...this.#all.values()].filter(({ place }) => place.start === 'snapshot');
   }
@@ -125,7 +133,10 @@ export class Watches {
     return { path, scope, start: this.#drawStart() };
   }
 
-  /** Long ago, now, a little later, or long after anything that happened. */
+  /**
+   * Picks a random start: `now`, a snapshot, a past revision, a revision in the near future, or one
+   * that is never reached.
+   */
   #drawStart(): WatchPlace['start'] {
     const { random, seen } = this.#host;
     const chance = random.below(10);

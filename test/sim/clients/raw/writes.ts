@@ -1,6 +1,7 @@
 /**
- * The changes of one client: numbered in its session, sent again with the same bytes on every new connection until they
- * are answered, and answered once. Who waits for one gives up at its deadline, and the change stays on its way.
+ * The writes of one raw simulated client. Each write gets a sequence number in its session, is
+ * resent with the same bytes on every new connection until it gets a response, and completes once.
+ * At its deadline the caller gives up, but the write stays in flight.
  */
 import { encodeBody } from '../../../../src/codec/command.js';
 import type { CommandBody } from '../../../../src/model/command.js';
@@ -10,7 +11,7 @@ import type { RecordedResult } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { Link, Question, Reply, Waiting } from './link.js';
 
-/** A change, and what is known of its fate. */
+/** A write, and what is known about its result. */
 export interface Written {
   readonly seq: number;
   readonly body: CommandBody;
@@ -18,9 +19,9 @@ export interface Written {
   readonly deadlineMs: number;
   readonly question: Question;
   readonly record: { end(seen: RecordedResult): void };
-  /** The application has its answer, if only that there is none. */
+  /** Whether the application has received a result, which may be a timeout. */
   isTold: boolean;
-  /** undefined: open. */
+  /** The write's outcome, or undefined while it is unacknowledged. */
   outcome: Outcome | undefined;
   revision: number;
 }
@@ -30,26 +31,29 @@ export interface WritesHost {
   nowMs(): number;
   count(what: string): void;
   problem(text: string): void;
-  /** A change was applied. */
+  /** Called when a write has been applied. */
   done(written: Written, outcome: Outcome): void;
-  /** It was not looked at, and comes again on a new connection. */
+  /** Called when a write was rejected without being applied. It is resent on a new connection. */
   turnedAway(code: ErrorCode): void;
 }
 
-/** A session's change that is answered so is open still. */
+/** Error codes after which a session's write is still unacknowledged and must be resent. */
 const TURNED_AWAY: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'SESSION_EXPIRED',
   'MOVED',
   'SEQ_GAP',
   'WINDOW_FULL',
 ]);
-/** A session that was to be revoked and is none is an answer like any other. */
+/**
+ * Returns whether a rejected write must be resent. An error about the target session of a revoke is
+ * a final result instead.
+ */
 function isTurnedAway(body: CommandBody, { code, detail }: RejectedOutcome): boolean {
   const isOfAnother = body.kind === 'revokeSession' && detail !== '';
   return TURNED_AWAY.has(code) && !isOfAnother;
 }
 
-/** Answers that a client which keeps the rules never gets. */
+/** Error codes that a client which follows the protocol never receives. */
 const NEVER: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'SEQ_REUSED',
   'RESULT_DROPPED',
@@ -62,7 +66,7 @@ const WAITS_MS = 3_000;
 export class Writes {
   readonly #host: WritesHost;
   readonly #open: Written[] = [];
-  /** Of anybody, those whose caller was told nothing yet. */
+  /** The writes, in a session or not, whose caller has not received a result yet. */
   readonly #waiting = new Set<Written>();
   #lastSeq = 0;
 
@@ -70,7 +74,7 @@ export class Writes {
     this.#host = host;
   }
 
-  /** Of the session, without an answer, in their order. */
+  /** The session's unacknowledged writes, in sequence order. */
   get open(): readonly Written[] {
     return this.#open;
   }
@@ -79,12 +83,15 @@ export class Writes {
     return this.#lastSeq + 1;
   }
 
-  /** The outcomes of all below it have arrived. */
+  /** The lowest sequence number without an outcome. All writes below it have been acknowledged. */
   get firstOpen(): number {
     return this.#open[0]?.seq ?? this.nextSeq;
   }
 
-  /** `session` 0: outside of any, where a lost connection leaves the outcome unknown. */
+  /**
+   * Starts a write. With `session` 0, it is outside any session, and a lost connection leaves its
+   * outcome unknown.
+   */
   begin(body: CommandBody, session: number, timeoutMs: number): Written {
     const { recorder, nowMs, count } = this.#host;
     const seq = session === 0 ? 0 : ++this.#lastSeq;
@@ -108,18 +115,21 @@ export class Writes {
     return written;
   }
 
-  /** What to ask on a connection, and what to do with the answer. */
+  /** Returns the request to send on a connection, and the handler for its reply. */
   asked(written: Written, link: Link): readonly [Question, Waiting] {
     return [written.question, (reply) => this.#replied(written, reply, link)];
   }
 
-  /** A request that was long on its way: with a number that its session has not used yet. */
+  /**
+   * Builds a request that simulates a long-delayed write, with a sequence number that the session
+   * has not used yet.
+   */
   late(body: CommandBody): Question {
     const base = { type: 'write', timeoutMs: WAITS_MS, kind: body.kind } as const;
     return { ...base, body: encodeBody(body), seq: this.nextSeq };
   }
 
-  /** Whoever waits has waited for long enough. */
+  /** Fails every write whose deadline has passed with TIMEOUT. */
   tick(): void {
     const nowMs = this.#host.nowMs();
     for (const written of this.#waiting)
@@ -127,7 +137,7 @@ export class Writes {
         this.#tell(written, { type: 'failure', code: 'TIMEOUT', outcome: 'unknown' });
   }
 
-  /** The session is over, and nobody will ever say what became of these. */
+  /** Fails all unacknowledged writes after the session has ended. Their outcome stays unknown. */
   endAll(): void {
     for (const written of this.#open)
       this.#tell(written, { type: 'failure', code: 'SESSION_EXPIRED', outcome: 'unknown' });
@@ -162,7 +172,7 @@ export class Writes {
     this.#host.done(written, outcome);
   }
 
-  /** The same request was sent twice: both answers must be the first (contract C6). */
+  /** Checks that the response to a resent write equals the first response (contract C6). */
   #again(written: Written, outcome: Outcome, revision: number): void {
     const { seq } = written;
     if (revision !== written.revision || outcome.type !== written.outcome!.type)

@@ -1,4 +1,7 @@
-/** A unary call on a simulated connection: one request, one answer, and an end by its deadline. */
+/**
+ * A unary call on a simulated connection: one request, one response, and cancellation at its
+ * deadline.
+ */
 import type { Metadata } from '@grpc/grpc-js';
 import type { UnaryCallOptions } from '../../../../src/client/core/channel.js';
 import { createEpochMetadata } from '../../../../src/client/core/grpc-channel.js';
@@ -8,7 +11,7 @@ import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import type { Link } from '../net/link.js';
 import type { MemberEnd } from './member-end.js';
 
-/** In the words of grpc-js, with its numbers. */
+/** Call statuses with the same codes and messages as in grpc-js. */
 export const DROPPED = { code: 14, details: 'Connection dropped' };
 const LATE = { code: 4, details: 'Deadline exceeded' };
 const CANCELLED = { code: 1, details: 'Cancelled on client' };
@@ -16,7 +19,7 @@ const CANCELLED = { code: 1, details: 'Cancelled on client' };
 export type Outcome = Pick<CallStatus, 'code' | 'details'> & {
   readonly metadata?: CallStatus['metadata'];
   readonly answer?: Buffer | undefined;
-  /** That came before the answer. */
+  /** The response headers, which arrive before the response message. */
   readonly headers?: Metadata | undefined;
 };
 
@@ -34,7 +37,7 @@ export class AskedCall<Request, Response> {
   #answer: Buffer | undefined;
   #link: Link<MemberEnd> | undefined;
 
-  /** `settled` may be called more than once; the first counts. */
+  /** `onSettled` may be called more than once; only the first call counts. */
   constructor(question: Question<Request, Response>, settled: (outcome: Outcome) => void) {
     const { time, timeoutMs, signal } = question;
     this.#question = question;

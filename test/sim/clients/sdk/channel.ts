@@ -1,6 +1,6 @@
 /**
- * The SDK's channel to one member over a connection in virtual time: the twin of the one over grpc-js, with
- * the same bytes on the wire and the same words for its failures. Never reconnects.
+ * Simulated implementation of the SDK's channel to one member, in virtual time. It sends the same
+ * bytes and reports the same errors as the grpc-js channel. It never reconnects.
  */
 import type {
   Channel,
@@ -21,7 +21,7 @@ import { ClientStream, END_MS_MAX } from './client-stream.js';
 import type { MemberEnd } from './member-end.js';
 import type { StreamTap } from './tap.js';
 
-/** As those of the channel over grpc-js. */
+/** The same keepalive settings as in the grpc-js channel. */
 const KEEPALIVE = { everyMs: 30_000, timeoutMs: 20_000 };
 
 export interface ChannelTerms {
@@ -31,9 +31,9 @@ export interface ChannelTerms {
   readonly tap: () => StreamTap;
 }
 
-/** A call that is under way. */
+/** A call in progress on the channel. */
 interface Call {
-  /** The connection is there. */
+  /** Starts the call once the connection is established. */
   begin(link: Link<MemberEnd>): void;
   lost(): void;
 }
@@ -121,7 +121,10 @@ export class SimChannel implements Channel {
     });
   }
 
-  /** Its process is no more; whether anybody hears of it. */
+  /**
+   * Called when the client's process dies. With `exit` the member sees the connection close; with
+   * `vanish` it sees nothing.
+   */
   abandon(how: 'exit' | 'vanish'): void {
     if (how === 'vanish') return this.#link.vanish();
     this.#cut();
@@ -134,7 +137,7 @@ export class SimChannel implements Channel {
     else if (this.#state !== 'connecting') this.#terms.time.after(0, () => call.lost());
   }
 
-  /** False when it was over before. */
+  /** Removes a finished call. Returns false if it had already finished. */
   #over(id: number): boolean {
     const wasOpen = this.#calls.delete(id);
     if (this.#state === 'closed' && this.#calls.size === 0) this.#link.closeByClient();
@@ -149,7 +152,10 @@ export class SimChannel implements Channel {
     for (const watcher of this.#watchers) watcher.onConnected();
   }
 
-  /** Its member may see that before its process does. */
+  /**
+   * Notifies the streams' taps that the connection was cut. The member may notice that before the
+   * client process does.
+   */
   #cut(): void {
     for (const call of this.#calls.values()) if (call instanceof ClientStream) call.cut();
   }

@@ -1,4 +1,7 @@
-/** The client's end of one session stream on a simulated connection: the same bytes and bounds as over grpc-js. */
+/**
+ * The client side of one session stream on a simulated connection, with the same bytes and limits
+ * as over grpc-js.
+ */
 import type { ChannelStream, StreamHandler } from '../../../../src/client/core/channel.js';
 import {
   createEpochMetadata,
@@ -17,9 +20,12 @@ import { DROPPED } from './asked-call.js';
 import type { MemberEnd } from './member-end.js';
 import type { StreamTap } from './tap.js';
 
-/** As over grpc-js: a stream whose end the member does not confirm is cut. */
+/**
+ * How long to wait for the member to confirm a half-close before cancelling the stream, as over
+ * grpc-js.
+ */
 export const END_MS_MAX = 500;
-/** Messages that wait before a writer is told to wait too. */
+/** Number of unflushed messages at which `send` signals backpressure. */
 const FRAMES_WAITING_MAX = 16;
 
 interface StreamTerms {
@@ -29,7 +35,7 @@ interface StreamTerms {
   readonly time: Time;
   readonly tap: StreamTap;
   readonly over: () => void;
-  /** For which it is meant. */
+  /** The cluster epoch that the client expects this stream to be served by. */
   readonly history: string;
   readonly told: EpochTracker;
   readonly problem: Problem;
@@ -38,7 +44,7 @@ interface StreamTerms {
 export class ClientStream implements ChannelStream {
   readonly #terms: StreamTerms;
   #link: Link<MemberEnd> | undefined;
-  /** Encoded before the connection was there. */
+  /** Encoded messages that were sent before the connection was established. */
   #early: Buffer[] = [];
   #waiting = 0;
   #isFull = false;
@@ -119,7 +125,7 @@ export class ClientStream implements ChannelStream {
     this.#terms.handler.onDrain();
   }
 
-  /** One whose end the member does not confirm is cut. */
+  /** Half-closes the stream, and cancels it if the member does not confirm in time. */
   #halfClose(link: Link<MemberEnd>): void {
     const { id, time } = this.#terms;
     link.toMember(0, (member) => member.halfClose(id));

@@ -1,4 +1,7 @@
-/** The gRPC door of one life of a member, in virtual time: the production handlers over connections in memory. */
+/**
+ * The simulated gRPC listener for one boot of a member. It runs the production handlers over
+ * in-memory connections, in virtual time.
+ */
 import { createContext, type GrpcContext } from '../../../../src/protocols/grpc/context.js';
 import { createServiceBindings } from '../../../../src/protocols/grpc/services.js';
 import { shuttingDownError } from '../../../../src/protocols/grpc/status.js';
@@ -47,7 +50,7 @@ export class GrpcDoor extends MemberDoor<MemberEnd> {
     return new MemberEnd(this, link, this.#keepAlive(link));
   }
 
-  /** Answers how to stop. */
+  /** Starts keepalive pings on a connection, and returns a function that stops them. */
   #keepAlive(link: Link<MemberEnd>): () => void {
     const { everyMs, timeoutMs } = this.#keepalive;
     return this.process.every(everyMs, () => {

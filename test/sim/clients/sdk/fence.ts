@@ -1,34 +1,38 @@
 /**
- * What locks and elections are for, seen from outside: of each path, who was granted it when and with which
- * token, and a resource that takes nothing from whoever comes with an older token than it has seen. Nobody is
- * granted it while another still believes to hold it, unless that one's process stood still (contract S13, I19).
+ * Checks mutual exclusion of locks and elections from the outside. For each path, it records every
+ * grant with its fencing token, and models a resource that rejects tokens older than the newest
+ * that it has seen. No client may be granted a path while another still believes that it holds it,
+ * unless that other process was paused (contract S13, I19).
  */
 import type { GrantRecorder } from '../../checkers/recorder.js';
 import type { Problem } from '../../parts.js';
 import type { Machine } from './machine.js';
 
 export interface Grant {
-  /** Of the cluster that gave it: tokens of another say nothing here. */
+  /** The cluster epoch that issued the grant. Tokens from different epochs are not comparable. */
   readonly history: string | undefined;
   readonly machine: Machine;
   readonly token: number;
   readonly signal: AbortSignal;
-  /** Of one whose machine never stands still: the checkers excuse nobody. */
+  /**
+   * Records the grant for the history checkers. It is set only if the machine never pauses, because
+   * those checkers make no exception for pauses.
+   */
   readonly record: GrantRecorder | undefined;
 }
 
 interface Known extends Grant {
-  /** How long its machine had stood still by then. */
+  /** The machine's total pause time at the moment of the grant. */
   readonly stoodStillMs: number;
 }
 
 export class Fence {
   readonly #problem: Problem;
   readonly #grants = new Map<string, Known[]>();
-  /** Of each path in each history, the highest token that was used. */
+  /** The highest fencing token used so far, by cluster epoch and path. */
   readonly #highest = new Map<string, number>();
   grants = 0;
-  /** Uses that came too late. */
+  /** Number of uses rejected because of a stale fencing token. */
   refused = 0;
 
   constructor(problem: Problem) {
@@ -43,7 +47,7 @@ export class Fence {
     this.grants++;
   }
 
-  /** Whether the resource took it. */
+  /** Uses the resource with a grant's token. Returns whether the resource accepted it. */
   use(path: string, grant: Grant): boolean {
     const { token, signal, machine, record } = grant;
     const place = placeOf(path, grant);

@@ -1,4 +1,7 @@
-/** Makes ids now and then, as an application that stores rows does. No id comes twice, whoever made it, and those of one maker rise. */
+/**
+ * Workload that generates IDs occasionally, as an application that stores rows would. It checks
+ * that IDs are unique across all clients and increase within one generator.
+ */
 import type { Ids } from '../../../../src/client/index.js';
 import { createIdGenerator } from '../../../../src/client/recipes/ids.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
@@ -6,14 +9,17 @@ import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
 import { told, type Work } from './program.js';
 
-/** So short that numbers change hands within a run. */
+/**
+ * How far ahead a generator reserves time. It is short enough that generator numbers are reassigned
+ * within a run.
+ */
 const AHEAD_MS = 700;
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 export class IdUser implements Work {
   readonly #machine: Machine;
   readonly #random: SeededRandom;
-  /** Of all machines, by history. */
+  /** The IDs that all machines have generated, each prefixed with its cluster epoch. */
   readonly #made: Set<string>;
   #ids: Ids<bigint | number> | undefined;
   #isAsking = false;
@@ -65,7 +71,8 @@ export class IdUser implements Work {
       this.#made.add(key);
       this.#last = id;
     } catch (error) {
-      // The cluster has not answered for longer than was taken in advance.
+      // UNAVAILABLE is expected if the cluster has been unreachable for longer than the generator's
+      // reservation.
       if (!isRollcallError(error, 'UNAVAILABLE')) throw error;
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Programs that use the SDK as it is shipped, over the production gRPC door, as a fleet of the simulator: kinds
- * are drawn as they come, and so is whose machine stands still.
+ * The simulator's fleet of programs that use the production SDK through the production gRPC
+ * handlers. Each program's kind, and whether its machine pauses, is chosen at random.
  */
 import { erasOf } from '../../checkers/steps.js';
 import type { Fleet, SimCluster, StepCheck } from '../../parts.js';

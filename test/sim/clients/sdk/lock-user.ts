@@ -1,4 +1,7 @@
-/** Takes locks and leads elections now and then, uses what they protect, and gives them back or is told that they are lost. */
+/**
+ * Workload that occasionally acquires locks and wins elections, uses the resource that they
+ * protect, and then releases or loses them.
+ */
 import type { HeldLock, Leadership } from '../../../../src/client/index.js';
 import type { Fence, Grant } from './fence.js';
 import type { Machine } from './machine.js';
@@ -21,7 +24,7 @@ export class LockUser implements Work {
   #holding: Holding | undefined;
   #isAsking = false;
   #isDraining = false;
-  /** Giving back that is under way. */
+  /** Number of releases in progress. */
   #leaving = 0;
 
   constructor(machine: Machine, fence: Fence, standsStill: boolean) {
@@ -74,7 +77,8 @@ export class LockUser implements Work {
     const machine = this.#machine;
     machine.note(`holds ${path} with ${token}`);
     const untilMs = time.nowMs() + random.below(1_500);
-    // Lost by the time that its promise was kept: nobody may act on it.
+    // The lock may already be lost when the acquire resolves. In that case it does not count as a
+    // grant.
     const record = signal.aborted ? undefined : this.#record(path, { token, signal });
     const { history } = machine;
     const holding = { path, machine, history, token, signal, isElection, held, untilMs, record };
@@ -109,7 +113,7 @@ export class LockUser implements Work {
     });
   }
 
-  /** Who leads, as others see it: never an older one after a newer one. */
+  /** Observes the election, and checks that an older leader is never seen after a newer one. */
   #observe(): void {
     const machine = this.#machine;
     let newest = 0;
@@ -128,7 +132,10 @@ export class LockUser implements Work {
   }
 }
 
-/** A leader that is one no more throws the reason of its signal. */
+/**
+ * Returns an error handler that ignores errors after leadership is lost, because a deposed leader
+ * throws its signal's abort reason.
+ */
 function quietly(machine: Machine, { signal }: Holding): (error: unknown) => void {
   const tell = told(machine, 'set');
   return (error) => {

@@ -1,6 +1,6 @@
 /**
- * One client's machine: a process with a clock of its own, and in it the SDK as it is shipped. It can stand
- * still, end, or lose its power; what its application sees is written down.
+ * A simulated client machine: a process with its own clock that runs the production SDK. It can
+ * pause, exit or lose power. Everything that its application observes is recorded.
  */
 import { RollcallClient } from '../../../../src/client/client.js';
 import { Endpoints } from '../../../../src/client/core/endpoints.js';
@@ -22,7 +22,7 @@ export interface MachineTerms {
   readonly cluster: SimCluster;
   readonly name: string;
   readonly random: SeededRandom;
-  /** For calls that name none. */
+  /** Default timeout for calls that do not specify one. */
   readonly timeoutMs: number;
 }
 
@@ -33,7 +33,7 @@ interface LogFields {
   readonly state?: 'CONNECTED' | 'SUSPENDED' | 'LOST' | 'CLOSED';
 }
 
-/** Its servers say themselves where they are. */
+/** Stub for address detection. Simulated servers always register with an explicit address. */
 const NOWHERE = { addresses: () => [], findRoutesTo: async () => [] };
 
 export class Machine {
@@ -44,7 +44,7 @@ export class Machine {
   readonly recorder: ClientRecorder;
   readonly sessions: SessionTaps;
   readonly client: Client;
-  /** Of its clock. */
+  /** The speed of this machine's clock relative to simulated time. */
   readonly rate: number;
   readonly #net: ClientNet;
   readonly #caller: Caller;
@@ -74,7 +74,7 @@ export class Machine {
     this.client = this.#createClient(timeoutMs);
   }
 
-  /** Stands still; how long it will have, altogether, is known from its beginning on. */
+  /** Pauses the process. The full duration is added to `pausedForMs` when the pause starts. */
   pause(forMs: number): void {
     if (this.process.isPaused || this.isDead) return;
     this.#pausedForMs += forMs;
@@ -83,17 +83,20 @@ export class Machine {
     this.#world.schedule(forMs, () => this.process.resume());
   }
 
-  /** That its client follows; undefined: it has heard of none yet. */
+  /** The cluster epoch that the client is in, or undefined if it has not learned one yet. */
   get history(): string | undefined {
     return this.client.describe().clusterEpoch || undefined;
   }
 
-  /** How long it stood still, or will have. */
+  /** Total time that the process has been paused, including the rest of a current pause. */
   get pausedForMs(): number {
     return this.#pausedForMs;
   }
 
-  /** `exit`: its connections are closed behind it. `vanish`: with its machine, without a word. */
+  /**
+   * Kills the process. With `exit` its connections are closed; with `vanish` the whole machine
+   * disappears without closing them.
+   */
   die(how: 'exit' | 'vanish'): void {
     if (this.isDead) return;
     this.isDead = true;
@@ -105,12 +108,15 @@ export class Machine {
     this.#net.forget(this.#caller);
   }
 
-  /** When its client came to the member that it is with. */
+  /** When the client connected to its current member. */
   get reachedAtMs(): number {
     return this.#reachedAtMs;
   }
 
-  /** How long a new stream may wait for its first bookmark: the interval, a session tick, and one more for the way. */
+  /**
+   * Maximum time until a new stream gets its first bookmark: the bookmark interval, one session
+   * tick, and another for network delay.
+   */
   get bookmarkWithinMs(): number {
     const { bookmarkMs, sessionTickMs } = this.#cluster.swarm.tuning;
     return bookmarkMs + 2 * sessionTickMs;
@@ -120,29 +126,29 @@ export class Machine {
     return this.process.every(ms / this.rate, act);
   }
 
-  /** How long ago that was, by its clock. */
+  /** Returns the time elapsed since `thenMs`, as measured by this machine's clock. */
   ageMs(thenMs: number): number {
     return (this.#world.nowMs() - thenMs) * this.rate;
   }
 
-  /** What the furthest member has applied. */
+  /** The highest revision that any member has applied. */
   get revision(): number {
     return Math.max(...this.#cluster.members.map(({ member }) => member?.core.tree.revision ?? 0));
   }
 
-  /** By no clock of its own. */
+  /** The current simulated time, without this machine's clock drift. */
   get atMs(): number {
     return this.#world.nowMs();
   }
 
-  /** As the furthest member has it. */
+  /** Returns a node as the most up-to-date member has it. */
   nodeAt(path: string): TreeNode | undefined {
     const { revision } = this;
     const up = this.#cluster.members.flatMap(({ member }) => member ?? []);
     return up.find(({ core }) => core.tree.revision === revision)?.core.tree.get(path);
   }
 
-  /** Told at once, with its name. */
+  /** Reports an invariant violation immediately, prefixed with the machine's name. */
   problem(text: string): void {
     this.#cluster.problem(`${this.name} ${text}`);
   }

@@ -1,6 +1,7 @@
 /**
- * A member's end of a connection: calls that clients begin on it run on the production handlers. Decodes what
- * comes and hands out what the handlers have encoded; how a call ends is shown to them as in production.
+ * The member side of a simulated connection. Calls that clients start on it run on the production
+ * handlers. It decodes requests, forwards the handlers' encoded responses, and signals the end of a
+ * call to them as production does.
  */
 import type { Metadata } from '@grpc/grpc-js';
 import type { CallStatus } from '../../../../src/protocols/grpc/status.js';
@@ -11,16 +12,16 @@ import type { Link, LinkEnd } from '../net/link.js';
 import type { GrpcDoor } from './door.js';
 import { ServerCall } from './server-call.js';
 
-/** What a client's call hears. */
+/** The client-side callbacks of a call. */
 export interface CallEnd {
   message(bytes: Buffer): void;
-  /** undefined: it ended well. */
+  /** Called when the call ends. An undefined status means success. */
   ended(status: CallStatus | undefined, headers: Metadata | undefined): void;
 }
 
 export interface Begun {
   readonly path: string;
-  /** Of the member's wall clock; Infinity: none. */
+  /** The call's timeout, measured on the member's wall clock. Infinity means no deadline. */
   readonly timeoutMs: number;
   readonly metadata?: Metadata | undefined;
   readonly end: CallEnd;
@@ -81,7 +82,7 @@ export class MemberEnd implements MemberSide {
     this.#calls.get(id)?.halfClose();
   }
 
-  /** The client has seen its end. */
+  /** Called when the client has received the end of a call. */
   closed(id: number): void {
     this.#calls.get(id)?.close();
     this.#calls.delete(id);

@@ -1,6 +1,7 @@
 /**
- * The session of a program, opened again whenever it was lost, and held to what a client must believe of it:
- * whoever comes back after standing still must know that its session may be gone, before it acts.
+ * The session of a simulated program, reopened whenever it is lost. It also checks the client's
+ * view of the session: after a pause, the client must know that its session may have expired before
+ * it acts on it.
  */
 import type { Session } from '../../../../src/client/index.js';
 import { RATE_ERROR } from '../../clock.js';
@@ -12,7 +13,7 @@ export interface SessionWanted {
   readonly graceMs: number;
 }
 
-/** Timers are for whole milliseconds. */
+/** Tolerance for timers, which have a resolution of one millisecond. */
 const LOOK_MS = 2;
 
 export class ProgramSession {
@@ -29,7 +30,10 @@ export class ProgramSession {
     this.open();
   }
 
-  /** Unless there is one: it goes on by itself when it has one again. */
+  /**
+   * The open session, or undefined if there is none. The `onOpened` callback runs when a new
+   * session has been opened.
+   */
   get current(): Session | undefined {
     const session = this.#current;
     if (session === undefined || session.signal.aborted) return undefined;
@@ -56,7 +60,10 @@ export class ProgramSession {
       });
   }
 
-  /** Whoever acts as its session's owner long after its last sign of life believes too much. */
+  /**
+   * Reports a violation if the client still acts as the session's owner more than a timeout after
+   * its last acknowledged heartbeat.
+   */
   #check({ id, timeoutMs, state }: Session): void {
     const tapped = this.#machine.sessions.of(id);
     if (tapped === undefined || state === 'LOST' || state === 'CLOSED') return;

@@ -1,4 +1,7 @@
-/** Takes a place at a semaphore now and then, and gives it back or is told that it is lost. Nobody comes in while it is full (I19). */
+/**
+ * Workload that occasionally acquires a semaphore permit, and then releases or loses it. It checks
+ * that no permit is granted while the semaphore is full (I19).
+ */
 import type { Permit } from '../../../../src/client/index.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
@@ -11,11 +14,11 @@ interface Held {
   readonly machine: Machine;
   readonly history: string | undefined;
   readonly permit: Permit;
-  /** How long its machine had stood still by then. */
+  /** The machine's total pause time at the moment of the grant. */
   readonly stoodStillMs: number;
 }
 
-/** Who holds it, as far as their applications know. */
+/** Tracks which clients hold a semaphore permit, as far as their applications know. */
 export class Holders {
   #held: Held[] = [];
 
@@ -31,7 +34,10 @@ export class Holders {
   }
 }
 
-/** One that stands still has not heard yet that it lost its place. */
+/**
+ * Returns whether a permit is certainly still held. A process that was paused may have lost its
+ * permit without knowing it.
+ */
 function isCertain({ machine, permit, stoodStillMs }: Held): boolean {
   return !permit.signal.aborted && !machine.isDead && machine.pausedForMs === stoodStillMs;
 }
@@ -41,7 +47,7 @@ export class PermitUser implements Work {
   readonly #random: SeededRandom;
   readonly #holders: Holders;
   #permit: Permit | undefined;
-  /** Asking and giving back that is under way. */
+  /** Number of acquire and release calls in progress. */
   #underWay = 0;
   #isDraining = false;
 

@@ -1,19 +1,20 @@
 /**
- * A program on a machine of its own that uses the SDK: begins its work, goes on with it every so often, and at
- * last brings it to an end. Some machines stand still now and then, for longer than their sessions live.
+ * A simulated program that uses the SDK on its own machine. It starts a workload, runs it
+ * periodically, and drains it at the end. Some machines occasionally pause for longer than their
+ * session timeout.
  */
 import { isRollcallError } from '../../../../src/client/index.js';
 import type { SimProgram } from '../../parts.js';
 import { type Pauses, standStill } from '../net/pauses.js';
 import { Machine, type MachineTerms } from './machine.js';
 
-/** What a program is there for. */
+/** The workload that a simulated program runs. */
 export interface Work {
-  /** Every so often, until it is to end. */
+  /** Performs one step of the workload. It is called periodically until the workload is drained. */
   act(): void;
-  /** Nothing new is begun. */
+  /** Stops starting new operations. */
   drain(): void;
-  /** After healing and draining, in words. */
+  /** Returns the violations found after the faults have healed and the workload has drained. */
   problems(): readonly string[];
 }
 
@@ -78,7 +79,10 @@ export class SdkProgram implements SimProgram {
   }
 }
 
-/** What the SDK promises to throw, and nothing else; what it says is noted. */
+/**
+ * Returns an error handler that logs a `RollcallError` to the trace. It rethrows anything else,
+ * because the SDK must throw only those.
+ */
 export function told(machine: Machine, what: string): (error: unknown) => void {
   return (error) => {
     if (!isRollcallError(error)) throw error;

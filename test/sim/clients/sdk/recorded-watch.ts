@@ -1,11 +1,11 @@
-/** A watch of the SDK, written down as its application is shown it. */
+/** Wraps an SDK watch and records its events as the application receives them. */
 import type { Tree, Watch, WatchEvent, WatchScopeName } from '../../../../src/client/index.js';
 import { toEventBatch } from '../../../support/rig-recorded.js';
 import type { WatchRecorder } from '../../checkers/watch-recorder.js';
 import type { Machine } from './machine.js';
 
 export interface WatchTerms {
-  /** 0: outside of any session. */
+  /** The ID of the watch's session, or 0 for a watch outside any session. */
   readonly session: number;
   readonly path: string;
   readonly scope: WatchScopeName;
@@ -16,11 +16,14 @@ export interface WatchTerms {
 export interface RecordedWatch {
   readonly path: string;
   readonly watch: Watch;
-  /** The error's code, or `closed`. */
+  /** Returns how the watch ended: an error code or `closed`. Undefined while it is open. */
   readonly end: () => string | undefined;
 }
 
-/** Told at once, so that the order among answers and events is the application's. */
+/**
+ * Starts a watch that records each event synchronously, so that the recorded order of responses and
+ * events is the one that the application sees.
+ */
 export function watchAtOnce(machine: Machine, tree: Tree, terms: WatchTerms): RecordedWatch {
   const { record, watch } = begin(machine, tree, terms);
   let end: string | undefined;
@@ -34,7 +37,9 @@ export function watchAtOnce(machine: Machine, tree: Tree, terms: WatchTerms): Re
   return { path: terms.path, watch, end: () => end };
 }
 
-/** Looks at an event only every so often, as the caller says each time: its buffer runs over. */
+/**
+ * Starts a watch that reads one event every `everyMs()` milliseconds, so that its buffer overflows.
+ */
 export function watchSlowly(
   machine: Machine,
   terms: WatchTerms & { readonly everyMs: () => number },

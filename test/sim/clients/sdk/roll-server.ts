@@ -1,4 +1,7 @@
-/** A server that is on the roll: joins, says how it is, drains, leaves, and takes it when others take its id. */
+/**
+ * Workload of a server that registers itself, updates its state and weight, drains and deregisters.
+ * It tolerates other servers taking over its ID.
+ */
 import type { Registration } from '../../../../src/client/index.js';
 import type { Machine } from './machine.js';
 import { told, type Work } from './program.js';
@@ -58,8 +61,9 @@ export class RollServer implements Work {
   }
 
   /**
-   * With the shortest grace and the longest tick that are drawn, one touch may be answered so late that the SDK has
-   * its doubts for a moment. That it has them when the run ends proves nothing, unless no answer has come for longer.
+   * Returns whether the registration is only briefly SUSPENDED. With the shortest grace and the
+   * longest tick, a touch can be acknowledged late enough to suspend the session for a moment. That
+   * is a violation only if no touch has been acknowledged for longer.
    */
   #isDoubtPassing({ state }: Registration): boolean {
     const { sessions } = this.#machine;
@@ -92,8 +96,9 @@ export class RollServer implements Work {
 }
 
 /**
- * A third of a grace of 300 ms between touches, session ticks of 200 of the member that reports and of the leader that
- * confirms, there and back, and a clock that is off.
+ * Maximum time between acknowledged touches in a healthy cluster. It covers the touch interval (a
+ * third of a 300 ms grace), a 200 ms session tick each on the reporting member and the leader, the
+ * network round trip, and clock drift.
  */
 const ANSWERED_WITHIN_MS = 600;
 const LIMIT = { timeoutMs: 1_000 };

@@ -1,16 +1,19 @@
-/** What was on the roll of a service at each revision, from the changes that really were. */
+/** The true instance list of a service at each revision, derived from the committed changes. */
 import { decodeInstance, servicePath } from '../../../../src/codec/instance.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { parentPath } from '../../../../src/model/path.js';
 import type { GroundTruth } from '../../checkers/history.js';
 
-/** Who is there, in the order of joining, and by which claim. */
+/**
+ * An instance list as text: each instance's ID, create revision, incarnation and state, in
+ * registration order.
+ */
 export type Roll = string;
 
 interface Stand {
   readonly revision: number;
   readonly roll: Roll;
-  /** When the first member had applied it. */
+  /** When the revision was first applied by any member. */
   readonly appliedMs: number;
 }
 
@@ -38,7 +41,7 @@ export class RollTruth {
     return this.#stands.findLast((stand) => stand.revision <= revision)!.roll;
   }
 
-  /** The newest that some member had applied by then. */
+  /** Returns the newest version of the list that any member had applied by the given time. */
   newestAt(atMs: number): Stand {
     return this.#stands.findLast(({ appliedMs }) => appliedMs <= atMs) ?? this.#stands[0]!;
   }

@@ -1,7 +1,11 @@
 /**
- * A caller with a view of a service. Whatever it is shown must have been the roll at that
- * revision; a list with somebody in it is not followed by an empty one unless the roll was empty; what passes for
- * live is not old; and in the end it shows what there is (contract 7 and 8, and that of discovery).
+ * Workload of a caller with a discovery view of a service. It checks these guarantees (contract 7
+ * and 8, and the discovery contract):
+ *
+ * - Every list that it receives equals the true instance list at that revision.
+ * - A non-empty list is followed by an empty one only if the service really was empty.
+ * - A list that is reported as live is not stale.
+ * - At the end of the run, the view shows the current instances.
  */
 import { type Discovery, type InstanceSet, isRollcallError } from '../../../../src/client/index.js';
 import type { Era } from '../../checkers/steps.js';
@@ -11,14 +15,15 @@ import { SERVICE } from './roll-server.js';
 import { type Roll, RollTruth, rollOf } from './roll-truth.js';
 
 /**
- * The member's last word from its leader, 1.5 s, the client's from its member, 2.5 s, and how long a member that
- * says nothing more is not yet left.
+ * Maximum staleness of a view that is reported as live. It covers the member's last contact with
+ * its leader (1.5 s), the client's last contact with its member (2.5 s), and the time until the
+ * client leaves an unresponsive member.
  */
 const CALM_MS_MAX = 6_000;
 
 interface Shown {
   readonly atMs: number;
-  /** Whose roll it is; undefined: nobody has said anything yet. */
+  /** The cluster epoch that the list belongs to, or undefined if no member has responded yet. */
   readonly history: string | undefined;
   readonly revision: number;
   readonly roll: Roll;
@@ -29,7 +34,7 @@ export class RollViewer implements Work {
   readonly #machine: Machine;
   readonly #discovery: Discovery;
   readonly #shown: Shown[] = [];
-  /** What was believed when it was asked. */
+  /** The view's state each time that the workload polled it. */
   readonly #looks: Shown[] = [];
   picks = 0;
 
@@ -57,7 +62,7 @@ export class RollViewer implements Work {
     return [`sees ${instances.length} instances, ${state}, in the end`];
   }
 
-  /** Held against what really was, in whichever cluster it was shown. */
+  /** Compares the recorded views with the ground truth of the cluster that each came from. */
   judge(eras: readonly Era[]): readonly string[] {
     return eras.flatMap((era) => this.#judgeIn(era));
   }

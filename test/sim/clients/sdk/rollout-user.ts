@@ -1,6 +1,7 @@
 /**
- * Calls a service of which two versions run side by side, reports how that goes, and now and then leads a rollout of the new one. Its share
- * grows only after callers got enough answers from it under the share before (T2).
+ * Workload that calls a service with two versions, reports the call results, and occasionally
+ * drives a rollout of the new version. It checks that the new version's weight increases only after
+ * callers got enough responses from it at the previous weight (T2).
  */
 
 import {
@@ -22,12 +23,15 @@ const SERVICE = 'rolled';
 const VERSIONS = ['7', '8'];
 const STEPS = [20, 40, 60, 80, 100];
 const EVERY_MS = 100;
-/** That it makes at a time: members hear of answers within a second of one that failed. */
+/**
+ * Number of calls per tick. It is large enough to include a failure, after which the client reports
+ * its call stats within a second.
+ */
 const CALLS = 150;
 const FAILS_ONE_OF = 50;
 const USUAL = { requests: 5_000, failures: 5_000 / FAILS_ONE_OF, clientErrors: 0, medianMs: 1 };
 
-/** Of all callers together: how many answers the new version gave under each share. */
+/** Number of responses from the new version at each rollout step, summed over all callers. */
 export type Answers = Map<string, number>;
 
 export class RolloutUser implements Work {
@@ -110,7 +114,10 @@ export class RolloutUser implements Work {
     await client.admin.setService(SERVICE, after, { version });
   }
 
-  /** What was seen under the shares before is complete by now. */
+  /**
+   * Checks that each completed step had enough responses. The counts of earlier steps are final by
+   * now.
+   */
   #judge({ split, state }: Rollout): void {
     if (state === 'returned') return;
     const before = STEPS.filter((step) => step < split.weight || state === 'done');

@@ -1,6 +1,6 @@
 /**
- * What a handler of the gRPC door is given as its call, in virtual time: the twin of `ServerCall`, with the
- * events, in the order, and with what it says of how a call ended.
+ * Simulated counterpart of the production `ServerCall` that gRPC handlers receive. It emits the
+ * same events in the same order, and reports the end of a call in the same way.
  */
 import { EventEmitter } from 'node:events';
 import { Metadata } from '@grpc/grpc-js';
@@ -12,7 +12,7 @@ export interface ServerCallTerms {
   readonly connection: object;
   readonly deadline: number;
   readonly peer: string;
-  /** That the client sent. */
+  /** The request metadata that the client sent. */
   readonly metadata?: Metadata | undefined;
   readonly write: (bytes: Buffer, taken: () => void) => void;
   readonly finished: (status: CallStatus | undefined) => void;
@@ -20,12 +20,12 @@ export interface ServerCallTerms {
 
 export class ServerCall extends EventEmitter {
   request: unknown;
-  /** Sent with the first message. */
+  /** The response headers, which are sent with the first message. */
   headers: Metadata | undefined;
-  /** One message was sent and no more will be. */
+  /** Called when the client has sent its single request message and half-closed. */
   onRequest: () => void = () => undefined;
   endedBy: 'peerClosed' | 'local' = 'peerClosed';
-  /** Clients of the simulation cancel by losing their connection. */
+  /** Always false, because simulated clients cancel only by losing their connection. */
   readonly isCancelled = false;
   readonly #terms: ServerCallTerms;
   #isFinished = false;
@@ -53,7 +53,7 @@ export class ServerCall extends EventEmitter {
     return true;
   }
 
-  /** Nobody shows a token in the simulation. */
+  /** Does nothing, because simulated clients never present a token. */
   addIdentity(): void {}
   pause(): void {}
   resume(): void {}
@@ -96,7 +96,7 @@ export class ServerCall extends EventEmitter {
     this.#finish(undefined);
   }
 
-  /** By the client, or by this side's own end of the connection. */
+  /** Cancels the call, because either the client or the member closed the connection. */
   cancel(by: 'peerClosed' | 'local'): void {
     if (this.#isClosed) return;
     this.endedBy = by;
@@ -109,7 +109,7 @@ export class ServerCall extends EventEmitter {
     this.#terms.finished(status);
   }
 
-  /** Both sides are done with it. */
+  /** Closes the call after both sides have finished with it. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

@@ -1,6 +1,7 @@
 /**
- * Reads watches too slowly for their small buffers: what it misses must be replaced by marked snapshots. At last it
- * reads as fast as it is told: what it has not been shown by then is not its own fault.
+ * Workload that reads watches too slowly for their small buffers, so that missed events must be
+ * replaced by resync snapshots. After draining it reads at full speed, so anything that it still
+ * has not received is the system's fault.
  */
 import type { Machine } from './machine.js';
 import type { Work } from './program.js';

@@ -1,7 +1,8 @@
 /**
- * A caller of a service whose users two versions share, and now and then the operator who moves the share. Which version a user gets follows
- * from the seed, his key and the weight alone, for all callers; who has the new one keeps it while the weight grows; and no
- * call goes by older settings than its caller has seen (T3).
+ * Workload that calls a service whose traffic is split between two versions, and occasionally
+ * changes the weight as an operator would. Checks T3: a user's version depends only on the seed,
+ * the user's key and the weight, for all callers; a user on the new version stays there as the
+ * weight grows; and no call uses older settings than its caller has seen.
  */
 
 import { applySpecDefaults } from '../../../../src/catalog/spec.js';
@@ -18,12 +19,18 @@ const VERSIONS = ['7', '8'];
 const WEIGHTS = [0, 30, 50, 70, 100];
 const KEYS = ['ann', 'bob', 'cid', 'dan', 'eve', 'fay'];
 
-/** What users got, whoever called for them. */
+/** Records which version each user was routed to, across all callers. */
 export class Users {
-  /** By seed and key: the least weight that gave the new version, and the most that gave the old one. */
+  /**
+   * For each seed and key, the lowest weight that gave the new version and the highest that gave
+   * the old one.
+   */
   readonly #shares = new Map<string, { least: number; most: number }>();
 
-  /** Why that cannot be. */
+  /**
+   * Records a routing decision. Returns an error message if it contradicts the weight or earlier
+   * decisions.
+   */
   met(key: string, { seed, weight }: Split, isNew: boolean): string | undefined {
     const user = `${seed} ${key}`;
     const { least, most } = this.#shares.get(user) ?? { least: 100, most: 0 };
@@ -42,7 +49,7 @@ export class SplitUser implements Work {
   readonly #random: SeededRandom;
   readonly #users: Users;
   readonly #discovery: Discovery;
-  /** Of the list that the view shows. */
+  /** Cluster epoch of the view's current instance list. */
   #history: string | undefined;
   #seen: { readonly history: string; readonly revision: number } | undefined;
 
@@ -90,7 +97,8 @@ export class SplitUser implements Work {
 
   #compare(revision: number): void {
     const history = this.#history;
-    // Between two clusters the view may have the settings of one with the servers of the other.
+    // While the cluster is being replaced, the view may combine settings from one epoch with
+    // instances from the other.
     if (history === undefined || history !== this.#machine.history) return;
     const before = this.#seen?.history === history ? this.#seen.revision : 0;
     if (revision < before)
@@ -106,7 +114,10 @@ export class SplitUser implements Work {
     client.admin.setService(SERVICE, { fields }).catch(told(this.#machine, 'moves a share'));
   }
 
-  /** Of nobody's session: both versions are there for as long as the cluster is. */
+  /**
+   * Registers a version as a persistent node without a session, so that both versions exist for the
+   * lifetime of the cluster.
+   */
   #start(version: string): void {
     const spec = applySpecDefaults({
       service: SERVICE,

@@ -1,7 +1,7 @@
 /**
- * Reads along on the streams of one client what it sends and what it is shown of its sessions: when each sign
- * of life was sent and acknowledged, which connections spoke for it, and how it was told of its end. The
- * application is told none of this; the checkers need it.
+ * Taps the streams of one SDK client to record its session activity: when each heartbeat was sent
+ * and acknowledged, which connections were attached, and how the client was notified of the
+ * session's end. The SDK hides all this from the application, but the checkers need it.
  */
 import type * as wire from '../../../../src/gen/index.js';
 import type { Outgoing } from '../../../../src/rpc/message-types.js';
@@ -10,20 +10,20 @@ import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js
 export interface StreamTap {
   sent(frame: Outgoing<wire.StreamRequest>): void;
   received(frame: wire.StreamResponse): void;
-  /** By the client. */
+  /** Called when the client closes the stream. */
   closed(): void;
-  /** By the network or the member. */
+  /** Called when the network or the member closes the stream. */
   lost(): void;
 }
 
 /** One session of the client. */
 export interface Tapped {
   readonly id: number;
-  /** Other clusters give the same ids. */
+  /** Cluster epoch of the session. Session IDs are only unique within one epoch. */
   readonly history: string;
   readonly timeoutMs: number;
   readonly recorder: SessionRecorder;
-  /** When the last acknowledged sign of life was sent. */
+  /** Send time of the last acknowledged heartbeat. */
   vouchedAtMs: number;
 }
 
@@ -31,9 +31,14 @@ export class SessionTaps {
   readonly #recorder: ClientRecorder;
   readonly #nowMs: () => number;
   readonly #sessions: Tapped[] = [];
-  /** By secret: when connections were closed that had asked to open its session, and were not answered. */
+  /**
+   * For each session secret, the times at which a connection closed while its open request had no
+   * response.
+   */
   readonly #unanswered = new Map<string, number[]>();
-  /** Its latest: a session that was opened meanwhile is not heard of before it is over. */
+  /**
+   * The client's latest pause. A session opened during the pause is only recorded after it ends.
+   */
   #standstill = { fromMs: 0, toMs: 0 };
 
   constructor(recorder: ClientRecorder, nowMs: () => number) {
@@ -45,7 +50,7 @@ export class SessionTaps {
     return this.#sessions;
   }
 
-  /** The latest of that id. */
+  /** Returns the most recent session with this ID. */
   of(session: number): Tapped | undefined {
     return this.#sessions.findLast(({ id }) => id === session);
   }
@@ -54,12 +59,12 @@ export class SessionTaps {
     return this.#nowMs();
   }
 
-  /** Nobody waits for the session any more that was asked for here; it may come all the same. */
+  /** Records that the client abandoned an open request. The session may still be created. */
   gaveUp(secret: string): void {
     this.#unanswered.set(secret, [...(this.#unanswered.get(secret) ?? []), this.#nowMs()]);
   }
 
-  /** Opened or attached: the request for it was a sign of life too. */
+  /** Records a successful open or attach. The request also counts as a heartbeat. */
   greeted(
     { session, timeoutMs, graceMs }: wire.OpenSessionResponse,
     { sentMs, secret, history }: Greeting & { readonly history: string },
@@ -97,11 +102,11 @@ export class SessionTaps {
   }
 }
 
-/** A request to open or attach. */
+/** A pending request to open or attach a session. */
 interface Greeting {
   readonly id: number;
   readonly sentMs: number;
-  /** 0: to be opened. */
+  /** ID of the session to attach, or 0 to open a new one. */
   readonly session: number;
   readonly secret: string;
 }
@@ -110,7 +115,7 @@ class Tap implements StreamTap {
   readonly #taps: SessionTaps;
   #greeting: Greeting | undefined;
   #session: Tapped | undefined;
-  /** Its first message says it. */
+  /** Cluster epoch, taken from the stream's first response. */
   #history = '';
   #epoch = 0;
   #isLeft = false;
@@ -169,7 +174,10 @@ class Tap implements StreamTap {
     this.#taps.vouched(this.#session, sentMs);
   }
 
-  /** What it spoke for, or had asked to speak for, has lost a connection. */
+  /**
+   * Records a closed connection for the session that the stream was attached to, or was trying to
+   * attach to.
+   */
   #left(): void {
     if (this.#isLeft) return;
     this.#isLeft = true;

@@ -1,6 +1,7 @@
 /**
- * Works on few keys in few directories, so that clients contend: changes with and without guards, sequential
- * and ephemeral nodes, reads of both kinds, and watches over what it works on.
+ * SDK workload on a few keys in a few directories, so that clients contend: writes with and without
+ * guards, sequential and ephemeral nodes, linearizable and session reads, and watches on the same
+ * paths.
  */
 import type { Session } from '../../../../src/client/index.js';
 import {
@@ -19,16 +20,19 @@ import { type RecordedWatch, watchAtOnce } from './recorded-watch.js';
 
 const DIRECTORIES = ['/sdk/a', '/sdk/b'];
 const KEYS = ['x', 'y'];
-/** Calls of one worker that are open at once. */
+/** Maximum number of concurrent calls per worker. */
 const OPEN_MAX = 2;
 const SCOPES = ['node', 'children', 'subtree'] as const;
-/** What guards see may have become old since; then they refuse, which is a result as good as any. */
+/**
+ * Last known node versions, used in guards. They may be stale; the write is then rejected, which is
+ * an equally valid result.
+ */
 type Versions = Map<string, number>;
 
 export interface TreeWorkerTerms {
-  /** Of the revisions that it keeps. */
+  /** Random stream for the saved revisions from which watches resume. */
   readonly kept: SeededRandom;
-  /** The longest that its machine stands still. */
+  /** Maximum duration of a pause of the worker's machine. */
   readonly standsStillMs: number;
 }
 
@@ -44,7 +48,10 @@ export class TreeWorker implements Work {
   #watches: RecordedWatch[] = [];
   #open = 0;
   #marks = 0;
-  /** When it was told to end, and the cluster's revision then: watches must come as far. */
+  /**
+   * Time at which draining began, and the cluster's revision then. All watches must reach that
+   * revision.
+   */
   #drained = { atMs: 0, revision: 0 };
 
   constructor(machine: Machine, { kept, standsStillMs }: TreeWorkerTerms) {
@@ -84,7 +91,8 @@ export class TreeWorker implements Work {
     if (end() !== undefined) return undefined;
     const { isLive, revision } = watch;
     const { atMs, revision: expected } = this.#drained;
-    // A member says how far it is only now and then: a client that has just come to it may not have heard that yet.
+    // Members send bookmarks only periodically, so a client that has just connected may not have
+    // received one yet.
     const { reachedAtMs, atMs: nowMs, bookmarkWithinMs } = this.#machine;
     const hasJustMoved = reachedAtMs > atMs && nowMs - reachedAtMs < bookmarkWithinMs;
     if (isLive && (hasJustMoved || revision >= expected)) return undefined;
@@ -113,7 +121,10 @@ export class TreeWorker implements Work {
     this.#watches.push(watchAtOnce(this.#machine, tree, { session, path, scope, from }));
   }
 
-  /** A revision that the program wrote down, maybe in another cluster. */
+  /**
+   * Sometimes returns a start revision as if the application had saved it earlier, possibly from
+   * another cluster.
+   */
   #drawKept(): number | undefined {
     const { revision } = this.#machine;
     const kind = this.#kept.below(8);

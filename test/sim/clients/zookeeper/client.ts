@@ -1,7 +1,7 @@
 /**
- * Behaves as ZooKeeper's own clients do: one session over many connections, pings when it has nothing to say,
- * another member when one is silent, its watches named anew there. What was open on a connection that is lost
- * has an unknown outcome, and is never sent again.
+ * Simulated client that behaves like ZooKeeper's own: it keeps one session across connections,
+ * pings when idle, fails over when a member stops responding, and re-registers its watches there.
+ * Requests pending on a lost connection have an unknown outcome and are never retried.
  */
 import { encodeRequest, getXid, type ZkRequest } from '../../../support/zookeeper/asks.js';
 import type { WireReader } from '../../../support/zookeeper/wire.js';
@@ -16,7 +16,7 @@ import { ClientConnection, type Welcome } from './connection.js';
 export interface Answered {
   readonly code: number;
   readonly zxid: number;
-  /** Behind the header. */
+  /** Reader positioned after the reply header. */
   readonly body: WireReader;
 }
 
@@ -25,9 +25,9 @@ export interface ClientTerms {
   readonly caller: Caller;
   readonly random: SeededRandom;
   readonly recorder: ClientRecorder;
-  /** Of the one clock: for what is written down. */
+  /** The run's global clock, used for recorded timestamps. */
   readonly nowMs: () => number;
-  /** Of its own. */
+  /** Rate of the client's own clock, relative to the global clock. */
   readonly rate: number;
   readonly timeoutMs: number;
   readonly note: (text: string) => void;
@@ -36,11 +36,14 @@ export interface ClientTerms {
 interface Open {
   readonly xid: number;
   readonly op: ZkRequest['op'];
-  /** undefined: the connection was lost. */
+  /** Called with the response, or with undefined if the connection was lost. */
   readonly end: (answered: Answered | undefined) => void;
 }
 
-/** Nothing behind them is heard before they are answered. */
+/**
+ * Operations that block the connection: the member processes no later request until it has
+ * responded to them.
+ */
 const ALONE: ReadonlySet<ZkRequest['op']> = new Set(['addWatch', 'setWatches', 'setWatches2']);
 
 const PING_XID = -2;
@@ -52,11 +55,11 @@ const NOBODY = { session: 0, password: new Uint8Array(16) };
 export class ZooKeeperClient {
   readonly #terms: ClientTerms;
   readonly #process: SimProcess;
-  /** In an order of its own, one after the other. */
+  /** Member endpoints, shuffled per client and tried round-robin. */
   readonly #endpoints: string[];
   readonly #logs: { client: string; history: string; session: number; lines: Line[] }[] = [];
   #known: Pick<Welcome, 'session' | 'password'> = NOBODY;
-  /** Of its latest session. */
+  /** Cluster epoch of the most recent session. */
   #history: string | undefined;
   #record: SessionRecorder | undefined;
   #watches = new WatchTable();
@@ -84,7 +87,7 @@ export class ZooKeeperClient {
     this.#look();
   }
 
-  /** undefined: it has none now. */
+  /** The session ID, or undefined while the client is disconnected or closing. */
   get session(): number | undefined {
     return this.#isLetIn && !this.#isClosing ? this.#known.session : undefined;
   }
@@ -93,7 +96,7 @@ export class ZooKeeperClient {
     return this.#history;
   }
 
-  /** How long it has looked for a member that lets it in. */
+  /** Time that the client has spent trying to reconnect, or 0 while connected. */
   get awayMs(): number {
     return this.#isLetIn ? 0 : this.#terms.nowMs() - this.#leftMs;
   }
@@ -102,7 +105,10 @@ export class ZooKeeperClient {
     return this.#open.length;
   }
 
-  /** How often members take their time before they have answered what is asked next, behind these. */
+  /**
+   * Returns how many request timeouts may elapse in series before the next request completes: one,
+   * plus one per blocking operation ahead of it.
+   */
   turnsOf(before: readonly ZkRequest[]): number {
     return 1 + [...this.#open, ...before].filter(({ op }) => ALONE.has(op)).length;
   }
@@ -111,7 +117,7 @@ export class ZooKeeperClient {
     return this.#logs.map((log) => ({ ...log, isListening: log.session === this.session }));
   }
 
-  /** In one write. */
+  /** Sends the requests in a single socket write. */
   ask(asks: readonly (readonly [ask: ZkRequest, end: Open['end']])[]): void {
     const messages = asks.map(([ask, end]) => {
       const xid = getXid(ask, this.#xid + 1);
@@ -130,12 +136,15 @@ export class ZooKeeperClient {
     this.#record?.died();
   }
 
-  /** Whether it was given the address of that member; nobody tells it of others. */
+  /**
+   * Returns true if the member is in the client's connect string. The client does not discover
+   * other members.
+   */
   knows(member: string): boolean {
     return this.#endpoints.includes(`${member}:1`);
   }
 
-  // ---- By the clock ----
+  // ---- Timers ----
 
   #look(): void {
     const nowMs = this.#nowMs();
@@ -230,7 +239,10 @@ export class ZooKeeperClient {
     this.ask([[{ op, seen: 'everything', ...lists, ...lasting }, () => {}]]);
   }
 
-  /** What it knows is worth nothing any more; it begins anew, and may come to all silent members once more. */
+  /**
+   * Handles session expiry: discards all session state and starts over. The reconnect time restarts
+   * too, because the client may try every unreachable member again.
+   */
   #expired(): void {
     if (this.#known !== NOBODY) this.#leftMs = this.#terms.nowMs();
     this.#record?.told('expired');
@@ -252,7 +264,7 @@ export class ZooKeeperClient {
     this.#isClosing = false;
   }
 
-  // ---- What it is told ----
+  // ---- Incoming frames ----
 
   #heard(frame: WireReader): void {
     this.#heardMs = this.#nowMs();

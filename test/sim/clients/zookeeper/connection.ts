@@ -1,6 +1,7 @@
 /**
- * One connection of a client of ZooKeeper's protocol: bytes in both directions, cut into pieces as networks do.
- * Greets, and says then what it is told to say; nothing is repeated.
+ * One connection of a simulated ZooKeeper client. It carries bytes in both directions, sometimes
+ * fragmented as on a real network. It sends the connect request and then the caller's messages, and
+ * never retries.
  */
 import { FrameDecoder } from '../../../../src/protocols/zookeeper/jute/framing.js';
 import { WireReader, WireWriter } from '../../../support/zookeeper/wire.js';
@@ -12,20 +13,26 @@ import type { SocketEnd } from './socket-end.js';
 export interface Greeting {
   readonly lastZxid: number;
   readonly timeoutMs: number;
-  /** 0: a new one is wanted. */
+  /** ID of the session to resume, or 0 to request a new one. */
   readonly session: number;
   readonly password: Uint8Array;
 }
 
-/** A timeout of 0: the session is over. `history`: of the member that says so, which no client of ZooKeeper is told. */
+/**
+ * Response to the connect request. A timeout of 0 means that the session has expired. `history` is
+ * the responding member's cluster epoch, which the ZooKeeper protocol does not carry.
+ */
 export type Welcome = Omit<Greeting, 'lastZxid'> & { readonly history: string };
 
 export interface Ear {
-  /** The greeting leaves now. */
+  /** Called just before the connect request is sent. */
   connected(): void;
   welcomed(welcome: Welcome): void;
   heard(frame: WireReader): void;
-  /** Once, and not by the client's own doing. */
+  /**
+   * Called at most once, when the connection closes for any reason other than the client's own
+   * `close()`.
+   */
   lost(): void;
 }
 
@@ -39,7 +46,7 @@ export interface ConnectionTerms {
 }
 
 const FRAME_BYTES_MAX = 4 * 1024 * 1024;
-/** One of so many writes arrives in two pieces. */
+/** One in this many writes arrives in two chunks. */
 const CUTS = 6;
 
 export class ClientConnection {
@@ -64,7 +71,7 @@ export class ClientConnection {
     });
   }
 
-  /** In one write. */
+  /** Sends the messages in a single socket write. */
   send(messages: readonly Uint8Array[]): void {
     const writer = new WireWriter();
     for (const message of messages) writer.buffer(message);
@@ -75,7 +82,10 @@ export class ClientConnection {
       if (piece.length > 0) this.#link.toMember(piece.length, (member) => member.receive(piece));
   }
 
-  /** `vanish`: its machine is gone, and nobody hears of it. */
+  /**
+   * Closes the connection. With `vanish`, the client's machine disappears and the member is not
+   * notified.
+   */
   close(how: 'exit' | 'vanish' = 'exit'): void {
     if (this.#isOver) return;
     this.#isOver = true;

@@ -1,4 +1,7 @@
-/** The door for ZooKeeper's clients of one life of a member, in virtual time: the production door without its listener. */
+/**
+ * Simulated ZooKeeper listener for one boot of a member: the production protocol adapter in virtual
+ * time, without a real socket.
+ */
 import { ZooKeeperConnectionFactory as RealDoor } from '../../../../src/protocols/zookeeper/connection-factory.js';
 import { type DoorTerms, FAULTS, METRICS, MemberDoor } from '../net/door.js';
 import type { Link } from '../net/link.js';

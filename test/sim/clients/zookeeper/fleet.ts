@@ -1,4 +1,7 @@
-/** Clients of ZooKeeper's protocol as a fleet of the simulator, on the nodes of the SDK's programs. */
+/**
+ * Creates the simulator's fleet of ZooKeeper clients, which work on the same nodes as the SDK
+ * programs.
+ */
 import { type Era, erasOf } from '../../checkers/steps.js';
 import { newestBefore, WITHIN_MS } from '../../checkers/watches/told-at-last.js';
 import { judgeZooKeeper } from '../../checkers/zookeeper/index.js';

@@ -1,6 +1,6 @@
 /**
- * What a client of ZooKeeper asks for: the same few nodes as the programs of the SDK, so that both doors contend
- * for them, in all the ways that ZooKeeper has.
+ * Generates the random requests of a ZooKeeper client, covering all of the protocol's operations.
+ * It uses the same few nodes as the SDK programs, so that both protocols contend for them.
  */
 import type { ZkRequest, ZkWrite } from '../../../support/zookeeper/asks.js';
 import type { SeededRandom } from '../../world.js';
@@ -9,13 +9,13 @@ export const DIRECTORIES = ['/sdk/a', '/sdk/b'];
 const NAMES = ['x', 'y', 'z'];
 const ACL = [{ scheme: 'world', id: 'anyone', perms: 31 }];
 const TTL_MS = 1_000;
-/** Persistent, ephemeral, and both in sequence. */
+/** ZooKeeper create flags to draw from: persistent, ephemeral, and their sequential variants. */
 const FLAGS = [0, 0, 1, 1, 2, 3];
 
 export class Mix {
   readonly #name: string;
   readonly #random: SeededRandom;
-  /** Of nodes that it has read or written. */
+  /** Last known versions of the nodes that the client has read or written. */
   readonly versions = new Map<string, number>();
   #marks = 0;
 

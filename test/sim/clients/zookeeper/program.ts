@@ -1,4 +1,7 @@
-/** A program on a machine of its own that speaks ZooKeeper's protocol: it asks, several things at once, and watches. */
+/**
+ * A simulated application on its own machine that uses the ZooKeeper protocol. It sends pipelined
+ * requests and sets watches.
+ */
 
 import { asSessionId } from '../../../../src/model/ids.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT } from '../../../../src/model/limits.js';
@@ -18,9 +21,12 @@ import { askedOf, seenOf } from './translation.js';
 
 const OPEN_MAX = 6;
 const AT_ONCE_MAX = 4;
-/** Two members that say nothing, and one that does. */
+/**
+ * Time allowed for reconnecting: enough to time out on two unresponsive members and then reach a
+ * third.
+ */
 const AWAY_MS_MAX = 4_000;
-/** One of so many looks with something to do. */
+/** One in this many active ticks closes the session. */
 const CLOSES = 150;
 
 export class ZooKeeperProgram implements SimProgram {
@@ -34,7 +40,7 @@ export class ZooKeeperProgram implements SimProgram {
   readonly #pauses: Pauses | undefined;
   #client: ZooKeeperClient | undefined;
   #isDraining = false;
-  /** When it went on after it had stood still last. */
+  /** Time at which the process resumed from its last pause. */
   #awakeAtMs = 0;
   isGone = false;
 

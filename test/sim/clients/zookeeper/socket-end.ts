@@ -1,6 +1,7 @@
 /**
- * The socket at a member's end of a simulated connection: what it is given leaves in order, and what comes waits
- * while nobody wants to read. As a real one it tells of the end, whoever brought it about.
+ * Fake socket at the member's end of a simulated connection. Writes are sent in order, and incoming
+ * data is buffered while the socket is paused. Like a real socket, it reports the close regardless
+ * of which side caused it.
  */
 import type {
   ZooKeeperConnection,
@@ -9,7 +10,10 @@ import type {
 import type { MemberDoor, MemberSide } from '../net/door.js';
 import type { Link, LinkEnd } from '../net/link.js';
 
-/** Of Node's sockets: whoever writes more is told when it is gone. */
+/**
+ * High-water mark of Node.js sockets. A writer that exceeds it is notified when the buffer has
+ * drained.
+ */
 const HIGH_WATER_BYTES = 16 * 1024;
 const PORT = 2181;
 
@@ -35,7 +39,7 @@ export class SocketEnd implements MemberSide, ZooKeeperTransport {
   #unsent = 0;
   #isFull = false;
   #isPaused = false;
-  /** The client's ear. */
+  /** Callback that delivers written bytes to the client. */
   #tell: (bytes: Uint8Array) => void = () => {};
 
   constructor(terms: SocketTerms) {
@@ -45,9 +49,9 @@ export class SocketEnd implements MemberSide, ZooKeeperTransport {
     this.#connection = terms.open(this);
   }
 
-  // ---- What the network does ----
+  // ---- Called by the simulated network ----
 
-  /** Whatever is written from here on is heard there. */
+  /** Sets the callback that receives everything the member writes from now on. */
   toldTo(tell: (bytes: Uint8Array) => void): void {
     this.#tell = tell;
   }
@@ -63,7 +67,7 @@ export class SocketEnd implements MemberSide, ZooKeeperTransport {
     this.#connection.closed();
   }
 
-  // ---- What the door does ----
+  // ---- Called by the protocol adapter ----
 
   write(bytes: Uint8Array): void {
     const { link } = this.#terms;

@@ -1,6 +1,6 @@
 /**
- * What a client of ZooKeeper asks and is told, in the words in which all histories are written: the same checkers
- * judge it. Fields that its protocol does not show are left out, and are not compared.
+ * Translates ZooKeeper requests and responses into the common history format, so that the same
+ * checkers can verify them. Fields that the protocol does not expose are omitted and not compared.
  */
 
 import type { Create, TransactOperation } from '../../../../src/model/command.js';
@@ -32,7 +32,7 @@ const SEQUENTIAL: ReadonlySet<number> = new Set([2, 3, 6]);
 
 const NO_NODE = -101;
 const NO_WATCHER = -121;
-/** Answers to a read, and no failures. */
+/** Error codes that are valid results of a read rather than failures. */
 const ANSWERS: ReadonlySet<number> = new Set([0, NO_NODE, NO_WATCHER]);
 const CODES: Readonly<Record<number, RejectionCode>> = {
   [NO_NODE]: 'NO_NODE',
@@ -41,13 +41,13 @@ const CODES: Readonly<Record<number, RejectionCode>> = {
   [-110]: 'NODE_EXISTS',
   [-111]: 'NOT_EMPTY',
 };
-/** Operations behind the one that failed. */
+/** Error code of the operations in a multi that follow the one that failed. */
 const NOT_TRIED = -2;
 const FAILED = -1;
 const NOTHING: Query = { type: 'several', queries: [] };
 const UNTOLD = {} as NodeStat;
 
-// ---- What is asked ----
+// ---- Requests ----
 
 export function askedOf(ask: ZkRequest): RecordedRequest {
   switch (ask.op) {
@@ -121,9 +121,12 @@ function bytesOf(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-// ---- What is told ----
+// ---- Responses ----
 
-/** undefined: the connection was lost, and whatever was asked may have been done or not. */
+/**
+ * Converts a response to a recorded result. An undefined response means that the connection was
+ * lost, so the outcome is unknown.
+ */
 export function seenOf(ask: ZkRequest, answered: Answered | undefined): RecordedResult {
   if (answered === undefined) return { type: 'failure', code: 'CLOSED', outcome: 'unknown' };
   const { zxid: revision, code, body } = answered;
@@ -135,7 +138,9 @@ export function seenOf(ask: ZkRequest, answered: Answered | undefined): Recorded
   return outcome === undefined ? failed(code) : { type: 'outcome', outcome, revision };
 }
 
-/** The session is over, or another connection speaks for it. */
+/**
+ * Converts SESSIONEXPIRED (-112) and SESSIONMOVED (-118) to a failure. Throws on any other code.
+ */
 function failed(code: number): RecordedResult {
   if (code !== -112 && code !== -118) throw new Error(`answered with ${code}`);
   return { type: 'failure', code: 'SESSION_EXPIRED', outcome: 'not-applied' };
@@ -182,7 +187,7 @@ function transactionOf(parts: readonly ZkWrite[], body: WireReader): Outcome | u
   }
 }
 
-/** `body` undefined: there is no such node. */
+/** Decodes the response to a read. `body` is undefined if the node does not exist. */
 function answerOf(ask: ZkRequest, body: WireReader | undefined): QueryResult {
   switch (ask.op) {
     case 'getData':

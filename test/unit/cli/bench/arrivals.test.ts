@@ -1,4 +1,7 @@
-/** Goal: requests begin when they are due, whatever became of those before them. */
+/**
+ * Tests the open-loop load generator: each request starts on schedule, regardless of earlier
+ * requests.
+ */
 import { beforeEach, expect, test, vi } from 'vitest';
 import { scheduleRequests } from '../../../../src/cli/commands/bench/scenario.js';
 import {
@@ -26,7 +29,7 @@ test('every request has its time, and a stall of the generator loses none', asyn
   );
   expect(due).toHaveLength(100);
   for (const [i, dueMs] of due.entries()) expect(dueMs - due[0]!).toBeCloseTo(i, 6);
-  // None is begun before its time.
+  // No request starts before its scheduled time.
   expect(virtualTime.nowMs() - startMs).toBeGreaterThanOrEqual(99);
 });
 

@@ -1,4 +1,7 @@
-/** Goal: the resource that gave in is named, the generator itself before all others. */
+/**
+ * Tests that `rollcall bench` names the bottleneck resource, and checks the load generator itself
+ * first.
+ */
 import { createHistogram } from 'node:perf_hooks';
 import { expect, test } from 'vitest';
 import {

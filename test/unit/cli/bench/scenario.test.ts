@@ -1,4 +1,7 @@
-/** Goal: a scenario says what it means, a wrong one is refused in words, and every operation keeps its share. */
+/**
+ * Tests benchmark scenarios: parsing, error messages for invalid input, and the ratio of operations
+ * in the mix.
+ */
 import { describe, expect, test } from 'vitest';
 import {
   DEFAULT_SCENARIO,

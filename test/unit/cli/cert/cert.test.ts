@@ -1,8 +1,9 @@
 /**
- * Goal: `rollcall cert` makes what every TLS stack accepts, keeps keys private, and never overwrites a CA.
- * Method: the commands as typed, in a folder of the test; their files judged by Node.
+ * Checks that `rollcall cert` creates certificates that every TLS stack accepts, keeps keys
+ * private, and never overwrites a CA. The tests run the real commands in a temporary directory and
+ * validate the files with Node.
  */
-// The library that reads extensions needs it first.
+// This import must come first, because the library that parses X.509 extensions depends on it.
 import 'reflect-metadata';
 import { chmodSync, statSync } from 'node:fs';
 import { X509Certificate } from '@peculiar/x509';

@@ -1,4 +1,7 @@
-/** Goal: one answer is no verdict, and an instance that has never been well is late, not broken. */
+/**
+ * Tests the rise and fall thresholds of health checks. A single result does not change the state,
+ * and an instance that has never passed a check stays STARTING instead of going DOWN.
+ */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { HealthStateTracker } from '../../../../src/cli/check/runner.js';

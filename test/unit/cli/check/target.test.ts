@@ -1,4 +1,7 @@
-/** Goal: a check means what people type, and what is left out is the instance's own place. */
+/**
+ * Tests the parsing of health check targets. An omitted host or port defaults to that of the
+ * instance.
+ */
 import { expect, it } from 'vitest';
 import { parseCheckPlan } from '../../../../src/cli/parse.js';
 

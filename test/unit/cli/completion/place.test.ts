@@ -1,11 +1,11 @@
-/** Goal: whatever commands and options there are, Tab knows what fits where. */
+/** Tests that shell completion offers the right candidates at each position of a command line. */
 import { expect, it } from 'vitest';
 import { resolveCompletion } from '../../../../src/cli/commands/completion.js';
 import { createProgram } from '../../../../src/cli/program.js';
 
 const program = await createProgram([]);
 
-/** `line` as typed, Tab pressed at its end. */
+/** Returns the completion for pressing Tab at the end of `line`. */
 function at(line: string) {
   const { endpoints, prefix, word, candidates, ...rest } = resolveCompletion(
     program,

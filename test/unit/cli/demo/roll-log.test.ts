@@ -1,4 +1,6 @@
-/** Goal: the demonstration's log tells of every server, however quick it was. */
+/**
+ * Checks that the demo log reports every server, even one that registers before the watch starts.
+ */
 import { expect, test } from 'vitest';
 import { logInstanceEvents } from '../../../../src/cli/demo/demo.js';
 import type { Instance, InstanceEvent } from '../../../../src/client/index.js';

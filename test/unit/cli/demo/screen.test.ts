@@ -17,7 +17,10 @@ const PICTURE: ScreenState = {
   ],
 };
 
-/** What a terminal of that height has been sent. */
+/**
+ * Creates a screen on a fake terminal of the given height (or on a non-TTY) and records what is
+ * written to it.
+ */
 function record(terminal: { rows: number } | undefined) {
   const written: string[] = [];
   const out = {

@@ -1,4 +1,7 @@
-/** Goal: a cluster that is well gives no findings, and each sickness is named with its member and with what helps. */
+/**
+ * Tests `rollcall doctor`: a healthy cluster yields no findings, and each fault is reported with
+ * the affected member and a hint.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   type ClusterDiagnostics,
@@ -33,7 +36,11 @@ type Change = {
   readonly [Part in keyof MemberDiagnostics]?: Partial<MemberDiagnostics[Part]> | string;
 };
 
-/** r1 leads; `change` is of what it says of its machine, `view` of what it says of itself; null: nobody hears of it. */
+/**
+ * Builds the status of one member of a cluster led by r1. `overrides` changes its machine
+ * diagnostics and `view` changes its self-reported status. A `view` of null makes the member
+ * unreachable.
+ */
 function member(name: string, change: Change = {}, view: object | null = {}): DiagnosedMember {
   const examination = Object.fromEntries(
     Object.entries(WELL).map(([part, value]) => {
@@ -76,7 +83,7 @@ function facts(third: DiagnosedMember, more: Partial<ClusterDiagnostics> = {}): 
   return { status, members, unhealthy: [], now: NOW, ...more };
 }
 
-/** "level check who: what", and the remedies. */
+/** Returns the findings, each formatted as "level check subject: message", and their hints. */
 function found(...given: Parameters<typeof facts>) {
   const all = runAllChecks(facts(...given));
   return {

@@ -1,4 +1,7 @@
-/** Goal: one past out of what several members remember, in words that name the likely cause first. */
+/**
+ * Tests merging the recent events of several members into one timeline, with descriptions that name
+ * the likely cause first.
+ */
 import { describe, expect, it } from 'vitest';
 import { toEventJson } from '../../../../src/cli/json-output.js';
 import type {

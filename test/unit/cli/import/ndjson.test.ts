@@ -1,4 +1,7 @@
-/** Nodes as lines of JSON: nothing is lost on the way, and what is wrong in a line is said with its number. */
+/**
+ * Tests the NDJSON export format: nodes round-trip without loss, and an invalid line is reported
+ * with its line number.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** Goal: a cluster that says nothing keeps nobody for longer than was asked for. Method: a client without answers, virtual time. */
+/**
+ * Checks that `rollcall lock` does not wait longer than requested when the cluster is unresponsive.
+ * Uses a client that never gets a response, and virtual time.
+ */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { acquire } from '../../../../src/cli/commands/lock.js';
 import type { CallOptions, Client } from '../../../../src/client/index.js';
@@ -8,7 +11,7 @@ import { virtualTime } from '../../../support/virtual-timers.js';
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-/** Each call fails when its time is over. */
+/** Fake call that rejects with TIMEOUT when its timeout elapses. */
 const late = ({ timeoutMs = 5_000 }: CallOptions): Promise<never> =>
   new Promise((_, reject) =>
     virtualTime.after(timeoutMs, () => reject(new RollcallError('TIMEOUT', 'no answer'))),
@@ -20,7 +23,7 @@ const silent = {
 
 it.each([
   [5_000, 5_000],
-  // Time enough for one answer.
+  // A short timeout is extended to leave enough time for one response.
   [1_000, 2_500],
 ])('--timeout of %i ms ends after %i ms', async (timeout, ends) => {
   const flags = { timeout, conflictExitCode: 1 };

@@ -30,7 +30,7 @@ function optionsOf(values: Values) {
   return parsed.options;
 }
 
-/** Where each door listens, and the address that others are told. */
+/** Returns the listen address and the advertised address of each listener. */
 function placesOf(values: Values) {
   const { protocols } = optionsOf(values);
   return Object.fromEntries(

@@ -1,4 +1,7 @@
-/** Goal: a member that the others would look for elsewhere says so. Method: its settings alone. */
+/**
+ * Checks that a member detects, from its settings alone, that its peers would dial an address on
+ * which it does not listen.
+ */
 import { expect, test } from 'vitest';
 import {
   parseSettings,

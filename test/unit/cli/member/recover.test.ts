@@ -1,4 +1,4 @@
-/** Goal: who decides to lose data knows which. */
+/** Checks that the disaster recovery report tells the operator which data may be lost. */
 import { expect, test } from 'vitest';
 import { describeRecovery } from '../../../../src/cli/member/recover.js';
 import type { DataDirSummary, Recovery } from '../../../../src/server/disaster-recovery/recover.js';

@@ -1,6 +1,6 @@
 /**
- * A member's settings from flags, environment and file: which of them counts, and every kind of nonsense
- * refused with the place where it stands.
+ * Tests reading a member's settings from flags, environment variables and a config file: their
+ * precedence, and that each invalid value is rejected with its source location.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -109,12 +109,14 @@ test('a problem is told in the words of where its value came from', async () => 
       "ROLLCALL_CLIENT_PROT is not a known setting; did you mean ROLLCALL_CLIENT_PORT?",
     ]
   `);
-  // What a container host sets for a service of this name is its own business.
+  // Variables that Kubernetes injects for a service named "rollcall" are ignored.
   const others = { ROLLCALL_SERVICE_HOST: '10.0.0.1', ROLLCALL_PORT_8655_TCP: 'tcp://10.0.0.1' };
   expect(await problems({ initialMembers: founders }, others)).toEqual([]);
 });
 
-/** What stands in the file, and what is said of it behind its name. */
+/**
+ * Each case gives a description and the file content. The snapshot records the resulting errors.
+ */
 test.each<[string, string | Uint8Array]>([
   ['an unknown key', 'nmae: r1\n'],
   ['a key of another tool', 'replicas: 3\n'],

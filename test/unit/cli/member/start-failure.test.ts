@@ -1,4 +1,7 @@
-/** Goal: a member that cannot listen names the address and the flag, however the failure was wrapped on its way. */
+/**
+ * Checks that a member that cannot listen reports the address and the flag to change, however the
+ * underlying error was wrapped.
+ */
 import { expect, test } from 'vitest';
 import type { Exit } from '../../../../src/cli/errors.js';
 import { toStartFailure } from '../../../../src/cli/member/start-failure.js';

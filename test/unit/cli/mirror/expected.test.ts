@@ -1,4 +1,7 @@
-/** Who leaves another registry leaves the roll at once, unless it is the registry that has lost sight of them. */
+/**
+ * Tests how a mirror handles removals. An instance that leaves the source registry is deregistered
+ * at once, unless the registry itself appears to have lost track of its instances.
+ */
 import { expect, test } from 'vitest';
 import { applySpecDefaults } from '../../../../src/catalog/spec.js';
 import { DesiredInstances } from '../../../../src/cli/commands/mirror/mirror.js';
@@ -23,7 +26,7 @@ test('whoever is missing when a registry is back has time to come back too', () 
   const expected = new DesiredInstances(some('a', 'b', 'c'));
   expected.replace(some('a'), { ...AT_ONCE, isFirst: true, nowMs: 1_000 });
   expect([there(expected), expected.retained]).toEqual(['a,b,c', 2]);
-  // Another list is no reason to wait longer, nor to stop waiting.
+  // A later listing neither extends nor ends the waiting period.
   expected.replace(some('a', 'c'), { ...AT_ONCE, nowMs: 2_000 });
   expect([there(expected), expected.expireMissing(2_000)]).toEqual([
     'a,c,b',

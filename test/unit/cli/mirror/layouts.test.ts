@@ -1,4 +1,4 @@
-/** What Curator, Spring Cloud and Dubbo write into ZooKeeper is read as they mean it. */
+/** Tests parsing the instance records that Curator, Spring Cloud and Dubbo write to ZooKeeper. */
 import { expect, test } from 'vitest';
 import {
   parseCuratorInstance,

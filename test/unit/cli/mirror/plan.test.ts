@@ -1,4 +1,7 @@
-/** The roll shows each server once: as itself where it registers, else as the copy of one mirror. */
+/**
+ * Tests the mirror's reconciliation plan. The catalog lists each server once: as itself if it
+ * registers directly, and otherwise as the copy made by one mirror.
+ */
 import { expect, test } from 'vitest';
 import { InstanceCopier, planReconciliation } from '../../../../src/cli/commands/mirror/plan.js';
 import { instancePath } from '../../../../src/codec/instance.js';
@@ -13,7 +16,7 @@ const byPath = <T extends InstanceSpec>(...all: readonly T[]): Map<string, T> =>
 const copy = (tag: string, id: string, port: number) =>
   instance({ id: `${tag}-${id}`, port, tags: { 'mirrored-from': tag } });
 
-/** In words, for those that another registry names with ports 1, 2 and so on. */
+/** Returns the plan as text, for a source registry that lists `ids` on ports 1, 2 and so on. */
 function acts(
   ids: readonly string[],
   { roll = [], own = [] }: { roll?: readonly Instance[]; own?: readonly InstanceSpec[] },

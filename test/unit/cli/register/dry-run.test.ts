@@ -1,4 +1,4 @@
-/** Goal: what the cluster says to a registration beforehand is told in words. */
+/** Tests how `rollcall register --dry-run` describes what a registration would do. */
 import { describe, expect, it } from 'vitest';
 import {
   describePreview,

@@ -1,4 +1,4 @@
-/** Goal: what the SDK lets a server say of itself, the command line does too. */
+/** Checks that the CLI can set every instance field that the SDK can set. */
 import { Command } from 'commander';
 import { expect, test } from 'vitest';
 import {

@@ -1,4 +1,7 @@
-/** Goal: a template says what it means or is refused, and nothing that a server says of itself writes anything but a value. */
+/**
+ * Tests template rendering: invalid templates are rejected, and instance fields cannot inject
+ * config directives.
+ */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, test } from 'vitest';
 import { parse } from 'yaml';

@@ -1,4 +1,7 @@
-/** Goal: rates are those since the last picture, whatever a member did before, and what is not known is not said. */
+/**
+ * Tests the `rollcall status --watch` dashboard: rates cover the time since the previous refresh,
+ * even across a member restart, and unknown values are shown as unknown.
+ */
 import { expect, test } from 'vitest';
 import { renderStatus, type StatusSnapshot } from '../../../../src/cli/status/live.js';
 import type { MemberStatusView } from '../../../../src/client/index.js';

@@ -1,11 +1,13 @@
-/** Goal: the terminal is as it was before, however `rollcall status --watch` is ended. */
+/** Checks that `rollcall status --watch` restores the terminal however it is stopped. */
 import { PassThrough } from 'node:stream';
 import { expect, test } from 'vitest';
 import { Screen } from '../../../../src/cli/status/live.js';
 
 const SHOWS_CURSOR = '\x1b[?25h';
 
-/** A screen whose keys do not come from a terminal: Ctrl-C is then a signal. */
+/**
+ * Opens a screen whose input is not a TTY, so Ctrl-C arrives as a signal instead of a key press.
+ */
 function open() {
   const written: string[] = [];
   const out = { rows: 24, write: (text: string) => written.push(text) };

@@ -1,4 +1,7 @@
-/** Goal: what operators point at is read as meant, and what is none says the form. */
+/**
+ * Tests the parsers of operator command arguments. Invalid input is rejected with the expected
+ * format.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   describeAcl,

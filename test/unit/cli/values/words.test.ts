@@ -1,4 +1,4 @@
-/** Goal: sizes, times and data read well, and never as something they are not. */
+/** Checks that sizes, times and node data are parsed and formatted readably and accurately. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

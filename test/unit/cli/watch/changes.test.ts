@@ -1,6 +1,7 @@
 /**
- * Goal: what acts on a service by itself sees every change with the list after it, and an empty list only when it
- * is so. Method: a roll that says what it is told to, and reads that answer, fail, or know better.
+ * Checks that watch hooks see every change together with the resulting instance list, and an empty
+ * list only when the service really is empty. Uses a fake client with scripted events, and scripted
+ * reads that succeed, fail or return newer data.
  */
 import { beforeEach, expect, it } from 'vitest';
 import {

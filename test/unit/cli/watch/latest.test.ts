@@ -8,7 +8,9 @@ import {
 
 beforeEach(useVirtualTimers);
 
-/** Changes on demand. */
+/**
+ * An async iterable whose values the test pushes. `undefined` ends it, and an Error makes it throw.
+ */
 class Source implements AsyncIterable<number> {
   readonly #values: (number | Error | undefined)[] = [];
   #wake: () => void = () => {};

@@ -1,4 +1,7 @@
-/** Goal: commands are told of a change completely, and what registrars wrote stays data. */
+/**
+ * Checks that hook commands receive a complete description of each change, and that values written
+ * by registrants cannot inject anything.
+ */
 import { expect, it } from 'vitest';
 import {
   describeNotification,

@@ -1,4 +1,7 @@
-/** Goal: whoever knows only the service learns who is missing, and why. */
+/**
+ * Tests `rollcall why SERVICE`, which lists the instances that are missing from a service and why
+ * they left.
+ */
 import { expect, test } from 'vitest';
 import { describeDeparted } from '../../../../src/cli/commands/why.js';
 import { departure, NOW } from './departures.js';

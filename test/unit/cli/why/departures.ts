@@ -1,4 +1,6 @@
-/** Departures for tests, complete but for what a test cares about. */
+/**
+ * Test fixtures for departures and overrides. A test passes only the fields that it cares about.
+ */
 import type { DepartureView, OverrideView } from '../../../../src/client/index.js';
 
 export const NOW = new Date(2026, 0, 2, 14, 5, 31).getTime();

@@ -1,4 +1,7 @@
-/** Goal: the question "why did it vanish?" gets a plain and true answer for every way to go. */
+/**
+ * Checks that `rollcall why` gives a clear and accurate explanation for every way in which an
+ * instance can leave.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   describeWhy,

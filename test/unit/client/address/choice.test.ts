@@ -1,4 +1,7 @@
-/** Which address others are told, by what the server listens on and where the members are. */
+/**
+ * Tests choosing the address to advertise, based on the server's bind address and the routes to the
+ * members.
+ */
 import { describe, expect, test } from 'vitest';
 import {
   chooseAddress,

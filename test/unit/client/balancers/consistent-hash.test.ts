@@ -1,4 +1,7 @@
-/** Keys: the same key on the same instance for everyone, shares by weight, bounded load, and few moves. */
+/**
+ * Tests the consistent-hash balancers: all clients map a key to the same instance, shares follow
+ * the weights, load is bounded, and few keys move when the list changes.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
@@ -64,7 +67,8 @@ describe.each([
         ({ instance: { id } }) => heirs.filter((h) => h === id).length / heirs.length,
       );
     });
-    // A ninth each; some 512 points and a thousand keys make for a deviation of two hundredths.
+    // Each remaining instance should get one ninth. About 512 ring points and 1,000 keys give a
+    // standard deviation of about 0.02.
     const squares = shares.map((share) => (share - 1 / 9) ** 2);
     expect(Math.sqrt(squares.reduce((a, b) => a + b) / squares.length)).toBeLessThan(0.03);
     expect(Math.min(...shares)).toBeGreaterThan(0.03);
@@ -123,7 +127,7 @@ describe.each([
       const total = weights.reduce((sum, weight) => sum + weight, 0);
       const underWay: WeightedEndpoint[] = [];
       for (let step = 0; step < 200; step++) {
-        // Few keys, so that bounds are met.
+        // Use few keys, so that instances reach their load bound.
         const pick = picker.pick({ key: `k${random.below(3)}` })!;
         underWay.push(pick);
         const bound = Math.ceil((1.25 * underWay.length * pick.weight) / total);

@@ -1,6 +1,6 @@
 /**
- * What holds for every policy: bad lists are defined, nobody who may be picked is starved, shares follow the
- * weights, and any sequence of changes is survived.
+ * Properties of every load balancing policy: degenerate lists have defined behavior, no eligible
+ * instance is starved, shares follow the weights, and any sequence of list changes is handled.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -27,7 +27,10 @@ function pickerOf(name: BalancerName, picks: readonly WeightedEndpoint[], bounde
   return createPolicy(name, terms({ boundedLoad })).createPicker(picks);
 }
 
-/** Who may be picked by weight: those that have one, or all. */
+/**
+ * Returns the IDs of the eligible instances: those with a positive weight, or all of them if none
+ * has one.
+ */
 function usable(picks: readonly WeightedEndpoint[]): Set<string> {
   const weighted = picks.filter(({ weight }) => weight > 0);
   return new Set((weighted.length > 0 ? weighted : picks).map(({ instance }) => instance.id));
@@ -135,7 +138,8 @@ describe.each(names.filter((name) => name !== 'round-robin'))(
       const [picks, trials, total] = [picksOf(weights), 50_000, 1451];
       const counts = countsOf(pickerOf(name, picks, Number.POSITIVE_INFINITY), trials);
       for (const [id, weight] of Object.entries(weights)) {
-        // The ring's points are placed by chance, too: shares are off by a few per cent.
+        // Ring points are placed pseudo-randomly, so ring-hash shares are off by a few percent
+        // more.
         const slack = name === 'ring-hash' ? 10 : 4.5;
         expect(deviations(counts.get(id)!, trials, weight / total)).toBeLessThan(slack);
       }
@@ -148,7 +152,10 @@ describe.each(names.filter((name) => name !== 'round-robin'))(
   },
 );
 
-/** `ring-hash` begins anywhere on its ring at each pick, `round-robin` knows no weights. */
+/**
+ * Excludes `ring-hash`, which starts each pick at a random point on its ring, and `round-robin`,
+ * which ignores weights.
+ */
 describe.each(names.filter((name) => name !== 'round-robin' && name !== 'ring-hash'))(
   '%s, of many callers with few requests each',
   (name) => {

@@ -1,4 +1,7 @@
-/** The latency average: bad news at once, good news slowly, and no news fades. */
+/**
+ * Tests the peak EWMA of latency: it rises at once, falls slowly, and decays when there are no
+ * samples.
+ */
 import { describe, expect, test } from 'vitest';
 import { PeakEwma } from '../../../../src/client/balancers/loads.js';
 

@@ -1,4 +1,7 @@
-/** Counters of instances: kept while somebody counts on them, and forgotten afterwards. */
+/**
+ * Tests the per-instance counters of in-flight requests: they are retained while in use, and
+ * dropped afterwards.
+ */
 import { describe, expect, test } from 'vitest';
 import { LoadTracker } from '../../../../src/client/balancers/loads.js';
 

@@ -1,4 +1,7 @@
-/** Two choices by latency: who is slow is left, a newcomer is tried by one, and nobody is forgotten. */
+/**
+ * Tests the latency-aware power-of-two-choices policy: slow instances are avoided, a new instance
+ * is probed with one request, and no instance is starved.
+ */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { Picker, WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import { createP2cEwma } from '../../../../src/client/balancers/p2c.js';
@@ -24,13 +27,16 @@ function answered(
 interface Run {
   readonly picks: readonly WeightedEndpoint[];
   readonly picker: Picker;
-  /** Of one request to this instance. */
+  /** Returns the latency of one request to the given instance. */
   latencyOf(id: string): number;
   readonly perMs: number;
   readonly forMs: number;
 }
 
-/** Requests at a steady rate; the latency of each, in the order of answers. */
+/**
+ * Simulates requests at a constant rate. Returns the instance and latency of each, in completion
+ * order.
+ */
 function run({ picker, latencyOf, perMs, forMs }: Run): { id: string; latencyMs: number }[] {
   const underWay: { pick: WeightedEndpoint; endsMs: number; latencyMs: number }[] = [];
   const answers: { id: string; latencyMs: number }[] = [];
@@ -50,7 +56,7 @@ function run({ picker, latencyOf, perMs, forMs }: Run): { id: string; latencyMs:
       underWay.push({ pick, endsMs: nowMs + latencyMs, latencyMs });
     }
   }
-  // What is under way at the end is taken back, or it would count for ever.
+  // Release the requests that are still in flight, or they would be counted forever.
   for (const { pick } of underWay) pick.load.active--;
   return answers;
 }
@@ -77,7 +83,7 @@ describe('p2c by latency', () => {
     const picks = answered(picksOf({ heavy: 400, light: 100 }), 10);
     picks[0]!.load.active = 2;
     const picker = policy().createPicker(picks);
-    // Twice the same draw: the light one keeps what it has drawn.
+    // When both draws select the light instance, it is picked regardless of cost.
     expect(countsOf(picker, 90).get('light') ?? 0).toBeLessThan(10);
     picks[0]!.load.active = 5;
     expect(countsOf(picker, 90)).toEqual(new Map([['light', 90]]));

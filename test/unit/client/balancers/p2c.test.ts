@@ -1,4 +1,7 @@
-/** Two choices: evenness under load, shares by weight, and what hangs is left alone. */
+/**
+ * Tests the power-of-two-choices policy: it evens out load, follows the weights, and avoids hung
+ * instances.
+ */
 import { describe, expect, test } from 'vitest';
 import type { Picker, WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import { createP2c } from '../../../../src/client/balancers/p2c.js';
@@ -8,7 +11,10 @@ function pickerOf(picks: readonly WeightedEndpoint[]): Picker {
   return createP2c(terms()).createPicker(picks);
 }
 
-/** So many requests are always under way; which ends next is chance. How many each instance has, on average. */
+/**
+ * Keeps `concurrency` requests in flight, completing them in random order. Returns the mean number
+ * in flight per instance.
+ */
 function meanActive(picks: readonly WeightedEndpoint[], concurrency: number): number[] {
   const picker = pickerOf(picks);
   const random = seeded(9);

@@ -1,4 +1,7 @@
-/** Chance by weight: with some left out, the others share by theirs. */
+/**
+ * Tests the weighted random policy: when some instances are excluded, the rest share the picks by
+ * weight.
+ */
 import { describe, expect, test } from 'vitest';
 import { createRandom } from '../../../../src/client/balancers/policies.js';
 import { deviations, idsOf, Lists, numbered, picksOf, terms } from './support.js';

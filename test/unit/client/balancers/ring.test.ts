@@ -1,4 +1,7 @@
-/** The ring: how many points, the same for everyone in any order, and a change that costs no new ring. */
+/**
+ * Tests the hash ring: its number of points, its independence of list order, and incremental
+ * updates.
+ */
 import { describe, expect, test } from 'vitest';
 import type { WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import {
@@ -12,12 +15,12 @@ function ringOf(picks: readonly WeightedEndpoint[]): Ring {
   return new RingBuilder().build(picks);
 }
 
-/** Who owns each point, by id. */
+/** Returns the ID of the instance that owns each point of the ring. */
 function ownersOf({ owners }: Ring, picks: readonly WeightedEndpoint[]): string[] {
   return Array.from(owners, (owner) => picks[owner]!.instance.id);
 }
 
-/** Compared by hand: an assertion on so many numbers takes seconds. */
+/** Compares two arrays with a plain loop, because `expect` takes seconds on arrays this large. */
 function areSame(some: ArrayLike<unknown>, others: ArrayLike<unknown>): boolean {
   if (some.length !== others.length) return false;
   for (let i = 0; i < some.length; i++) if (some[i] !== others[i]) return false;

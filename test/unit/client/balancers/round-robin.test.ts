@@ -1,4 +1,7 @@
-/** Turns: everyone has one a round, and a change of the list does not begin the round anew. */
+/**
+ * Tests round robin: each instance is picked once per round, and a list change does not restart the
+ * round.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createRoundRobin } from '../../../../src/client/balancers/round-robin.js';
@@ -48,7 +51,8 @@ describe('round robin', () => {
       let before: readonly string[] = [];
       for (const [list, turns] of sequence) {
         const picker = policy.createPicker(view.entries(list.map((id) => [id, 1])));
-        // Who was away, or has just come, waits until the round is at its place.
+        // An instance that was absent or has just been added waits until the round reaches its
+        // position.
         for (const seen of since.values()) {
           for (const id of ids) if (!list.includes(id) || !before.includes(id)) seen.add(id);
         }

@@ -1,4 +1,7 @@
-/** Which instances are a caller's own: who else has them, what a change moves, and who stands in for whom. */
+/**
+ * Tests subsetting: how evenly callers spread over servers, how much a list change moves, and how
+ * unhealthy instances are replaced.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -46,7 +49,7 @@ function called(list: readonly Candidate[], changes: Partial<Terms> = {}, caller
   return layered(list, changes, caller).endpoints.map((pick) => pick.instance.id);
 }
 
-/** With these found unfit. */
+/** Returns a copy of `list` in which the instances with these IDs are marked as unusable. */
 function without(list: readonly Candidate[], ids: readonly string[]): Candidate[] {
   return list.map((each) => (ids.includes(each.instance.id) ? { ...each, isUsable: false } : each));
 }
@@ -62,7 +65,10 @@ describe('all servers have about as many callers', () => {
     return [...counts.values()].sort((a, b) => a - b);
   }
 
-  /** As far apart as by chance, which is the least for callers that do not know of each other: √(n p (1 − p)). */
+  /**
+   * The standard deviation should match that of a random choice, √(n p (1 − p)), which is the best
+   * that uncoordinated callers can achieve.
+   */
   test.each([
     { servers: 200, callers: 500, subset: 20, least: 35, most: 70, deviation: 6.4, chance: 6.7 },
     {

@@ -1,4 +1,4 @@
-/** Lists to pick from, chance with a fixed seed, and what is counted of picks. */
+/** Helpers for balancer tests: pick lists, seeded randomness and pick statistics. */
 import type {
   Picker,
   PickRequest,
@@ -9,7 +9,7 @@ import { LoadTracker } from '../../../../src/client/balancers/loads.js';
 import type { Random } from '../../../../src/lib/environment.js';
 import { instance } from '../../../support/instance.js';
 
-/** The same numbers every time, so that a failure is one every time. */
+/** Returns a seeded pseudo-random generator, so that test failures are reproducible. */
 export function seeded(seed = 1): Random {
   let state = seed;
   return {
@@ -26,7 +26,9 @@ export function terms(changed: Partial<PolicyOptions> = {}): PolicyOptions {
   return { random: seeded(), nowMs: () => 0, boundedLoad: Number.POSITIVE_INFINITY, ...changed };
 }
 
-/** Lists of one view: the same id has the same load in all of them. */
+/**
+ * Builds pick lists that share their load counters, like the successive lists of one service view.
+ */
 export class Lists {
   readonly loads = new LoadTracker();
 
@@ -34,7 +36,7 @@ export class Lists {
     return this.entries(Object.entries(weights));
   }
 
-  /** Ids may come twice. */
+  /** Builds a pick list from ID and weight pairs. Duplicate IDs are allowed. */
   entries(weights: readonly (readonly [string, number])[]): WeightedEndpoint[] {
     return weights.map(([id, weight]) => {
       return { instance: instance({ id, weight }), load: this.loads.getOrCreate(id), weight };
@@ -75,20 +77,26 @@ export function countsOf(picker: Picker, count: number): Map<string, number> {
   return counts;
 }
 
-/** How many standard deviations the count is off what chance with this share would give. */
+/**
+ * Returns how many standard deviations `count` is from the expected value for `trials` random picks
+ * with probability `share`.
+ */
 export function deviations(count: number, trials: number, share: number): number {
   return Math.abs(count - trials * share) / Math.sqrt(trials * share * (1 - share));
 }
 
-/** By key, whose it is. */
+/** Returns the ID of the instance that the picker selects for each key. */
 export function ownersOf(picker: Picker, keys: readonly string[]): Map<string, string> {
   return new Map(keys.map((key) => [key, picker.pick({ key })!.instance.id]));
 }
 
 export interface Moved {
-  /** Of all keys. */
+  /** Fraction of all keys that moved to another instance. */
   readonly share: number;
-  /** Keys that moved though neither their old nor their new owner is `changed`. */
+  /**
+   * Number of keys that moved although neither their old nor their new owner is the changed
+   * instance.
+   */
   readonly needless: number;
 }
 

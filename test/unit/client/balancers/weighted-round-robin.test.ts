@@ -1,4 +1,7 @@
-/** Turns by weight: exact in the long run, even in the short one, and left alone by changes elsewhere. */
+/**
+ * Tests weighted round robin: exact shares in the long run, smooth in the short run, and unaffected
+ * by changes to other instances.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createWeightedRoundRobin } from '../../../../src/client/balancers/round-robin.js';

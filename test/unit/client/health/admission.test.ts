@@ -1,4 +1,7 @@
-/** Who may be called now: breakers of instances and of the service, and limits, in the book of one view. */
+/**
+ * Tests call admission in the health tracker of one view: per-instance circuit breakers, the
+ * service-wide breaker, and concurrency limits.
+ */
 import { describe, expect, test } from 'vitest';
 import { BREAKER, call, fail, instances, LIMITS, openBook } from './fixtures.js';
 

@@ -1,13 +1,14 @@
 /**
- * What a breaker should do, said slowly: it remembers every call and the period of the breaker's life in which it
- * began, where the real one tells that from latencies and counts in buckets.
+ * Reference model of the circuit breaker. It stores every call and the breaker period in which the
+ * call began. The real breaker infers the period from the call's latency and counts calls in
+ * buckets.
  */
 import type { BreakerState } from '../../../../src/client/api/balancing.js';
 import type { BreakerConfig } from '../../../../src/client/balancers/config.js';
 
 export interface ModelCall {
   readonly beganMs: number;
-  /** Number of half-openings before it began. */
+  /** Number of times the breaker had become half-open before the call began. */
   readonly period: number;
 }
 
@@ -89,7 +90,10 @@ export class BreakerModel {
     return (failed > 0 && failed >= failurePercent) || (slow > 0 && slow >= slowPercent);
   }
 
-  /** As with the least of all randomness. */
+  /**
+   * Opens the breaker for the shortest jittered duration, as the real one does with a random source
+   * that always returns 0.
+   */
   #open(nowMs: number): BreakerState {
     const { openMs, maxOpenMs } = this.#terms;
     if (this.state === 'CLOSED' && nowMs - this.#closedAtMs >= maxOpenMs) this.#openings = 0;

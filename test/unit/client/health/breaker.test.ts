@@ -1,4 +1,4 @@
-/** The breaker's three states, by examples and against a model that remembers every call. */
+/** Tests the three states of the circuit breaker, with examples and against a reference model. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { BreakerConfig } from '../../../../src/client/balancers/config.js';
@@ -14,7 +14,7 @@ function fail(target: CircuitBreaker, times: number, atMs: number): void {
   for (let i = 0; i < times; i++) if (target.begin(atMs)) target.end('error', 0, atMs);
 }
 
-/** Fails until it opens, and waits until it is half open. */
+/** Reports failures until the breaker opens, then advances time until it is half-open. */
 function openAgain(target: CircuitBreaker, nowMs: number): { openMs: number; untilMs: number } {
   for (let i = 0; i < 9 && target.state !== 'OPEN'; i++) fail(target, 1, nowMs);
   expect(target.state).toBe('OPEN');
@@ -220,7 +220,7 @@ test('a breaker with other terms keeps its state', () => {
   expect([target.begin(6_000), target.begin(6_000)]).toEqual([true, false]);
 });
 
-/** Times are multiples of this, so that the model need not round. */
+/** All times are multiples of this tick, so that the model needs no rounding. */
 const TICK_MS = 5;
 const anyStep = fc.record({
   passes: fc.oneof({ weight: 6, arbitrary: fc.nat(4) }, fc.nat(40)),

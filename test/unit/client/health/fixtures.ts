@@ -1,4 +1,7 @@
-/** Instances, terms and randomness for the tests of health and layers. */
+/**
+ * Fixtures for the health and candidate selection tests: instances, options and deterministic
+ * random sources.
+ */
 import type {
   BreakerConfig,
   EjectionConfig,
@@ -38,7 +41,7 @@ export const EJECTION: EjectionConfig = {
 };
 export const LIMITS: LimitConfig = { maxRequests: 2, maxServiceRequests: 3 };
 
-/** Always the least, or always the most. */
+/** Random sources that always return the lowest or the highest possible value. */
 export const LEAST: Random = { below: () => 0 };
 export const MOST: Random = { below: (bound) => bound - 1 };
 
@@ -46,13 +49,18 @@ export function instances(count: number): Instance[] {
   return Array.from({ length: count }, (_, i) => instance({ id: `i${i}` }));
 }
 
-/** Another server, under the same id. */
+/**
+ * Returns a new registration with the same instance ID, as if another server had replaced the
+ * original.
+ */
 export function successor(of: Instance): Instance {
   const revision = asRevision(of.createRevision + 1);
   return { ...of, revision, createRevision: revision, incarnation: revision };
 }
 
-/** A book that has its first list, and what it told. */
+/**
+ * Creates a health tracker with an initial instance list, and records the changes that it reports.
+ */
 export function openBook(terms: Partial<HealthConfig>, list: readonly Instance[]) {
   const all = {
     ejection: undefined,
@@ -68,7 +76,7 @@ export function openBook(terms: Partial<HealthConfig>, list: readonly Instance[]
   return { health, told, types: () => told.map(({ id, type }) => `${id ?? 'service'} ${type}`) };
 }
 
-/** A call that begins and ends. */
+/** Records one call that ends at `atMs`, if the tracker admits it. */
 export function call(
   health: HealthTracker,
   id: string,
@@ -77,7 +85,7 @@ export function call(
   if (health.begin(id, 0, at - tookMs) === 'go') health.end(id, result, tookMs, at);
 }
 
-/** Calls that fail; as many as eject it, unless stated. */
+/** Records failed calls. The default count is enough to eject the instance. */
 export function fail(
   health: HealthTracker,
   id: string,

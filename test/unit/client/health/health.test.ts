@@ -1,4 +1,7 @@
-/** The book of one view: what calls, lists and time make of who may be called. */
+/**
+ * Tests the health tracker of one view: how call results, list updates and time decide which
+ * instances are usable.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { getMaxEjected } from '../../../../src/client/health/outlier-detection.js';
@@ -30,7 +33,7 @@ describe('an ejected instance', () => {
       slowStartFactor: 1,
     });
     expect(health.version).toBeGreaterThan(before);
-    // Rates are judged meanwhile, and find nothing.
+    // A success-rate sweep runs in the meantime and finds no outlier.
     expect(health.nextDueMs()).toBe(11_000);
     health.tick(11_000);
     expect(health.nextDueMs()).toBe(31_000);
@@ -249,7 +252,8 @@ describe('a calm book', () => {
 
   test('takes twenty thousand instances', () => {
     const list = instances(20_000);
-    // Breakers are there, and none opens: the service's would refuse the rest.
+    // Breakers are enabled but never open, because an open service-wide breaker would reject the
+    // remaining calls.
     const breaker = { ...BREAKER, minCalls: 1_000_000 };
     const { health } = openBook({ ejection: EJECTION, breaker, slowStartMs: 1_000 }, list);
     for (let i = 0; i < 20_000; i++) fail(health, `i${i}`, { at: i / 10 });

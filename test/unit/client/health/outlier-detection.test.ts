@@ -1,4 +1,7 @@
-/** Outlier ejection: by errors in a row, by rates, for how long, and of how many. */
+/**
+ * Tests outlier detection: ejection by consecutive errors and by success rate, the ejection time,
+ * and the maximum share of ejected instances.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { EjectionConfig } from '../../../../src/client/balancers/config.js';
@@ -20,7 +23,9 @@ function open(count: number, changes: Partial<EjectionConfig> = {}) {
   return { tracks, ejections, fail };
 }
 
-/** Per cent of 100 calls. */
+/**
+ * Builds call counts for instances that each had 100 calls, with the given numbers of successes.
+ */
 function rates(...succeeded: number[]): { calls: number; errors: number }[] {
   return succeeded.map((success) => ({ calls: 100, errors: 100 - success }));
 }
@@ -158,7 +163,7 @@ describe('outliers', () => {
     findOutliers(counts, { ...EJECTION, ...changes }).map(({ state }) => counts.indexOf(state));
 
   test('lie more than so many standard deviations below the mean', () => {
-    // Mean 91.5, deviation 18.5: the line is at 56.3.
+    // The mean is 91.5 and the standard deviation 18.5, so the threshold is 56.3.
     expect(judged(rates(100, 100, 100, 100, 100, 99, 98, 97, 83, 38))).toEqual([9]);
     expect(judged(rates(100, 100, 100, 100, 100, 99, 98, 97, 83, 38), { deviations: 3 })).toEqual(
       [],

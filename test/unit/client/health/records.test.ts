@@ -1,4 +1,7 @@
-/** What is kept of instances, and how little of a list is looked at for it. */
+/**
+ * Tests the per-instance health records, and the list diff that lets an update touch only the
+ * changed part of a list.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type InstanceRecord, InstanceRecords } from '../../../../src/client/health/health.js';

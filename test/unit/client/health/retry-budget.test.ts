@@ -1,4 +1,4 @@
-/** How much may be tried again. */
+/** Tests the retry budget, which limits retries to a share of recent calls. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { RetryBudget } from '../../../../src/client/health/retry-budget.js';
@@ -13,7 +13,10 @@ function takeAll(target: RetryBudget, nowMs: number): number {
   return taken;
 }
 
-/** As the budget counts: by whole seconds, the present one among them. */
+/**
+ * Returns a predicate for timestamps in the last `seconds` whole seconds, including the current
+ * one, which is how the budget counts.
+ */
 function within(nowMs: number, seconds: number): (atMs: number) => boolean {
   const oldest = Math.floor(nowMs / 1_000) - (seconds - 1);
   return (atMs) => Math.floor(atMs / 1_000) >= oldest;
@@ -78,7 +81,8 @@ describe('a budget of retries', () => {
           const before = retries.length;
           for (let i = 0; i < tries; i++) if (target.tryAcquire(nowMs)) retries.push(nowMs);
           if (retries.length === before) continue;
-          // Those on top may come when the calls that paid for the others are older than ten seconds.
+          // Retries from the per-second minimum may be taken after the calls that earned the other
+          // retries have left the ten-second window.
           const paying = within(nowMs, least === 0 ? 10 : 20);
           const paid = (percent * calls.filter(paying).length) / 100;
           const taken = retries.filter(within(nowMs, 10)).length;

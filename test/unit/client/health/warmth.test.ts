@@ -1,4 +1,4 @@
-/** Slow start: who is a newcomer, and how its share rises. */
+/** Tests slow start: which instances count as new, and how their weight ramps up. */
 import { describe, expect, test } from 'vitest';
 import type { HealthTracker } from '../../../../src/client/health/health.js';
 import { asRevision } from '../../../../src/model/ids.js';

@@ -1,4 +1,4 @@
-/** Counts over a sliding window, against a list of everything that happened. */
+/** Tests the sliding-window counters, including against a model that stores every event. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SlidingCounts } from '../../../../src/client/health/window.js';

@@ -1,4 +1,6 @@
-/** Whom a picker is made of: groups, panic, zones, and odd weights. */
+/**
+ * Tests which candidates reach the picker: failover tiers, panic mode, zones and unusual weights.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -35,7 +37,9 @@ function candidate(
   };
 }
 
-/** "a!": found unhealthy. "a?": a suspect. "a?!": both. */
+/**
+ * Builds candidates from shorthand names: "a!" is unhealthy, "a?" is a suspect, and "a?!" is both.
+ */
 function list(...names: string[]): Candidate[] {
   return names.map((name) => {
     const suspicion = name.includes('?') ? { suspect: true as const } : {};

@@ -1,4 +1,7 @@
-/** How the load is spread between near and far, against the formula said another way. */
+/**
+ * Tests how zone-aware routing divides load between the local zone and remote zones, including
+ * against an independent version of the formula.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';

@@ -1,4 +1,4 @@
-/** Picks on which grpc-js begins no call, and does not say so. */
+/** Tests the cleanup of picks for which grpc-js never starts a call and gives no notification. */
 import { expect, test } from 'vitest';
 import type { PickHandle } from '../../../../src/client/index.js';
 import { PendingPicks } from '../../../../src/integrations/grpc/policy/picker.js';

@@ -1,4 +1,6 @@
-/** The two small containers of the hot path: a queue, and batches of encoded entries. */
+/**
+ * Tests the two small containers on the hot path: the FIFO queue and batches of encoded entries.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Fifo } from '../../../../src/lib/collections/queue.js';

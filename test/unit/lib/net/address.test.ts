@@ -1,4 +1,6 @@
-/** Addresses, ranges and HOST:PORT as people write them, and what only looks like one. */
+/**
+ * Tests the parsing of IP addresses, CIDR ranges and HOST:PORT, including malformed look-alikes.
+ */
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

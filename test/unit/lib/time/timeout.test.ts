@@ -1,4 +1,7 @@
-/** Goal: whoever waits goes on in time, and leaves nothing behind. Method: timers that ring when told. */
+/**
+ * Tests the wait helpers: they return on time and leave no timer behind. Uses timers that the test
+ * fires by hand.
+ */
 import { expect, test } from 'vitest';
 import { sleep, withTimeout } from '../../../../src/lib/time/timeout.js';
 

@@ -1,4 +1,7 @@
-/** Goal: who asks more than is his costs no more, and strangers are answered shortly, or not at all. */
+/**
+ * Tests DNS client limits: each allowed client is rate-limited, and clients outside the allowed
+ * ranges get a short refusal or no response.
+ */
 import { expect, test } from 'vitest';
 import {
   DNS_QUERIES_PER_SECOND_MAX,
@@ -11,7 +14,10 @@ import {
 } from '../../../../src/protocols/dns/client-limiter.js';
 
 const near = () => new DnsClientLimiter(parseIpRanges(PRIVATE_RANGES)!);
-/** How often each was what, of so many questions. */
+/**
+ * Submits `queryCount` queries from one address and counts how many are answered, refused or
+ * dropped.
+ */
 function received(askers: DnsClientLimiter, address: string, times: number, nowMs = 0) {
   const counts = { answered: 0, refused: 0, silent: 0 };
   for (let i = 0; i < times; i++) {

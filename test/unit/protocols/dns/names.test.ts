@@ -1,4 +1,4 @@
-/** Goal: names mean what the document says, whatever services are called. */
+/** Checks that DNS names resolve as documented, including for service names that contain dots. */
 import { expect, test } from 'vitest';
 import { asRevision } from '../../../../src/model/ids.js';
 import { selectEndpoints, toSrvTargets } from '../../../../src/protocols/dns/instances.js';

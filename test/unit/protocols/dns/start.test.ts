@@ -1,4 +1,7 @@
-/** Goal: a member that does not know the services yet says so. "There is no such name" would be believed, and empty every proxy. */
+/**
+ * Checks that a member that has not loaded the catalog yet responds with SERVFAIL. Resolvers would
+ * trust NXDOMAIN, which would empty the backend list of every proxy.
+ */
 import { decode, encode } from 'dns-packet';
 import { beforeEach, expect, test } from 'vitest';
 import { DNS_WAITING_MAX } from '../../../../src/model/limits.js';
@@ -15,7 +18,10 @@ import {
 
 beforeEach(useVirtualTimers);
 
-/** A member that no leader has spoken to, until it is told so. */
+/**
+ * Sets up a DNS handler on a member that no leader has confirmed yet. The test delivers the watch
+ * events by hand.
+ */
 function newcomer() {
   const context = createFakeMemberContext({ confirmationAgeMs: Number.POSITIVE_INFINITY });
   const sinks: Sink[] = [];

@@ -1,4 +1,7 @@
-/** Goal: a list of thousands holds up nobody else at a member, and is right wherever it is cut. */
+/**
+ * Checks that encoding a Eureka list of thousands of instances does not block the event loop, and
+ * is correct wherever the chunks are split.
+ */
 import { expect, test } from 'vitest';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import { encodeApplications } from '../../../../src/protocols/eureka/applications.js';

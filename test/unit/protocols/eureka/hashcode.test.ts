@@ -4,7 +4,10 @@ import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import { encodeApplications, type Format } from '../../../../src/protocols/eureka/applications.js';
 import { instance } from '../../../support/instance.js';
 
-/** Neither this order, nor its reverse, nor the order of the counts or states is the expected one. */
+/**
+ * The expected alphabetical order differs from this order, from its reverse, and from the order by
+ * count or by state.
+ */
 const STATES = {
   web: ['STARTING', 'UP', 'DOWN', 'UP'],
   api: ['DRAINING', 'UP', 'DOWN'],

@@ -1,4 +1,7 @@
-/** A message with every field, whether it was written or left at its default. */
+/**
+ * Decodes a protobuf message to a plain object that includes every field, even those left at their
+ * default.
+ */
 import type { Messages } from '../../../../src/gen/index.js';
 import { codec, schema } from '../../../../src/rpc/definitions.js';
 

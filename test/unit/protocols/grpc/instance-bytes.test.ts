@@ -1,4 +1,7 @@
-/** Goal: bytes kept of an instance are never those of what it was before, and what is kept is bounded. */
+/**
+ * Tests the cache of encoded instances: it never returns the bytes of an earlier version of an
+ * instance, and its size is bounded.
+ */
 import { expect, test } from 'vitest';
 import { decodeInstance } from '../../../../src/codec/instance.js';
 import { asRevision } from '../../../../src/model/ids.js';

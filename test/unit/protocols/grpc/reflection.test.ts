@@ -19,7 +19,7 @@ const byFile = (name: string) =>
 const bySymbol = (name: string) =>
   buildResponse({ ...NOTHING, fileContainingSymbol: name, messageRequest: 'fileContainingSymbol' });
 
-/** What an independent reader makes of the descriptors. */
+/** Loads the file descriptors with an independent protobuf library. */
 function load(files: readonly Uint8Array[]) {
   const set = Buffer.concat(
     files.flatMap((file) => {
@@ -64,7 +64,7 @@ it('describes services so that others speak the same bytes', () => {
     responseStream: true,
   });
   const register = { service: 'web', tags: { a: 'b' }, ports: { m: 1 }, weight: 0 };
-  // The library reads a map as what it is on the wire: a list of entries.
+  // The library represents a map in its wire form, as a list of entries.
   const entries = { tags: [{ key: 'a', value: 'b' }], ports: [{ key: 'm', value: 1 }] };
   const asWritten = { ...register, ...entries };
   const bytes = service.Stream!.requestSerialize({

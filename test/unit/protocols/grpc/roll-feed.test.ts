@@ -1,6 +1,7 @@
 /**
- * Goal: whatever a subscriber reads and however slowly, what it was told adds up to the roll as it is, it is
- * told of no instance twice, of none that left before it heard of it, and what waits for it stays small.
+ * Checks that the changes a subscriber receives always add up to the current instance list, however
+ * slowly it reads. It never gets a duplicate join, or a leave for an instance that it never saw,
+ * and its backlog stays small.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -21,12 +22,12 @@ function dataOf(id: string, weight: number): Uint8Array {
   return encodeInstance(spec({ id, weight, zone: weight % 2 === 0 ? 'even' : 'odd' }));
 }
 
-/** The nodes of one service, changed one at a time. */
+/** The nodes of one service, changed one at a time by the test. */
 class Roll {
   readonly nodes = new Map<string, TreeNode>();
   revision = 0;
 
-  /** Joins, changes or leaves, as the id stands. */
+  /** Creates the instance if it does not exist, and otherwise changes or deletes it. */
   change(id: string, act: 'change' | 'leave'): TreeEvent {
     const path = `${PATH}/${id}`;
     const held = this.nodes.get(path);
@@ -54,7 +55,7 @@ const eventsOf = (event: TreeEvent): Delivery => ({
   batch: { revision: event.revision, events: [event] },
 });
 
-/** Applies what it is told, and insists that it makes sense. */
+/** A subscriber that applies the messages it receives and asserts that they are consistent. */
 class Reader extends FeedReader {
   readonly roll = new Map<string, number>();
   readonly messages: SubscribeResponse[] = [];
@@ -137,7 +138,10 @@ describe('a subscriber of any speed', () => {
 });
 
 describe('a subscriber with a filter that goes on from a revision', () => {
-  /** What it is told of one instance that is in the zone when its weight is even. */
+  /**
+   * Returns the changes received for one instance that alternates between zones. It matches the
+   * filter when its weight is even.
+   */
   function heardOf(acts: readonly ('change' | 'leave')[], begun: number): [number, string][] {
     const roll = new Roll();
     const told: [number, string][] = [];

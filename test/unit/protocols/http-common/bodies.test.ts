@@ -13,7 +13,7 @@ import {
 } from '../../../../src/protocols/http-common/bodies.js';
 import { ResponseScheduler } from '../../../../src/protocols/http-common/request-limits.js';
 
-/** An event loop whose turns the test runs. */
+/** Creates a fake event loop whose iterations the test runs by hand. */
 function manualLoop() {
   const deferred: (() => void)[] = [];
   const turn = async () => {

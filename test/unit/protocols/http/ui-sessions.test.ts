@@ -1,4 +1,4 @@
-/** Sessions of the web UI expire, and their table is bounded fairly. */
+/** Checks that web UI sessions expire, and that a full session table evicts fairly. */
 import { expect, test } from 'vitest';
 import {
   UI_SESSION_IDLE_MS_MAX,

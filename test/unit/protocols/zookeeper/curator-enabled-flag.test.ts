@@ -1,4 +1,7 @@
-/** Which instances read as not `enabled`, after any sequence of changes, and what that costs. */
+/**
+ * Tests which instances ZooKeeper clients see with Curator's `enabled` flag set after any sequence
+ * of changes, and how often the service is loaded for that.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { effectiveEndpoints } from '../../../../src/catalog/routing.js';
@@ -29,17 +32,19 @@ interface Fields {
   readonly suspect?: 'restored' | 'probe' | undefined;
 }
 
-/** A tree with one service, of which a member tells as it does any other caller. */
+/**
+ * A fake tree with one service, which delivers watch events as a member would to any other client.
+ */
 class Rig {
   readonly nodes = new Map<string, TreeNode>();
-  /** Paths that callers were told of since they were looked at last. */
+  /** Paths for which ZooKeeper clients were notified since the test last cleared this list. */
   told: string[] = [];
   readonly enabled: CuratorEnabledFlag;
   #sink: Sink | undefined;
   readonly #watches = new Map<number, string>();
   #later: (() => void)[] = [];
   readonly #timers = new Set<() => void>();
-  /** Snapshots of the service's instances that were requested. */
+  /** Number of snapshots of the service's instances that were requested. */
   loads = 0;
   #revision = 1;
   #fields: Record<string, string> = {};
@@ -89,7 +94,7 @@ class Rig {
     this.#tell('changed', this.#web);
   }
 
-  /** Undefined: it leaves. */
+  /** Creates or updates an instance, or removes it if `fields` is undefined. */
   put(id: string, fields: Fields | undefined): void {
     const modifyRevision = asRevision(++this.#revision);
     const state = fields?.isUp === false ? 'DOWN' : 'UP';
@@ -105,7 +110,10 @@ class Rig {
     this.#tell(fields === undefined ? 'deleted' : type, node);
   }
 
-  /** Ids that callers find enabled, and those that they should. */
+  /**
+   * The IDs that ZooKeeper clients see as enabled, and the endpoints that they should see as
+   * enabled.
+   */
   get shown() {
     const seen = [...this.nodes.values()].filter((node) => {
       const shown = this.enabled.adjustResult(node.path, { type: 'node', node }, READER);

@@ -1,4 +1,7 @@
-/** When clients are sent away because no leader stands behind their member, moment by moment. */
+/**
+ * Tests, check by check, when ZooKeeper clients are disconnected because their member has no
+ * confirmed leader.
+ */
 import { expect, it } from 'vitest';
 import { StaleConnectionCloser } from '../../../../src/protocols/zookeeper/context.js';
 

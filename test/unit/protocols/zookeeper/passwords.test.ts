@@ -2,7 +2,10 @@ import { expect, test } from 'vitest';
 import { PasswordThrottle } from '../../../../src/protocols/zookeeper/identity.js';
 
 const digest = (user: string, password: string) => `digest:${user}:${password}`;
-/** Milliseconds that the last of so many guesses waits. */
+/**
+ * Tries several different passwords for one user, and returns the delay in milliseconds for the
+ * last attempt.
+ */
 const guess = (passwords: PasswordThrottle, address: string, times = 20) =>
   Array.from({ length: times }, (_, i) =>
     passwords.recordAttempt(digest('ann', `${address}${i}`), address, 0),

@@ -1,4 +1,4 @@
-/** The cost of applying the routing rule to a service that changes. */
+/** Tests the cost of updating the routing of a service when its instances change. */
 import { expect, test } from 'vitest';
 import { ServiceRouting } from '../../../../src/protocols/zookeeper/service-routing.js';
 

@@ -1,6 +1,7 @@
 /**
- * Several members and the messages between them, delivered only when a test says so. After every step the
- * safety properties of thesis figure 3.2 are checked over all members and all that was ever applied.
+ * In-memory Raft test cluster. Messages between members are delivered only when the test requests
+ * it. After every step, the safety properties from figure 3.2 of the Raft thesis are checked across
+ * all members and all entries ever applied.
  */
 
 import type { Random } from '../../../../src/lib/environment.js';
@@ -18,7 +19,7 @@ import { emptyDisk, type MemberOptions, TestMember } from './member.js';
 
 export interface ClusterOptions {
   readonly limits?: Partial<RaftLimits>;
-  /** Every draw is its lower bound unless a test brings its own. */
+  /** Random number source. By default, every draw returns its lower bound. */
   readonly random?: Random;
 }
 
@@ -69,7 +70,10 @@ export class Cluster {
     return member;
   }
 
-  /** One input to a member, then everything that follows from it there. */
+  /**
+   * Applies one input to a member, processes all resulting effects on that member, and checks
+   * safety.
+   */
   act(name: string, input: (member: TestMember) => void): void {
     const member = this.get(name);
     if (!member.isUp) return;
@@ -87,7 +91,7 @@ export class Cluster {
     this.act(message.to, (member) => member.raft.step(message));
   }
 
-  /** Delivers what is under way on matching links, in order; answers stay under way. */
+  /** Delivers the matching in-flight messages in order. Their responses remain in flight. */
   deliver(matches: (message: RaftMessage) => boolean = () => true): number {
     const taken = this.take(matches);
     for (const message of taken) this.step(message);
@@ -100,14 +104,17 @@ export class Cluster {
     return taken;
   }
 
-  /** Delivers until nothing is under way. */
+  /** Delivers messages until none is in flight. */
   settle(): void {
     for (let rounds = 0; this.deliver() > 0; rounds++) {
       if (rounds > 1000) throw new Error('the cluster never comes to rest');
     }
   }
 
-  /** Makes `name` the leader: everyone else loses the one it follows, `name` runs out of patience. */
+  /**
+   * Elects `name` as leader: reports the current leader as down to every member, then expires the
+   * election timeout of `name`.
+   */
   elect(name: string): void {
     for (const member of this.members.values()) {
       this.act(member.id, ({ raft }) => raft.leader && raft.peerDown(raft.leader));
@@ -196,7 +203,7 @@ export class Cluster {
     this.#checkedTo.set(name, applied.length);
   }
 
-  /** On disk, a member votes once a term; a restart changes nothing of that. */
+  /** Checks that a member persists at most one vote per term, including across restarts. */
   #checkVotes(name: string, member: TestMember): void {
     const { term, votedFor } = member.disk.hardState;
     if (votedFor === undefined) return;
@@ -206,13 +213,16 @@ export class Cluster {
     this.#votes.set(key, votedFor);
   }
 
-  /** Log matching: same index and term, same entry, and all before it the same. */
+  /**
+   * Checks the Log Matching property: if two logs have an entry with the same index and term, that
+   * entry and all earlier entries are identical.
+   */
   checkLogMatching(): void {
     const logs = [...this.members.values()].map((member) => toPlainEntries(member.memory));
     for (const a of logs) for (const b of logs) if (a !== b) checkPair(a, b);
   }
 
-  /** What was ever applied anywhere, as index → identity. */
+  /** All entries ever applied on any member, as a map from index to entry identity. */
   get everApplied(): ReadonlyMap<number, string> {
     return this.#appliedAt;
   }

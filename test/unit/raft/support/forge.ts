@@ -1,6 +1,6 @@
 /**
- * Messages written by hand, as a peer that is late, confused or hostile would send them:
- * `a→b append term=3 prev=1@1 commit=1 2@3:x,y`.
+ * Builds Raft messages from text, to imitate a delayed, faulty or malicious peer. Example: `a→b
+ * append term=3 prev=1@1 commit=1 2@3:x,y`.
  */
 import { asIndex, asMemberId, asTerm, type Index, type Term } from '../../../../src/model/ids.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
@@ -100,7 +100,7 @@ const FORGES: Partial<Record<RaftMessage['type'], (fields: Fields) => RaftMessag
   }),
 };
 
-/** 2@3:x,y is a run of term 3 from index 2. */
+/** Parses a log batch. `2@3:x,y` means entries x and y of term 3, starting at index 2. */
 function runFrom(word: string) {
   const [place = '', texts = ''] = word.split(':');
   const [first, term] = place.split('@').map(Number);

@@ -1,6 +1,7 @@
 /**
- * One member of a scripted cluster: a `Raft` driven as the contract of `Ready` demands, with a disk that
- * keeps only what was synced and a state machine that is the list of applied entries.
+ * One member of a scripted test cluster. It drives a `Raft` instance according to the `Ready`
+ * contract. Its fake disk retains only synced writes, and its state machine is the list of applied
+ * entries.
  */
 
 import { asIndex, asTerm, type MemberId } from '../../../../src/model/ids.js';
@@ -34,7 +35,7 @@ export interface Disk {
 }
 
 export interface MemberEvents {
-  /** Everything worth a line in a trace. */
+  /** Appends a line to the trace. */
   note(line: string): void;
   send(message: RaftMessage): void;
 }
@@ -60,10 +61,12 @@ export class TestMember {
   readonly #events: MemberEvents;
   raft: Raft;
   disk: Disk;
-  /** Writes are not synced until `persist`. */
+  /** When true, writes are not synced until the test calls `persist`. */
   isSlow = false;
   isUp = true;
-  /** The log in memory: the disk's, with all writes that were handed out. */
+  /**
+   * The in-memory log: the log on disk plus all writes that Raft has issued but are not yet synced.
+   */
   memory: readonly LogBatch[];
   applied: PlainEntry[] = [];
   readonly reads: { id: number; index: number }[] = [];
@@ -107,12 +110,15 @@ export class TestMember {
     this.pump();
   }
 
-  /** Damage: the disk has forgotten the entries from there on. Only while down. */
+  /**
+   * Simulates disk corruption by dropping all entries from index `from` on. Call only while the
+   * member is down.
+   */
   loseTail(from: number): void {
     this.disk = { ...this.disk, runs: truncateFromIndex(this.disk.runs, from) };
   }
 
-  /** Does what raft asks for until it asks for nothing. */
+  /** Processes `Ready` batches from Raft until there are none left. */
   pump(): void {
     this.#noteRole();
     for (let ready = this.raft.takeReady(); ready; ready = this.raft.takeReady()) {
@@ -192,7 +198,7 @@ export class TestMember {
     for (const message of ready.sendAfterPersist) this.#events.send(message);
   }
 
-  /** A checkpoint of all that is applied; the log before it goes. */
+  /** Takes a checkpoint of all applied entries and trims the log up to it. */
   checkpoint(): void {
     const index = asIndex(this.applied.at(-1)!.index);
     this.disk = {
@@ -205,7 +211,10 @@ export class TestMember {
     this.raft.trim(index);
   }
 
-  /** The fetched state is on disk, behind all earlier writes; the log there is gone: the base was switched. */
+  /**
+   * Installs a fetched snapshot. Pending writes are persisted first. The snapshot then becomes the
+   * new base on disk, and the old log is discarded.
+   */
   install(state: readonly PlainEntry[], meta: SnapshotMeta): void {
     while (this.#writing.length > 0) this.#persistOldest();
     this.disk = { ...this.disk, snapshot: meta, state, runs: [] };

@@ -1,6 +1,7 @@
 /**
- * Runs a text script: blocks of commands, `----`, and the trace that they must give. Lines that begin with #
- * are for the reader. The commands are the methods of `Script`; a link is written a→b, →b or a→.
+ * Runs a Raft test script. Each block has commands, a `----` line, and the expected trace. Lines
+ * that start with # are comments. The commands are defined in `Script`. A link is written a→b, →b
+ * or a→.
  */
 
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
@@ -16,7 +17,7 @@ import { forge } from './forge.js';
 
 const SEPARATOR = '----';
 
-/** The same text, with every expected trace replaced by the one that was seen. */
+/** Runs the script and returns its text with every expected trace replaced by the actual trace. */
 export function runScript(text: string): string {
   const script = new Script();
   const blocks = text.trimEnd().split(/\n\n+/);
@@ -103,7 +104,7 @@ class Script {
     this.#cluster.act(name, input);
   }
 
-  /** Names, and limits as key=value. */
+  /** Creates the cluster. Arguments are member names, and limits in the form key=value. */
   #start(args: string[]): undefined {
     const names = args.filter((arg) => !arg.includes('='));
     const limits = args.filter((arg) => arg.includes('=')).map((arg) => arg.split('='));
@@ -112,7 +113,9 @@ class Script {
     });
   }
 
-  /** The way to a first leader is told once, in its own scripts. */
+  /**
+   * Elects a leader and discards the trace of the election, which dedicated election scripts cover.
+   */
   #elect(name: string): string {
     this.#cluster.elect(name);
     this.#cluster.trace.splice(0);
@@ -142,7 +145,7 @@ class Script {
     this.#bags.set(bag, this.#cluster.take(onLinks(links)));
   }
 
-  /** May be done again: then the messages arrive twice. */
+  /** Delivers the held messages. Releasing them again delivers duplicates. */
   #release(bag: string): undefined {
     for (const message of this.#bags.get(bag) ?? []) this.#cluster.step(message);
   }
@@ -164,7 +167,10 @@ class Script {
   }
 }
 
-/** Without links: everything. */
+/**
+ * Returns a predicate that matches messages on the given links, or all messages if `links` is
+ * empty.
+ */
 function onLinks(links: readonly string[]): (message: RaftMessage) => boolean {
   if (links.length === 0) return () => true;
   const ends = links.map((link) => link.split('→'));

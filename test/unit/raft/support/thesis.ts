@@ -1,4 +1,4 @@
-/** Shorthands of the tests that follow the thesis. */
+/** Helpers for the tests that check the claims of the Raft thesis. */
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import { toEntryBatch, toPlainEntries } from '../../../support/raft/entries.js';
 import { Cluster, TICKS } from './cluster.js';

@@ -1,4 +1,7 @@
-/** Goal: departures rise from 0, and never move from one name to another, whatever comes and goes. */
+/**
+ * Goal: departure counters start at 0, and counts never move between service labels as services
+ * come and go.
+ */
 import { expect, test } from 'vitest';
 import { DepartureCounts } from '../../../../src/server/events/recent-events.js';
 

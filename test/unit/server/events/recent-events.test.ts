@@ -1,4 +1,7 @@
-/** Goal: two hundred that vanish together are one event that says what they share, and hide nothing else. */
+/**
+ * Checks that hundreds of instances that leave together become one bulk change event, which names
+ * their common attributes and does not hide other events.
+ */
 import { expect, test } from 'vitest';
 import { applySpecDefaults } from '../../../../src/catalog/spec.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
@@ -32,7 +35,7 @@ class Setting {
     this.do(remove(`/services/${service}/${id}`));
   }
 
-  /** A hundred a second. */
+  /** Applies a command and advances the clock by 10 ms, which gives 100 commands per second. */
   do(body: Parameters<Driver['apply']>[0]) {
     this.driver.time -= 990;
     const result = this.driver.apply(body);

@@ -1,4 +1,7 @@
-/** Goal: what dns-packet writes is read as it is meant, what is written here it reads as meant, and nothing else passes for a question. */
+/**
+ * Tests the DNS wire format against dns-packet in both directions, and checks that nothing else is
+ * accepted as a query.
+ */
 
 import type { Packet, RecordType, StringRecordType } from 'dns-packet';
 import {

@@ -1,7 +1,7 @@
 /**
- * Goal: what reads ZooKeeper's four-letter words reads ours. Method: what a real one said to each, kept in
- * `said.txt`. Every line that the door tells has the form of one that was told there, in the same order; what it
- * does not have is left out.
+ * Checks that tools which parse ZooKeeper's four-letter commands can parse ours. `said.txt` holds
+ * the responses of a real ZooKeeper server. Every line that the adapter prints must have the format
+ * of a recorded line, in the same order; lines that the adapter cannot provide are omitted.
  */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
@@ -64,7 +64,10 @@ const FACTS: FourLetterStats = {
   host: { name: 'localhost', port: 2181, os: 'Linux', architecture: 'x64', release: '6.1.0' },
 };
 
-/** Without values: numbers, versions, and whatever stands behind an equals sign or is a path. */
+/**
+ * Reduces a line to its format by masking its values: numbers, versions, paths and anything after
+ * an equals sign.
+ */
 function formOf(line: string): string {
   return line
     .replace(/3\.8\.0.*/, '#')
@@ -74,11 +77,14 @@ function formOf(line: string): string {
     .replace(/\d+(\.\d+)*/g, '#');
 }
 
-/** Of a connection each value has its place too. */
+/**
+ * Splits a response into patterns: one per line, and one per comma-separated value of a connection
+ * line.
+ */
 const formsIn = (text: string) =>
   text.split('\n').flatMap((line) => line.replace(/\)$/, '').split(',').map(formOf));
 
-/** Those of `ours` that do not follow among `theirs` on the ones before. */
+/** Returns the patterns in `actual` that do not appear in `recorded` in the same order. */
 function strangers(ours: readonly string[], theirs: readonly string[]): string[] {
   let at = 0;
   return ours.filter((form) => {
@@ -88,7 +94,7 @@ function strangers(ours: readonly string[], theirs: readonly string[]): string[]
   });
 }
 
-/** Of `mntr`, what Telegraf's, Netdata's, Datadog's and OpenTelemetry's collectors have graphs for. */
+/** The `mntr` metrics that the Telegraf, Netdata, Datadog and OpenTelemetry collectors graph. */
 const SHOWN = [
   'version',
   'server_state',

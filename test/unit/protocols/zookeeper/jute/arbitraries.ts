@@ -1,4 +1,4 @@
-/** Requests of every kind, as some client could mean them. */
+/** fast-check arbitraries for ZooKeeper requests of every type. */
 import fc from 'fast-check';
 import type {
   ConnectRequest,
@@ -12,7 +12,7 @@ const version = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });
 const data = fc.uint8Array({ maxLength: 40 });
 const watch = fc.boolean();
 const paths = fc.array(path, { maxLength: 4 });
-/** undefined: null. */
+/** Makes a value optional. `undefined` stands for a Jute null. */
 const orNull = <T>(values: fc.Arbitrary<T>) => fc.option(values, { nil: undefined });
 const entry = fc.record({ permissions: version, scheme: orNull(path), id: orNull(path) });
 const acl = fc.array(entry, { maxLength: 3 });
@@ -20,7 +20,10 @@ const constant = <const T>(value: T) => fc.constant(value);
 
 type Kind = CreateRequest['nodeKind'];
 
-/** By opcode: 1, 15 and 19 create anything but ttl nodes, 21 only these. */
+/**
+ * Generates create requests for an opcode. Opcodes 1, 15 and 19 create any node except a TTL node,
+ * and 21 creates only TTL nodes.
+ */
 function creates(opcode: number, isPart = false): fc.Arbitrary<CreateRequest> {
   const kinds: Kind[] = opcode === 21 ? ['ttl'] : ['persistent', 'ephemeral', 'container'];
   const fields = { path, data, acl, nodeKind: fc.constantFrom(...kinds), sequential: watch };

@@ -1,4 +1,7 @@
-/** Goal: however the network cuts what a client sends, the same frames arrive, and no length costs what it claims. */
+/**
+ * Tests Jute framing: the same frames are decoded however the network splits the bytes, and a
+ * claimed length never triggers a large allocation.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { FrameDecoder } from '../../../../../src/protocols/zookeeper/jute/framing.js';

@@ -1,4 +1,7 @@
-/** Goal: what was taken from the writer stays as it was written, whatever is written next, and numbers fit. */
+/**
+ * Tests the ZooKeeper reply writer: bytes taken from it are never overwritten by later writes, and
+ * every zxid fits.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ReplyWriter } from '../../../../../src/protocols/zookeeper/jute/replies.js';
@@ -13,7 +16,7 @@ function answer(writer: ReplyWriter, xid: number, text: string): void {
   writer.end();
 }
 
-/** Without the lengths before them. */
+/** Splits the bytes into frames, without their length prefixes. */
 function framesIn(bytes: Uint8Array): Uint8Array[] {
   const frames: Uint8Array[] = [];
   const view = Buffer.from(bytes);

@@ -1,6 +1,7 @@
 /**
- * Goal: whatever a client sends is read as ZooKeeper 3.8 reads it, or refused with the code it gives. Method:
- * what a real server answered to the same bytes, and requests of every kind written by a client of our own.
+ * Checks that requests are decoded as ZooKeeper 3.8 decodes them, or rejected with the same error
+ * code. The expected codes come from a real server's responses to the same bytes, and requests of
+ * every type are encoded by a test client.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -31,7 +32,10 @@ const part = (opcode: number, ...fields: Buffer[]) =>
 const END = Buffer.concat([int(-1), flag(true), int(-1)]);
 const BAD_UTF8 = buffer(Buffer.from([0x2f, 0xff]));
 
-/** None of Node's own buffers, which compare as something else. */
+/**
+ * Decodes from a plain Uint8Array, because Node Buffers would not compare equal to the expected
+ * values.
+ */
 const read = (...parts: Uint8Array[]) => decodeRequest(new Uint8Array(Buffer.concat(parts)));
 
 describe('a request', () => {

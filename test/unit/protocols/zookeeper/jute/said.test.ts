@@ -1,7 +1,8 @@
 /**
- * Goal: the door speaks as ZooKeeper does, to the byte. Method: conversations of three real clients with a real
- * server. What a client said, read by the door and written again by a client of our own, is the same bytes; what
- * the server said, read by that client and written by the door, too.
+ * Checks byte-for-byte compatibility with ZooKeeper, using recorded traffic between three real
+ * clients and a real server. A request decoded by the adapter and re-encoded by the test client
+ * must give the same bytes. So must a response decoded by the test client and re-encoded by the
+ * adapter.
  */
 import { describe, expect, it } from 'vitest';
 import { asRevision, asSessionId } from '../../../../../src/model/ids.js';
@@ -29,7 +30,7 @@ import {
 } from '../../../../support/protocols/zookeeper/jute/said.js';
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
-/** Its fields are never read: it is always refused. */
+/** Opcode of reconfig. The adapter always rejects it and never decodes its fields. */
 const RECONFIG = 16;
 
 function saidAgain({ frame, isConnect }: CapturedFrame): Buffer {

@@ -1,4 +1,8 @@
-/** The search for an order: what one tree can have shown passes, what none can is found, whatever revisions say. */
+/**
+ * Tests the black-box linearizability checker, which searches for a valid order of operations. It
+ * accepts any history that a single tree could produce and rejects all others, without relying on
+ * revisions.
+ */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/model/command.js';
@@ -13,7 +17,7 @@ const list = (path: string) =>
 
 const check = (path: string, version: number) => ({ kind: 'check', path, version }) as const;
 
-/** Somebody made /a before anybody was recorded. */
+/** Creates a sample in which /a already exists before recording starts. */
 function begun(): Sample {
   const made = new Sample();
   made.apply(create('/a'));
@@ -46,7 +50,10 @@ function run(steps: readonly (CommandBody | ReturnType<typeof get | typeof list>
   return made;
 }
 
-/** As if they had overlapped: each begins up to so much earlier and ends later, and no revision is told. */
+/**
+ * Makes the operations overlap by moving each start earlier and each end later by a multiple of
+ * `ms`, and removes the revisions from their outcomes.
+ */
 function blurred(history: History, ms: number): History {
   const operations = history.operations.map((one, i): OperationRecord => {
     const by = ((i * 7919) % 5) * ms;
@@ -82,7 +89,7 @@ it('finds a read of what was replaced before it began', () => {
   expect(
     checkLinearizability(withOperation(history, 4, { result: stale })).violations,
   ).toHaveLength(1);
-  // While the change was still under way it may have been seen or not.
+  // A read that overlaps the write may return either the old or the new value.
   const early = withOperation(history, 4, { result: stale, startMs: 1_001 });
   expect(checkLinearizability(early).violations).toEqual([]);
 });
@@ -94,7 +101,7 @@ it('accepts what was refused before those whom nobody records had made the paren
   made.apply(create('/a'));
   made.change('a', create('/a/x'));
   expect(checkLinearizability(blurred(made.history(), 0)).violations).toEqual([]);
-  // Afterwards it stands there for everybody.
+  // Once the parent has been observed, it must exist for every client.
   made.change('b', create('/a/x'));
   const refused = { type: 'failure', code: 'NO_PARENT', outcome: 'not-applied' } as const;
   const late = withOperation(blurred(made.history(), 0), 4, { result: refused });

@@ -1,4 +1,7 @@
-/** That the check of who the members are sees each fault, and none where there is none. */
+/**
+ * Tests that the membership checker detects each kind of violation and reports none for a valid
+ * log.
+ */
 import { describe, expect, it } from 'vitest';
 import { asIndex, asMemberId, asTerm } from '../../../../../src/model/ids.js';
 import type { Configuration, LogBatch } from '../../../../../src/model/raft-log.js';
@@ -13,7 +16,10 @@ describe('who the members are', () => {
   const change = (first: number, configuration: Configuration, term = 1) =>
     createConfigurationBatch(configuration, { first: asIndex(first), term: asTerm(term), time: 0 });
 
-  /** A log that begins with an entry of the first term, all of it committed but for what `open` says. */
+  /**
+   * Checks a log that starts with one entry of term 1 followed by `runs`, and returns the
+   * violations. All but the last `uncommittedCount` batches are committed.
+   */
   function judged(runs: readonly LogBatch[], open = 1, durable = 9): string {
     const setting = new Setting();
     const { entries, committed, problem } = setting;

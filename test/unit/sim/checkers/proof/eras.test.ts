@@ -1,4 +1,7 @@
-/** What clients saw of two clusters in one place is parted between them, and nothing of it is lost. */
+/**
+ * Tests how the recorded history is split when a new cluster replaces an old one at the same
+ * address: every observation is assigned to a cluster, and none is lost.
+ */
 import { expect, it } from 'vitest';
 import { ANY_VERSION } from '../../../../../src/model/command.js';
 import { asRevision } from '../../../../../src/model/ids.js';
@@ -14,7 +17,7 @@ const ASKED = {
 const DONE: RecordedResult = { type: 'outcome', outcome: { type: 'deleted' }, revision: 3 };
 const FAILED: RecordedResult = { type: 'failure', code: 'OVERLOADED', outcome: 'not-applied' };
 
-/** A client that goes over from one cluster to the other when it is told to. */
+/** Creates a recorded client that switches from the old cluster to the new one on demand. */
 function recorded() {
   let [nowMs, whose] = [0, 'old'];
   const recorder = new Recorder(() => ++nowMs);
@@ -53,7 +56,7 @@ it('begins a watch anew where it is shown another history, which must say so', (
   const watch = client.watch({ session: 0, path: '/a', scope: 'node', start: 'snapshot' });
   watch.snapshot({ revision: 7, nodes: [], resync: false, clusterEpoch: 'old' });
   moves();
-  // Read late, of what was told before.
+  // These events came from the old cluster, but the client reads them only after the switch.
   watch.events({ revision: asRevision(8), events: [] });
   watch.snapshot({ revision: 2, nodes: [], resync: true, clusterEpoch: 'new' });
   watch.bookmark(3);

@@ -1,4 +1,7 @@
-/** That each check of how members behave towards each other sees its fault, and none where there is none. */
+/**
+ * Tests that each checker of the behavior between members detects its violation and reports none
+ * for correct behavior.
+ */
 import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../../../src/codec/byte-buffer.js';
 import { encodeBody, encodeCommand } from '../../../../../src/codec/command.js';
@@ -206,7 +209,7 @@ describe('what a leader says of sessions', () => {
   });
 });
 
-/** Of session 7, as its leader writes it. */
+/** The log batch that expires session 7, as the leader writes it. */
 const expiry = ((): LogBatch => {
   const end = { kind: 'expireSession', session: asSessionId(7), epoch: 1, term: TERM } as const;
   const origin = { member: asMemberId('1'.repeat(16)), boot: 1, number: 0 };

@@ -1,4 +1,7 @@
-/** The checkers' model against the production tree, over random histories of everything that can be asked. */
+/**
+ * Compares the checkers' reference model with the production tree, over random histories of all
+ * commands.
+ */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/model/command.js';
@@ -31,7 +34,10 @@ it('believes that a transaction was denied a node that it had just made', () => 
   expect(checkHistory(sample.history())).toEqual([]);
 });
 
-/** Reaps as the leader proposes them. */
+/**
+ * Fills a reap command with the node's current revisions and counters, as the leader would propose
+ * it.
+ */
 function fitting(body: CommandBody, { driver }: Sample): CommandBody {
   const stat = body.kind === 'reap' ? driver.tree.get(body.path)?.stat : undefined;
   if (body.kind !== 'reap' || stat === undefined || body.createCount === 2) return body;

@@ -1,4 +1,7 @@
-/** What is judged by revisions: a good history passes, and each way in which one can be wrong is found by its rule. */
+/**
+ * Tests the revision-based history checker: a valid history passes, and each kind of corruption is
+ * detected by the rule responsible for it.
+ */
 import { expect, it } from 'vitest';
 import { asRevision } from '../../../../../src/model/ids.js';
 import type { History, OperationRecord, RecordedResult } from '../../../../sim/checkers/history.js';
@@ -13,7 +16,10 @@ const list = (path: string) =>
 const UNKNOWN: RecordedResult = { type: 'failure', code: 'TIMEOUT', outcome: 'unknown' };
 const NOT_APPLIED: RecordedResult = { type: 'failure', code: 'OVERLOADED', outcome: 'not-applied' };
 
-/** 1 creates /a, 2 creates in it, 3 changes it, 4 reads it, 5 lists, 6 creates in sequence, 7 is refused, 8 reads. */
+/**
+ * Records a valid history. Operation 1 creates /a, 2 creates a child, 3 updates the child, 4 reads
+ * it, 5 lists /a, 6 creates a sequential node, 7 is rejected, and 8 reads again.
+ */
 function good(): Sample {
   const made = new Sample();
   made.change('a', create('/a'));
@@ -130,7 +136,7 @@ it('finds a read without a revision that fits nowhere in its time', () => {
   const history = made.history();
   expect(checkHistory(history)).toEqual([]);
   expect(rulesOf(withOperation(history, 10, { result }))).toContain('I20 read');
-  // Begun before the change was answered, it may have looked before it.
+  // A read that starts before the write is acknowledged may return the earlier state.
   const early = withOperation(history, 10, { result, startMs: history.operations[8]!.startMs });
   expect(checkHistory(early)).toEqual([]);
   const future = withOperation(history, 8, { result: history.operations[9]!.result });
@@ -154,7 +160,7 @@ it('finds revisions against the order of time', () => {
   const early = { startMs: later.endMs! + 1, endMs: later.endMs! + 2 };
   expect(rulesOf(withOperation(history, 3, early))).toContain('I20 real time');
   expect(rulesOf(withOperation(history, 4, early))).toContain('I20 real time');
-  // Session reads may be behind others.
+  // A read with session consistency may lag behind the writes of other clients.
   const request = { ...history.operations[3]!.request, consistency: 'session' } as never;
   expect(checkHistory(withOperation(history, 4, { ...early, request }))).toEqual([]);
 });

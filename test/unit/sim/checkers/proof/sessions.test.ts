@@ -1,4 +1,7 @@
-/** Sessions, what they own and what they hold: good histories pass, and each wrong one is found by its rule. */
+/**
+ * Tests the checkers for sessions, ephemeral nodes and locks: valid histories pass, and each
+ * invalid one is detected by the rule responsible for it.
+ */
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/model/command.js';
 import { asRevision, asTerm } from '../../../../../src/model/ids.js';
@@ -27,7 +30,7 @@ function expiry(made: Sample, session: number, cause: 'expiry' | 'grace'): Comma
   };
 }
 
-/** Two ephemeral nodes of a session, which then ends so long after its last sign of life. */
+/** Records a session with two ephemeral nodes that ends `afterMs` after its last heartbeat. */
 function ending(cause: 'expiry' | 'grace' | 'close', afterMs: number): Sample {
   const made = new Sample();
   made.change('a', create('/a'));
@@ -46,7 +49,10 @@ function ending(cause: 'expiry' | 'grace' | 'close', afterMs: number): Sample {
   return made;
 }
 
-/** With its session changed; it was opened, and touched, in the first moments. */
+/**
+ * Returns the sample's history with `change` applied to its session record. The session opens and
+ * sends its only heartbeat at the start of the history.
+ */
 function withSession(made: Sample, change: Partial<SessionRecord>): History {
   const history = made.history();
   const [session] = history.sessions;
@@ -56,7 +62,7 @@ function withSession(made: Sample, change: Partial<SessionRecord>): History {
 
 it('accepts an end in time, and finds one that comes early', () => {
   expect(checkHistory(withSession(ending('expiry', TIMEOUT_MS), {}))).toEqual([]);
-  // The leader's clock may be ahead of the history's by half of a twentieth.
+  // The leader's clock may run up to 2.5% faster than the history's clock.
   expect(checkHistory(withSession(ending('expiry', TIMEOUT_MS / 1.024), {}))).toEqual([]);
   const early = withSession(ending('expiry', TIMEOUT_MS / 1.026), {});
   expect(rulesOf(early)).toEqual(['I11 session end']);
@@ -105,7 +111,7 @@ it('finds a client that learns of it after others can', () => {
   expect(checkHistory(withSession(made, lost(2_900)))).toEqual([]);
   expect(rulesOf(withSession(made, lost(3_001)))).toEqual(['S13 lost in time']);
   expect(checkHistory(withSession(made, { ...lost(3_001), diedMs: 2_000 }))).toEqual([]);
-  // It stood still when the session expired, and never went on.
+  // The client process was paused when the session expired, and died before it resumed.
   const still = { ...lost(9_000), pauses: [{ fromMs: 2_500, toMs: 6_000 }] };
   expect(checkHistory(withSession(made, { ...still, diedMs: 4_000 }))).toEqual([]);
   expect(rulesOf(withSession(made, { ...still, diedMs: 8_000 }))).toEqual(['S13 lost in time']);
@@ -190,7 +196,7 @@ it('finds a read behind what its session was shown, or behind its own changes', 
   const { result } = inSession.operations[2]!;
   const bad = withOperation(inSession, 5, { result });
   expect(rulesOf(bad)).toEqual(['C4 floor', 'I15 first in first out']);
-  // Elsewhere it is nobody's floor.
+  // The minimum revision applies only to that session, so another client may read the older state.
   expect(checkHistory(withOperation(bad, 5, { result, session: 0, client: 'v' }))).toEqual([]);
 });
 

@@ -1,6 +1,6 @@
 /**
- * The checker of M1 to M5 reports each violation, and accepts the same history when the leader acts
- * in time. The tests play the leader on a real state machine.
+ * Tests that the checker of the suspect guarantees M1 to M5 reports each violation, and accepts the
+ * same history when the leader acts in time. The tests act as the leader on a real state machine.
  */
 import { describe, expect, it } from 'vitest';
 import type {

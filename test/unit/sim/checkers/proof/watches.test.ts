@@ -1,4 +1,7 @@
-/** The promises of watches: a good watch passes, and each way in which one can be wrong is found by its rule. */
+/**
+ * Tests the checker of the watch guarantees: a valid watch passes, and each kind of violation is
+ * detected by the rule responsible for it.
+ */
 import { expect, it } from 'vitest';
 import { asRevision } from '../../../../../src/model/ids.js';
 import type { History, WatchItem, WatchRecord } from '../../../../sim/checkers/history.js';
@@ -9,7 +12,10 @@ import { bytes, create, remove, set } from '../../../../support/state/driver.js'
 
 type Events = WatchItem & { readonly type: 'events' };
 
-/** Watches from a snapshot, from a revision, from now, of a node, of children and of all, over a few changes. */
+/**
+ * Records a few writes and three watches: of children from a snapshot, of a subtree from a
+ * revision, and of a single node from now.
+ */
 function good(): Sample {
   const made = new Sample();
   made.change('a', create('/a'));
@@ -43,7 +49,7 @@ function good(): Sample {
 const rulesOf = (history: History) =>
   [...new Set(checkHistory(history).map(({ rule }) => rule))].sort();
 
-/** The watch of children, with its items changed. */
+/** Returns a history that contains only the children watch, with `change` applied to its items. */
 function withItems(change: (items: WatchItem[]) => void, more: Partial<WatchRecord> = {}): History {
   const history = good().history();
   const items = [...history.watches[0]!.items];
@@ -51,7 +57,7 @@ function withItems(change: (items: WatchItem[]) => void, more: Partial<WatchReco
   return { ...history, watches: [{ ...history.watches[0]!, ...more, items }] };
 }
 
-/** Of the watch's items, the one of this revision. */
+/** Returns the index of the event batch with the given revision among a watch's items. */
 function at(items: readonly WatchItem[], revision: number): number {
   return items.findIndex((item) => item.type === 'events' && item.batch.revision === revision);
 }

@@ -1,6 +1,6 @@
 /**
- * The rules of the door for ZooKeeper's clients: a client that was told everything in its place passes, and each way
- * in which that can be wrong is found by its rule.
+ * Tests the checker for ZooKeeper clients: a client that received every response and notification
+ * in order passes, and each kind of violation is detected by the rule responsible for it.
  */
 import { expect, it } from 'vitest';
 import { Sample } from '../../../../sim/checkers/proof/sample.js';
@@ -16,7 +16,7 @@ const CHANGED = 3;
 const CHILDREN = 4;
 const NO_NODE = -101;
 const NO_WATCHER = -121;
-/** Of any kind. */
+/** A `checkWatches` request for a watch of any type (kind 3). */
 const FIND: ZkRequest = { op: 'checkWatches', path: '/a', kind: 3 };
 
 const read = (op: 'getData' | 'exists' | 'getChildren', path: string): ZkRequest => {
@@ -31,7 +31,7 @@ const told = (kind: number, path: string, zxid: number): Line => {
 };
 const LISTS = { data: [], exist: [], child: [], persistent: [], recursive: [] };
 
-/** Revisions 1 to 8. */
+/** Records the writes of revisions 1 to 8. */
 function truth(): Sample {
   const made = new Sample();
   for (const path of ['/a', '/a/x', '/a/y']) made.change('w', create(path));
@@ -43,7 +43,10 @@ function truth(): Sample {
   return made;
 }
 
-/** It watches data, what is not there yet, children and everything below, and is away from 6 to 7. */
+/**
+ * A valid client log. The client sets a data watch, an exists watch, a child watch and a recursive
+ * watch, and is disconnected during revisions 6 and 7.
+ */
 const GOOD: readonly Line[] = [
   { type: 'connected' },
   asked(1, read('getData', '/a/x')),
@@ -82,7 +85,7 @@ function without(line: Line): readonly Line[] {
   return GOOD.toSpliced(at, 1);
 }
 
-/** Moves a line behind another one. */
+/** Returns the valid log with `line` moved to just after `other`. */
 function behind(line: Line, other: Line): readonly Line[] {
   const rest = without(line);
   const at = rest.findIndex((one) => JSON.stringify(one) === JSON.stringify(other));
