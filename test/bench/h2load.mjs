@@ -56,7 +56,7 @@ async function run(args) {
   const { code } = await child.ended;
   if (code === -1)
     throw new Error(`h2load cannot be run (Debian: nghttp2-client): ${child.errorText}`);
-  if (code !== 0) throw new Error(`h2load ended with ${code}: ${child.errorText}`);
+  if (code !== 0) throw new Error(`h2load exited with code ${code}: ${child.errorText}`);
   return text;
 }
 

@@ -59,7 +59,7 @@ async function nextFrom(child, lines) {
   const { value } = await lines.next();
   if (value !== undefined) return JSON.parse(value);
   await end(child);
-  throw new Error(`a generator ended: ${child.errorText.trim()}`);
+  throw new Error(`a load generator exited: ${child.errorText.trim()}`);
 }
 
 async function compile(name) {

@@ -11,25 +11,25 @@ export const USAGE = `npm run bench -- [WORKLOAD…] [options]
 
 workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
 
-  --rounds N          how often each is measured, in turn (3)
-  --beside NAME       measure a peer with the same generators, in the same rounds: ${PEERS.join(', ')}
-  --compare           whatever a peer can do too, beside all peers; when it is all of it, into docs/reference/performance.md
-  --case TEXT         only cases whose label contains this
-  --seconds N         how long one measurement lasts (5)
+  --rounds N          measurements per case, interleaved (default: 3)
+  --beside NAME       also measure this system, with the same generators and rounds: ${PEERS.join(', ')}
+  --compare           compare with all other systems; a full run updates docs/reference/performance.md
+  --case TEXT         run only cases whose label contains TEXT
+  --seconds N         duration of one measurement (default: 5)
   --watchers N,N      numbers of subscribers for fanout and zk-fanout (10,100,1000,3000)
   --nodes N,N         numbers of nodes for memory and restart (200000)
   --sessions N        number of sessions for zk-idle and sdk-idle (9000)
-  --namespaces        their clients run in network namespaces, as on other machines (Linux, as root)
-  --kills N           blows a round in failover (5)
-  --changes N         changes a round in fanout and zk-fanout (100)
-  --apart MS          members stand so far apart: what one sends reaches the next so much later, each way
-  --quick             the least of everything: shows that it runs, its figures mean nothing
-  --json FILE         figures for programs
-  --markdown FILE     tables; between the marks of FILE, if it has them
-  --profile FOLDER    members write processor profiles there; says where the leader's time went
-  --dir FOLDER        where members keep their data (a temporary folder on a disk)
+  --namespaces        run those clients in network namespaces, like remote hosts (Linux, root)
+  --kills N           kills per round in failover (default: 5)
+  --changes N         changes per round in fanout and zk-fanout (default: 100)
+  --apart MS          add this one-way latency between members
+  --quick             smoke test with minimal sizes; the results are meaningless
+  --json FILE         write the results as JSON
+  --markdown FILE     write Markdown tables, between the markers in FILE if it has them
+  --profile DIR       write the members' CPU profiles there and summarize the leader's
+  --dir DIR           directory for member data (default: a temporary directory on disk)
   --no-build          measure dist/ as it is
-  --node WHICH        on Node.js 24, say, or /path/to/node: published figures are taken on 24
+  --node WHICH        Node.js version or /path/to/node; published results use 24
 `;
 
 const OPTIONS = {
@@ -125,7 +125,7 @@ function chosen(names, all) {
 
 function known(name, all) {
   if (all.includes(name)) return name;
-  throw new Error(`${name} is none of: ${all.join(', ')}`);
+  throw new Error(`unknown name ${name}; expected one of: ${all.join(', ')}`);
 }
 
 function numberFrom(name, text) {

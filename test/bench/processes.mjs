@@ -62,7 +62,7 @@ export function removeFolder(folder) {
 
 function diskFolder() {
   const found = [tmpdir(), '/var/tmp'].find((folder) => !isInMemory(folder));
-  if (found === undefined) throw new Error('no temporary folder is on a disk: name one with --dir');
+  if (found === undefined) throw new Error('no temporary directory is on a real disk; specify one with --dir');
   return found;
 }
 
@@ -92,7 +92,7 @@ export async function until(look, what, timeoutMs = 30_000) {
   for (;;) {
     const found = await look();
     if (found !== undefined && found !== false) return found;
-    if (performance.now() > deadline) throw new Error(`not within ${timeoutMs} ms: ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out after ${timeoutMs} ms waiting for: ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
 }

@@ -90,7 +90,7 @@ function describeNumber(value) {
 }
 
 function costRows(cases) {
-  const head = ['workload', 'case', 'of', 'besides', 'measured', 'leader', 'others', 'generator'];
+  const head = ['workload', 'case', 'system', 'details', 'duration', 'leader', 'followers', 'generator'];
   const rows = cases.flatMap(({ workload, case: label, systems }) =>
     Object.entries(systems)
       .filter(([, { costs }]) => costs !== undefined)

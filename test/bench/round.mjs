@@ -18,7 +18,7 @@ const SECONDS = 4;
 const TRACED_SECONDS = 1;
 /** Maps profile locations to stages. The first matching pattern wins. */
 const STAGES = [
-  [/^src|^dist\/(.*\/)?(protocols|rpc)\//, 'doors'],
+  [/^src|^dist\/(.*\/)?(protocols|rpc)\//, 'protocol adapters'],
   [/^dist\/.*\/?(server)\//, 'server'],
   [/^dist\/.*\/?(raft|state|codec|lib|model|admission|catalog)\//, 'raft, tree, codec'],
   [/^dist\/.*\/?storage\//, 'storage'],
@@ -141,7 +141,7 @@ function countCalls(text, rounds) {
 }
 
 function describeCall(call, on) {
-  if (call.startsWith('epoll')) return 'turns of the event loop';
+  if (call.startsWith('epoll')) return 'event-loop iterations';
   if (on.includes('.wal>')) return call.includes('sync') ? 'syncs of the log' : 'writes of the log';
   if (!/^\d+<TCP/.test(on)) return undefined;
   return call === 'read' ? 'reads from sockets' : 'writes to sockets';
@@ -165,12 +165,11 @@ async function main() {
     const all = us.reduce((sum, each) => sum + each, 0);
     const [first, ...others] = us.map((each) => each.toFixed(0));
     process.stdout.write(
-      `\n${shape}: ${perSecond.toFixed(0)} writes a second, ${(rounds / SECONDS).toFixed(0)} rounds a second; ` +
-        `${all.toFixed(0)} µs of processor time a round: leader ${first}, followers ${others.join(', ')}\n\n`,
+      `\n${shape}: ${perSecond.toFixed(0)} writes/s, ${(rounds / SECONDS).toFixed(0)} rounds/s; ` + `${all.toFixed(0)} µs of CPU time per round: leader ${first}, followers ${others.join(', ')}\n\n`,
     );
-    process.stdout.write(`${table('µs a round, profiled', await stages(shape), 0)}\n`);
-    if (hasStrace) process.stdout.write(`\n${table('a round, traced', await calls(shape), 2)}\n`);
-    else process.stdout.write('\nsystem calls: left out, no strace\n');
+    process.stdout.write(`${table('µs per round, profiled', await stages(shape), 0)}\n`);
+    if (hasStrace) process.stdout.write(`\n${table('calls per round, traced', await calls(shape), 2)}\n`);
+    else process.stdout.write('\nsystem calls: skipped, strace is not installed\n');
   }
 }
 

@@ -18,7 +18,7 @@ export async function runRounds(options, { progress, print }) {
       for (const name of systemsOf(workload, options.beside, round)) {
         progress(`round ${round + 1} of ${options.rounds}: ${workload.name}, ${name}`);
         const all = casesOf({ name, workload, options });
-        for (const cases of workload.isCold ? all.map((one) => [one]) : [all])
+        for (const cases of workload.isCold ? all.map((benchCase) => [benchCase]) : [all])
           samples.push(
             ...(await runSystem({ name, workload, cases, round, options, progress, print })),
           );
@@ -41,12 +41,12 @@ async function runSystem({ name, workload, cases, round, options, progress, prin
   try {
     system = await startSystem(name, { dir: options.dir, profile, apart: options.apart });
     await workload.prepare?.(system, options.settings);
-    for (const [i, one] of cases.entries()) {
-      samples.push(await runCase({ system, one, caseId: i, workload, round, options, progress }));
+    for (const [i, benchCase] of cases.entries()) {
+      samples.push(await runCase({ system, benchCase, caseId: i, workload, round, options, progress }));
     }
   } catch (error) {
-    progress(`  ${name} does not start: ${error.message}`);
-    samples = cases.map((one) => failedSample(sampleHead({ one, workload, name, round }), error));
+    progress(`  ${name} failed to start: ${error.message}`);
+    samples = cases.map((benchCase) => failedSample(sampleHead({ benchCase, workload, name, round }), error));
   } finally {
     await system?.stop();
   }
@@ -80,8 +80,8 @@ function profileFor({ name, workload, round, options }) {
   return { folder: options.profile, prefix: `${workload.name}-${name}-${round + 1}` };
 }
 
-function sampleHead({ one, workload, name, round }) {
-  const { label, unit, better, goal } = one;
+function sampleHead({ benchCase, workload, name, round }) {
+  const { label, unit, better, goal } = benchCase;
   return { workload: workload.name, case: label, unit, better, goal, system: name, round };
 }
 
@@ -90,19 +90,19 @@ function failedSample(head, error) {
   return { ...head, values: [], details: {}, costs: [], notes: [`failed: ${error.message}`] };
 }
 
-async function runCase({ system, one, caseId, workload, round, options, progress }) {
-  const { label, unit } = one;
-  const head = sampleHead({ one, workload, name: system.name, round });
+async function runCase({ system, benchCase, caseId, workload, round, options, progress }) {
+  const { label, unit } = benchCase;
+  const head = sampleHead({ benchCase, workload, name: system.name, round });
   const measure = (work) => metered(() => system.members, work);
   const context = { system, settings: options.settings, caseId, progress, metered: measure };
   try {
-    const { value, values = [value], ...found } = await one.run(context);
+    const { value, values = [value], ...result } = await benchCase.run(context);
     progress(`  ${label}: ${values.map((each) => Number(each.toPrecision(4))).join(', ')} ${unit}`);
     // Notes, such as lost sessions, are printed at once: a run that is cut short prints no tables.
-    for (const note of found.notes ?? []) progress(`    ${note}`);
+    for (const note of result.notes ?? []) progress(`    ${note}`);
     const leader = await system.leader();
-    const costs = found.costs.map((cost) => ({ ...cost, isLeader: cost.name === leader.name }));
-    return { notes: [], details: {}, ...found, ...head, values, costs };
+    const costs = result.costs.map((cost) => ({ ...cost, isLeader: cost.name === leader.name }));
+    return { notes: [], details: {}, ...result, ...head, values, costs };
   } catch (error) {
     progress(`  ${label}: failed: ${error.message}`);
     return failedSample(head, error);

@@ -28,18 +28,18 @@ const SUBSCRIBERS = fileURLToPath(new URL('./generators/subscribers.mjs', import
 
 /** The leader's stages. Each ends at the first matching mark after the previous stage. */
 const LEADER = [
-  ['the request is read', /^asked$/],
-  ['it is proposed to the others', /^decided$/],
-  ['a majority has it on disk', /appendResponse/],
-  ['the others are told so', /^decided$/],
-  ['it is applied', /^applied$/],
-  ['its subscribers are told', /^told$/],
+  ['request received', /^asked$/],
+  ['entry sent to the followers', /^decided$/],
+  ['entry durable on a majority', /appendResponse/],
+  ['commit sent to the followers', /^decided$/],
+  ['entry applied', /^applied$/],
+  ['subscribers notified', /^told$/],
 ];
 const FOLLOWER = [
-  ['the entry is there', /append(,|$)/],
-  ['it is on disk', /^durable$/],
-  ['it is applied', /^applied$/],
-  ['its subscribers are told', /^told$/],
+  ['entry received', /append(,|$)/],
+  ['entry durable', /^durable$/],
+  ['entry applied', /^applied$/],
+  ['subscribers notified', /^told$/],
 ];
 
 if (!buildIsCurrent()) await build();
@@ -105,15 +105,15 @@ try {
       0.5,
     );
   const lines = [
-    '| At the leader | ms after the change was asked for |\n|---|---|',
+    '| At the leader | ms since the request |\n|---|---|',
     ...medians(LEADER, of(true), changes),
     '\n| At a follower | ms |\n|---|---|',
     ...medians(FOLLOWER, of(false), changes),
-    '\n| Of the subscribers | ms |\n|---|---|',
+    '\n| Delivered to | ms |\n|---|---|',
     ...[
-      ['the first has it', 0],
-      ['half of them have it', 0.5],
-      ['all have it', 1],
+      ['the first subscriber', 0],
+      ['half of the subscribers', 0.5],
+      ['all subscribers', 1],
     ].map(([what, share]) => `| ${what} | ${arrived(share).toFixed(2)} |`),
   ];
   process.stdout.write(`${lines.join('\n')}\n`);

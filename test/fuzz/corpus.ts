@@ -20,7 +20,7 @@ export function readCorpus(file = 'test/fuzz/corpus.txt'): CorpusEntry[] {
 
 function entryOf(line: string): CorpusEntry {
   const match = LINE.exec(line);
-  if (match === null) throw new Error(`not a line of the corpus: ${line}`);
+  if (match === null) throw new Error(`invalid corpus line: ${line}`);
   const [, target, hex, reason] = match as unknown as [string, string, string, string];
   return { target, input: Uint8Array.from(Buffer.from(hex, 'hex')), reason };
 }

@@ -26,8 +26,8 @@ export function roundTrip<T>(
     if (value === undefined) return;
     const bytes = encode(value);
     const again = decode(bytes);
-    if (again === undefined) throw new Error('cannot read what it wrote itself');
-    if (!isEqual(bytes, encode(again))) throw new Error('means something else when read again');
+    if (again === undefined) throw new Error('the decoder rejects the output of the encoder');
+    if (!isEqual(bytes, encode(again))) throw new Error('the value changed in an encode/decode round trip');
   };
 }
 

@@ -117,7 +117,7 @@ export class DamagedCluster {
   async until(what: string, holds: () => boolean, withinMs = 20_000): Promise<void> {
     const endMs = this.world.nowMs() + withinMs;
     while (!holds()) {
-      if (this.world.nowMs() > endMs) throw new Error(`in vain: ${what}`);
+      if (this.world.nowMs() > endMs) throw new Error(`timed out waiting until ${what}`);
       await this.pass(1);
     }
   }
@@ -143,7 +143,7 @@ export class DamagedCluster {
       return isLevel && trees.length === 3 && new Set(trees.map((t) => t.digest())).size === 1;
     };
     const isFenced = () => sim.fencings >= (this.#diverged.get(sim) ?? 0);
-    await this.until(`${sim.name} is right`, () => isFenced() || isEqual(), withinMs);
+    await this.until(`${sim.name} is repaired`, () => isFenced() || isEqual(), withinMs);
     this.#diverged.delete(sim);
   }
 
@@ -157,7 +157,7 @@ export class DamagedCluster {
   }
 
   async untilEqual(): Promise<void> {
-    await this.until('all members hold the same', () => {
+    await this.until('all members have the same state', () => {
       const cores = this.standing.flatMap(({ member }) => (member ? [member.core] : []));
       if (cores.length < this.standing.length || cores.some((core) => core.parts.quarantine.isOn))
         return false;

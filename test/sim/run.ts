@@ -163,7 +163,7 @@ class Simulation {
     const isLed = () =>
       this.#cluster.standing.some(({ member }) => member?.core.raft.isReady === true);
     while (!isLed() && this.#world.nowMs() < dueMs) await this.#pass(20);
-    if (!isLed()) this.#cluster.problem(`I21: nobody leads ${LED_WITHIN_MS} ms after healing`);
+    if (!isLed()) this.#cluster.problem(`I21: no leader ${LED_WITHIN_MS} ms after healing`);
     return this.#world.nowMs();
   }
 

@@ -67,7 +67,7 @@ export class Standstills {
       for (const stop of stops) stop();
       for (const { machine, hungMs } of this.#writers) {
         machine.die('exit');
-        const text = `${machine.name} wrote nothing for ${hungMs.toFixed(0)} ms, and newcomers did`;
+        const text = `${machine.name} completed no write for ${hungMs.toFixed(0)} ms, although new clients did`;
         if (hungMs > HUNG_MS_MAX) problem(`I22: ${text}`);
       }
     };

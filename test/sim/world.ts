@@ -128,7 +128,7 @@ export class World implements Clock {
 
   #moveTo(atMs: number): void {
     this.#eventsNow = atMs > this.#nowMs ? 1 : this.#eventsNow + 1;
-    if (this.#eventsNow > EVENTS_AT_ONCE_MAX) throw new Error(`time stands still at ${atMs} ms`);
+    if (this.#eventsNow > EVENTS_AT_ONCE_MAX) throw new Error(`livelock: virtual time is stuck at ${atMs} ms`);
     this.#nowMs = atMs;
   }
 

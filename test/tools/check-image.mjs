@@ -65,25 +65,25 @@ async function check(image, members) {
   const [one] = all;
   const status = () => one.exec('rollcall', 'status');
   report(
-    `${all.length} containers make a cluster`,
+    `${all.length} containers form a cluster`,
     await becomesTrue(() => status().code === 0),
     status().out + all.map(({ log }) => log).join('\n'),
   );
   const ill = all.map((each) => each.exec(...image.healthcheck)).find(({ code }) => code !== 0);
-  report('each is healthy', ill === undefined, ill?.out);
+  report('every container is healthy', ill === undefined, ill?.out);
   const first = one.exec('cat', '/proc/1/comm').out.trim();
   report('process 1 is tini', first === 'tini', first);
   const user = one.exec('id', '--user').out.trim();
-  report('nobody is root', user === '10001', user);
+  report('the container does not run as root', user === '10001', user);
   const { out } = one.exec('touch', '/usr/local/bin/x');
-  report('only the data can be written to', out.includes('Read-only file system'), out);
+  report('only the data directory is writable', out.includes('Read-only file system'), out);
   one.exec('sh', '-c', '(sleep 0.1 &)');
   await sleep(1_000);
   const processes = one.exec('sh', '-c', 'cat /proc/[0-9]*/stat').out;
-  report('no ended process stays a zombie', !/\) Z /.test(processes), processes);
+  report('exited processes are reaped and leave no zombies', !/\) Z /.test(processes), processes);
   const codes = await Promise.all(all.map((each) => each.stop()));
   report(
-    'told to stop, each ends with 0',
+    'every container exits with code 0 on SIGTERM',
     codes.every((code) => code === 0),
     codes.join(),
   );

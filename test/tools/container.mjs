@@ -67,7 +67,7 @@ export class Container {
     const { pid, exitCode } = this.#process;
     const children = `/proc/${pid}/task/${pid}/children`;
     const [first] = exitCode === null ? readFileSync(children, 'utf8').split(' ') : [];
-    if (!first) throw new Error(`the container has ended:\n${this.log}`);
+    if (!first) throw new Error(`the container has exited:\n${this.log}`);
     return Number(first);
   }
 }

@@ -26,7 +26,7 @@ function findDrills() {
 function printUsage(drills) {
   process.stdout.write(
     `usage: node test/tools/drill.mjs DRILL|all [part of a test's name]\n  ${[...drills.keys()].join('\n  ')}\n` +
-      'ROLLCALL_DRILL_SEED=N repeats the chances of an earlier run.\n',
+      'ROLLCALL_DRILL_SEED=N replays the random choices of an earlier run.\n',
   );
 }
 

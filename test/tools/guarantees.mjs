@@ -12,7 +12,7 @@ const isKept = ({ passed, failed }) => passed > 0 && failed === 0;
 function lineOf({ code, cells: [promise] }, { passed, failed, skipped }) {
   const short = promise.length > WIDTH ? `${promise.slice(0, WIDTH - 1)}…` : promise;
   const extra = skipped > 0 ? `, ${skipped} skipped` : '';
-  const verdict = isKept({ passed, failed }) ? 'kept  ' : 'BROKEN';
+  const verdict = isKept({ passed, failed }) ? 'holds ' : 'BROKEN';
   return `${code.padEnd(4)} ${verdict} ${String(passed).padStart(4)} passed, ${failed} failed${extra.padEnd(12)} ${short}`;
 }
 
@@ -22,5 +22,5 @@ const results = promises.map((promise) => resultOf(promise, tests));
 for (const [i, promise] of promises.entries())
   process.stdout.write(`${lineOf(promise, results[i])}\n`);
 const kept = results.filter(isKept).length;
-process.stdout.write(`\n${kept} of ${promises.length} promises kept, ${tests.size} test files\n`);
+process.stdout.write(`\n${kept} of ${promises.length} guarantees hold, ${tests.size} test files\n`);
 process.exitCode = kept === promises.length ? 0 : 1;

@@ -18,14 +18,14 @@ import { applyPatch, compile, copyBuild, discard, openFields, programOf } from '
 
 /** Time limit per seed. A seed that takes longer is considered hung. */
 const SEED_MS_MAX = 300_000;
-const DIES = 'the process dies';
+const DIES = 'the process crashed';
 const TABLES = join(root, 'test', 'sim', 'planted');
 
 function readPlants(names) {
   const tables = readdirSync(TABLES).filter((name) => name.endsWith('.json'));
   const plants = tables.flatMap((name) => JSON.parse(readFileSync(join(TABLES, name), 'utf8')));
   const unknown = names.filter((name) => !plants.some((plant) => plant.name === name));
-  if (unknown.length > 0) throw new Error(`no such plant: ${unknown.join(', ')}`);
+  if (unknown.length > 0) throw new Error(`unknown planted bug: ${unknown.join(', ')}`);
   return names.length === 0 ? plants : plants.filter(({ name }) => names.includes(name));
 }
 
@@ -42,7 +42,7 @@ function firstViolation(build, seeds) {
     let done = 0;
     let found;
     const stuck = () => {
-      found = { seed: seeds[done], problems: ['the seed does not end'] };
+      found = { seed: seeds[done], problems: ['the seed timed out'] };
       child.kill('SIGKILL');
     };
     let timer = setTimeout(stuck, SEED_MS_MAX);
@@ -55,7 +55,7 @@ function firstViolation(build, seeds) {
     });
     child.on('close', (_, signal) => {
       clearTimeout(timer);
-      if (found === undefined && signal !== null) reject(new Error(`ended by ${signal}`));
+      if (found === undefined && signal !== null) reject(new Error(`killed by ${signal}`));
       if (done < seeds.length) found ??= { seed: seeds[done], problems: [DIES] };
       resolve(found);
     });
@@ -113,7 +113,7 @@ function report({ rule, name, bug, seedsMax }, found) {
   const where = found?.seed === undefined ? `${found?.steps} steps` : `${found.seed}`;
   const seeds = found === undefined ? `not in ${seedsMax}` : where;
   const said = found === undefined ? 'NOT FOUND' : (found.problems[0] ?? '').split('\n')[0];
-  const by = isMisfit(found) ? `THE EDIT DOES NOT FIT THE CODE: ${said}` : said;
+  const by = isMisfit(found) ? `THE PATCH NO LONGER FITS THE CODE: ${said}` : said;
   const columns = [rule.padEnd(12), name.padEnd(24), seeds.padStart(10)];
   process.stdout.write(`${columns.join(' ')}  ${bug}\n${' '.repeat(50)}${by.slice(0, 150)}\n`);
 }
@@ -150,7 +150,7 @@ async function main() {
   process.stdout.write(`${found.length} of ${bugs.length} planted bugs found\n`);
   if (innocent !== undefined)
     process.stdout.write(
-      `seed ${innocent.seed} breaks a promise without any: ${innocent.problems[0]}\n`,
+      `seed ${innocent.seed} violates a guarantee without any planted bug: ${innocent.problems[0]}\n`,
     );
   return found.length === bugs.length && innocent === undefined ? 0 : 1;
 }

@@ -8,13 +8,13 @@ import { root } from '../../scripts/staleness.mjs';
 const SEEDS_MAX = 2 ** 31;
 const USAGE = `npm run simulate -- [options]
 
-Whole clusters in virtual time, each drawn from its seed. Ends with 1 when a seed breaks a promise.
+Simulates one cluster per seed in virtual time. Exits with 1 if a seed violates a guarantee.
 
-  --minutes N   run seeds for so long
-  --seeds N     run so many (1000)
-  --first S     from this one on (drawn from the clock)
-  --jobs J      so many at a time (all cores)
-  --seed S      this one alone, twice, and compare; with SIM_SHOW=1 in the environment show what its members log
+  --minutes N   run seeds for N minutes
+  --seeds N     number of seeds to run (default: 1000)
+  --first S     first seed (default: derived from the clock)
+  --jobs J      number of parallel runs (default: all cores)
+  --seed S      run one seed twice and compare the runs; set SIM_SHOW=1 to print member logs
 `;
 
 function readNumber(text, name) {

@@ -19,9 +19,9 @@ function readOptions() {
   const { values } = parseArgs({ options: { minutes: text, seed: text, members: text } });
   const drawn = String(1 + Math.floor(Math.random() * 1_000_000));
   const { minutes = '3', seed = drawn, members = '3' } = values;
-  if (!(Number(minutes) > 0)) throw new Error('--minutes wants a number above 0');
-  if (!Number.isSafeInteger(Number(seed))) throw new Error('--seed wants a whole number');
-  if (!['3', '5'].includes(members)) throw new Error('--members wants 3 or 5');
+  if (!(Number(minutes) > 0)) throw new Error('--minutes must be a number above 0');
+  if (!Number.isSafeInteger(Number(seed))) throw new Error('--seed must be an integer');
+  if (!['3', '5'].includes(members)) throw new Error('--members must be 3 or 5');
   return [minutes, seed, members];
 }
 
@@ -42,7 +42,7 @@ function compile(folder) {
   const project = join(root, 'test', 'support', 'programs', 'soak.tsconfig.json');
   const args = [compiler, '-p', project, '--outDir', folder];
   const { status } = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' });
-  if (status !== 0) throw new Error('it does not compile');
+  if (status !== 0) throw new Error('the soak test does not compile');
 }
 
 async function main() {

@@ -31,7 +31,7 @@ function ask(child, request) {
       else resolve(answer);
     };
     child.once('message', onMessage);
-    child.ended.then(() => reject(new Error(`a generator ended: ${child.errorText}`)));
+    child.ended.then(() => reject(new Error(`a load generator exited: ${child.errorText}`)));
     child.send(request);
   });
 }

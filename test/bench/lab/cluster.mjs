@@ -71,7 +71,7 @@ function startMember({ args }) {
 
 function untilReady({ name, http, child }) {
   return until(async () => {
-    if (child.exitCode !== null) throw new Error(`${name} ended: ${child.errorText}`);
+    if (child.exitCode !== null) throw new Error(`${name} exited: ${child.errorText}`);
     const answer = await fetch(`http://127.0.0.1:${http}/readyz`).catch(() => undefined);
     await answer?.text();
     return answer?.ok;

@@ -43,7 +43,7 @@ export class Hop {
     this.#child = start('haproxy', ['-db', '-f', this.#file('cfg')]);
     const child = this.#child;
     await until(async () => {
-      if (child.exitCode !== null) throw new Error(`haproxy ended: ${child.errorText}`);
+      if (child.exitCode !== null) throw new Error(`haproxy exited: ${child.errorText}`);
       return (await this.#poll()) || undefined;
     }, 'haproxy serves');
     this.#timer = setInterval(() => void this.#poll(), POLL_MS);

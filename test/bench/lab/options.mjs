@@ -10,15 +10,15 @@ const names = SCENARIOS.map(({ name }) => name);
 
 export const USAGE = `node test/bench/lab/main.mjs [options]
 
-Real servers, a real cluster and open-loop load; every contender through every scenario.
+Compares load balancers in each scenario, with real servers, a real cluster and open-loop load.
 
   --policies A,B,…    default all: ${POLICIES.join(',')}
-                      and beside them: ${NAMES.slice(POLICIES.length).join(',')}
+                      and for comparison: ${NAMES.slice(POLICIES.length).join(',')}
   --scenarios A,B,…   default all: ${names.join(',')}
   --rate N            requests per second (2000)
-  --seconds N         how long one run lasts (20); the fault from 30 % to 65 % of it
-  --servers N         at least 3 (10)
-  --json FILE         figures and timelines, for programs and for test/bench/lab/pictures.mjs
+  --seconds N         duration of a run (default: 20); the fault spans 30 % to 65 % of it
+  --servers N         number of servers, at least 3 (default: 10)
+  --json FILE         write results and timelines as JSON, e.g. for test/bench/lab/pictures.mjs
   --no-build          use dist/ as it is
 `;
 

@@ -15,8 +15,8 @@ const USAGE = `node test/bench/lab/pictures.mjs FILE [options]
 
 FILE is what \`node test/bench/lab/main.mjs --json FILE\` has written.
 
-  --contender NAME    whose pictures (p2c-ewma)
-  --out FOLDER        where to (docs/img/balancing)
+  --contender NAME    contender to plot (default: p2c-ewma)
+  --out DIR           output directory (default: docs/img/balancing)
 `;
 const OPTIONS = {
   contender: { type: 'string', default: 'p2c-ewma' },
@@ -28,13 +28,13 @@ const LOAD = { left: 60, top: 70, width: 680, height: 130 };
 const LATENCY = { ...LOAD, top: 245 };
 /** Chart labels for the start and end of the fault, by scenario. */
 const WORDS = {
-  slow: ['slow', 'well again'],
-  failing: ['fails', 'well again'],
-  hanging: ['hangs', 'well again'],
-  frozen: ['stands still', 'goes on'],
-  killed: ['killed', 'back'],
-  joins: ['starts', 'on the roll'],
-  'joins-slowly': ['starts', 'on the roll'],
+  slow: ['slow', 'recovered'],
+  failing: ['fails', 'recovered'],
+  hanging: ['hangs', 'recovered'],
+  frozen: ['paused', 'resumed'],
+  killed: ['killed', 'restarted'],
+  joins: ['starts', 'registered'],
+  'joins-slowly': ['starts', 'registered'],
 };
 
 function draw(result, seconds) {
@@ -43,7 +43,7 @@ function draw(result, seconds) {
   const chosen = scenario.newcomer ? lastPlace(result) : scenario.sick;
   const terms = { seconds, marks: marksOf(result) };
   const label = `${contender}: ${scenario.about}`;
-  const key = 'red: that server; grey: the others';
+  const key = 'red: the affected server; gray: the others';
   return picture({ width: WIDTH, height: HEIGHT, label }, [
     text({ x: LOAD.left, y: 24, kind: 'title' }, label),
     text({ x: LOAD.left, y: 42 }, key),
@@ -83,7 +83,7 @@ function main({ values, positionals }) {
   const own = results.filter(
     ({ contender, scenario }) => contender === values.contender && scenario in WORDS,
   );
-  if (own.length === 0) throw new Error(`${file} has no fault that ${values.contender} met`);
+  if (own.length === 0) throw new Error(`${file} has no fault scenario for contender ${values.contender}`);
   mkdirSync(values.out, { recursive: true });
   for (const result of own) {
     const path = join(values.out, `${result.scenario}.svg`);

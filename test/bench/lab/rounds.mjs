@@ -19,7 +19,7 @@ const ON_THE_ROLL = [...POLICIES, 'dispatcher', 'grpc-rollcall'];
 export async function runScenarios(options, { say, print }) {
   const plan = planOf(options, say);
   const runs = plan.flatMap(({ contenders }) => contenders).length;
-  say(`${runs} runs of ${options.seconds} s; the cluster and ${options.servers} servers start`);
+  say(`${runs} runs of ${options.seconds} s; starting the cluster and ${options.servers} servers`);
   const world = await openWorld(options);
   const results = [];
   try {
@@ -51,7 +51,7 @@ async function warmUp(world, contender, { rate }) {
  */
 function planOf({ scenarios, policies }, say) {
   const isThere = !policies.includes(HOP) || isInstalled();
-  if (!isThere) say('haproxy CANNOT BE RUN AND IS LEFT OUT (Debian: apt-get install haproxy)');
+  if (!isThere) say('haproxy IS NOT INSTALLED AND IS SKIPPED (Debian: apt-get install haproxy)');
   const usable = policies.filter((name) => name !== HOP || isThere);
   const fits =
     ({ onlyRoll, onlyHop }) =>

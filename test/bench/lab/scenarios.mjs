@@ -46,20 +46,20 @@ async function restartEach({ fleet }) {
 }
 
 export const SCENARIOS = [
-  { name: 'steady', about: 'nothing happens', acts: [] },
+  { name: 'steady', about: 'no faults', acts: [] },
   whenSick('slow', 'one server takes ten times as long', {
     begin: (fleet) => fleet.behave(SICK, { factor: 10 }),
     end: isWell,
   }),
-  whenSick('failing', 'one server fails every second request, at once', {
+  whenSick('failing', 'one server immediately fails half of its requests', {
     begin: (fleet) => fleet.behave(SICK, { errorPercent: 50 }),
     end: isWell,
   }),
-  whenSick('hanging', 'one server takes requests and answers none', {
+  whenSick('hanging', 'one server accepts requests but never responds', {
     begin: (fleet) => fleet.behave(SICK, { isHung: true }),
     end: isWell,
   }),
-  whenSick('frozen', 'one process stands still (SIGSTOP)', {
+  whenSick('frozen', 'one process is paused (SIGSTOP)', {
     begin: (fleet) => fleet.signal(SICK, 'SIGSTOP'),
     end: (fleet) => fleet.signal(SICK, 'SIGCONT'),
   }),
@@ -68,7 +68,7 @@ export const SCENARIOS = [
     end: (fleet) => fleet.start(SICK),
   }),
   joining('joins', 'a cold server joins, ten times as slow at first', () => ({})),
-  joining('joins-slowly', 'the same, with slow start', (seconds) => ({
+  joining('joins-slowly', 'a cold server joins, with slow start enabled', (seconds) => ({
     slowStartMs: Math.round(seconds * FADE_SHARE * 2 * 1000),
   })),
   {
@@ -89,7 +89,7 @@ export const SCENARIOS = [
   },
   {
     name: 'hop-dies',
-    about: 'the balancer in between is killed and started again; who has none has none to lose',
+    about: 'the proxy is killed and restarted; client-side balancers have no proxy to lose',
     onlyHop: true,
     acts: [
       { at: BEGINS, act: ({ hop }) => hop.kill() },

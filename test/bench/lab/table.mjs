@@ -25,10 +25,10 @@ const COLUMNS = [
   ['lag p99', ({ lagP99, isCallerBusy }) => `${ms(lagP99)}${isCallerBusy ? ' !' : ''}`],
 ];
 
-export const LEGEND = `p50, p99, p99.9: while the fault lasts, from when a request was due; ×: p99 over p99 before.
-spread: most over mean, of the servers that are well. tries: attempts a request. leaves: from the fault until the sick
-server gets less than a tenth of its share; returns: from its cure, or its joining, until it gets half of it.
-lag: by how much the load process itself was late; "!": it was the limit, its latencies are its own.`;
+export const LEGEND = `p50, p99, p99.9: latency during the fault, from each request's due time. ×: p99 divided by p99 before.
+spread: max/mean load of the healthy servers. tries: attempts per request. leaves: time from the fault until the faulty
+server gets less than a tenth of its share; returns: time from its recovery or join until it gets half of it.
+lag: scheduling delay of the load process; "!": the load process was the bottleneck, so latencies are unreliable.`;
 
 export function describeScenario({ name, about }, results) {
   const header = COLUMNS.map(([title]) => title);

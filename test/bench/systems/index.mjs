@@ -35,7 +35,7 @@ let links;
 /** Starts a system. `apart` adds that many milliseconds of one-way latency between members. */
 export function startSystem(name, { dir, profile, marks, apart }) {
   if (apart !== undefined && !CAN_STAND_APART.includes(name))
-    throw new Error(`--apart is not for ${name}`);
+    throw new Error(`--apart is not supported for ${name}`);
   return STARTS[name]({ folder: makeFolder(dir), profile, marks, reached: wayTo(apart) });
 }
 

@@ -287,7 +287,7 @@ class Rollcall {
     return until(
       async () => {
         if (child.exitCode !== null || child.signalCode !== null) {
-          throw new Error(`${name} ended: ${child.errorText}`);
+          throw new Error(`${name} exited: ${child.errorText}`);
         }
         const answer = await fetch(`http://${http}/readyz`).catch(() => undefined);
         await answer?.text();

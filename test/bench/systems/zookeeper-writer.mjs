@@ -46,7 +46,7 @@ export async function openZooKeeperWriter(ports) {
     try {
       if (!links.has(i)) links.set(i, await openLink(ports[i]));
       const error = (await links.get(i).exchange(message)).readInt32BE(ERROR_AT);
-      if (error !== 0 && error !== allowed) throw new Error(`ZooKeeper's error ${error}`);
+      if (error !== 0 && error !== allowed) throw new Error(`ZooKeeper error code ${error}`);
     } catch (error) {
       links.get(i)?.close();
       links.delete(i);
@@ -72,7 +72,7 @@ async function openLink(port) {
   socket.on('error', () => {});
   try {
     const answer = await link.exchange(GREETING);
-    if (answer.readInt32BE(TIMEOUT_AT) <= 0) throw new Error('a session was refused');
+    if (answer.readInt32BE(TIMEOUT_AT) <= 0) throw new Error('the member rejected the session');
     return link;
   } catch (error) {
     link.close();
@@ -94,7 +94,7 @@ function exchange(socket, message) {
       if (held.length >= 4 && held.length >= 4 + held.readInt32BE()) settle(resolve, held);
     };
     const lose = () => settle(reject, new Error('a member closed the connection'));
-    const timer = setTimeout(() => settle(reject, new Error('no answer')), ATTEMPT_MS_MAX);
+    const timer = setTimeout(() => settle(reject, new Error('the request timed out')), ATTEMPT_MS_MAX);
     socket.on('data', take).on('close', lose);
     if (socket.destroyed) lose();
     else socket.write(message);

@@ -28,7 +28,7 @@ export function zooKeeperVersion() {
     throw new Error('java cannot be run (Debian: default-jre-headless)');
   }
   const missing = release === undefined ? DEBIAN.find((file) => !existsSync(file)) : undefined;
-  if (missing !== undefined) throw new Error(`${missing} is not there (Debian: zookeeper)`);
+  if (missing !== undefined) throw new Error(`${missing} does not exist (Debian: zookeeper)`);
   const versions = readdirSync(JARS).map((name) => /^zookeeper-(\d+\.\d+\.\d+)\.jar$/.exec(name));
   const version = versions.find((found) => found !== null)?.[1];
   if (version === undefined) throw new Error(`there is no zookeeper-VERSION.jar in ${JARS}`);
@@ -136,7 +136,7 @@ class ZooKeeper {
  * serving.
  */
 async function modeOf({ zooKeeperPort, child }) {
-  if (child.exitCode !== null) throw new Error(`a member of ZooKeeper ended: ${child.errorText}`);
+  if (child.exitCode !== null) throw new Error(`a ZooKeeper member exited: ${child.errorText}`);
   return /^Mode: (\w+)/m.exec(await askStatus(zooKeeperPort))?.[1];
 }
 

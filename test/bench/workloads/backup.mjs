@@ -24,14 +24,14 @@ export const backup = {
   cases: ({ nodes }) =>
     nodes.flatMap((count) => [
       {
-        label: `${count} nodes, p99 of writes while they are saved, times that without`,
+        label: `${count} nodes, write p99 during a backup relative to baseline`,
         unit: '×',
         better: 'lower',
         goal: '≤ 1.3 ×',
         run: (context) => save({ ...context, count }),
       },
       {
-        label: `${count} nodes, from their backup to serving`,
+        label: `${count} nodes, from backup file to serving`,
         unit: 'ms',
         better: 'lower',
         goal: count === 1_000_000 ? '≤ 15000 ms' : undefined,

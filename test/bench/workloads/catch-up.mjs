@@ -15,8 +15,8 @@ const BYTES = 100;
 const WRITE_SECONDS = 120;
 
 const ABSENCES = [
-  { label: 'after 1 s, by the log', isByState: false },
-  { label: 'after a checkpoint and its log, by a state', isByState: true },
+  { label: 'after 1 s, from the log', isByState: false },
+  { label: 'after the log was trimmed, from a snapshot', isByState: true },
 ];
 
 export const catchUp = {
@@ -50,7 +50,7 @@ async function run({ system, settings, metered, caseId, absence }) {
       const [theirs, ours] = [await statusOf(system, leader), await statusOf(system, victim)];
       const behind = theirs.appliedIndex - ours.appliedIndex;
       const missed = theirs.appliedIndex - appliedIndex;
-      const notes = [`${missed} entries were missed, ${Math.max(0, behind)} are when it serves`];
+      const notes = [`${missed} entries missed, ${Math.max(0, behind)} behind when ready`];
       return { value, details: {}, notes };
     });
   } finally {
@@ -73,7 +73,7 @@ async function untilForgotten(system, leader, index) {
       }
       return checkpoints >= 2;
     },
-    'the log that it needs is trimmed',
+    'the log entries that the member needs are trimmed',
     WRITE_SECONDS * 1_000,
   );
 }

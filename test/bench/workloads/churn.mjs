@@ -13,7 +13,7 @@ export const churn = {
   name: 'churn',
   systems: ['rollcall'],
   cases: () => [
-    { label: `${CLIENTS} clients register and leave`, unit: '/s', better: 'higher', run },
+    { label: `${CLIENTS} clients register and deregister`, unit: '/s', better: 'higher', run },
   ],
 };
 

@@ -33,25 +33,25 @@ export const failover = {
   systems: ['rollcall', 'etcd', 'zookeeper'],
   cases: () =>
     WRITERS.flatMap(({ suffix, systems, open }) =>
-      BLOWS.map((blow) => ({
-        label: `${blow.label}${suffix}`,
+      BLOWS.map((fault) => ({
+        label: `${fault.label}${suffix}`,
         unit: 'ms',
         better: 'lower',
-        goal: blow.goal,
+        goal: fault.goal,
         systems,
-        run: (context) => run({ ...context, blow, open }),
+        run: (context) => run({ ...context, fault, open }),
       })),
     ),
 };
 
-async function run({ system, settings, metered, progress, blow, open }) {
+async function run({ system, settings, metered, progress, fault, open }) {
   const load = startWrites([await open(system)], PACE_MS);
   const gaps = [];
   try {
     const found = await metered(async () => {
       for (let i = 0; i < settings.kills; i++) {
-        gaps.push(await strike({ system, load, blow }));
-        progress(`${system.name}, ${blow.label}: ${gaps.at(-1).toFixed(0)} ms`);
+        gaps.push(await strike({ system, load, fault }));
+        progress(`${system.name}, ${fault.label}: ${gaps.at(-1).toFixed(0)} ms`);
       }
     });
     return { ...found, values: gaps, details: {} };
@@ -60,11 +60,11 @@ async function run({ system, settings, metered, progress, blow, open }) {
   }
 }
 
-async function strike({ system, load, blow }) {
+async function strike({ system, load, fault }) {
   await sleep(REST_MS);
   const leader = await system.leader();
   const startMs = performance.now();
-  system.signal(leader, blow.signal);
+  system.signal(leader, fault.signal);
   await until(() => load.lastMs() > startMs + AFTERMATH_MS, 'writes are acknowledged again');
   const gapMs = load.longestGapMs(startMs);
   await system.restart(leader);

@@ -44,7 +44,7 @@ export const fanout = {
     ...WAYS.flatMap(({ way, who, systems }) =>
       watchers.map((count) => ({
         ...IN_MS,
-        label: `${count} ${who}, all hold it`,
+        label: `${count} ${who}, delivered to all`,
         systems,
         goal: way === 'subscription' ? PROBES.get(count)?.goal : undefined,
         run: (context) => run({ ...context, count, measure, way }),
@@ -54,7 +54,7 @@ export const fanout = {
       .filter((count) => count === EVENT_STREAMS)
       .map((count) => ({
         ...IN_MS,
-        label: `${count} event streams over HTTP, all hold it`,
+        label: `${count} event streams over HTTP, delivered to all`,
         systems: ['rollcall'],
         goal: `≤ 1.5 × ${count} subscribers`,
         run: (context) => run({ ...context, count, measure, way: 'events' }),
@@ -79,21 +79,21 @@ async function run({ system, settings, metered, count, measure, way }) {
   const processes = Math.max(PROCESSES_MIN, Math.ceil(count / SUBSCRIBERS_PER_PROCESS));
   const generators = Array.from({ length: processes }, () => startGenerator(SUBSCRIBERS));
   const all = (request) => Promise.all(generators.map((one, i) => one.ask(request(i))));
-  const roll = await (way === 'zookeeper'
+  const fixture = await (way === 'zookeeper'
     ? prepareZooKeeperFanout(system)
     : system.prepareFanout());
-  const { addresses = system.endpoints, ...asked } = roll[way];
+  const { addresses = system.endpoints, ...asked } = fixture[way];
   const subscription = { ...asked, message: toText(asked.message ?? '') };
   try {
     const shareOf = (i) => Math.floor((count + i) / processes);
     const emptyMb = heldMb(system);
     await all((i) => ({ step: 'open', addresses, count: shareOf(i), subscription }));
     const perSubscriberKb = ((heldMb(system) - emptyMb) * 1000) / count;
-    const found = await metered(() => measure({ ...settings, system, all, roll, count }));
+    const found = await metered(() => measure({ ...settings, system, all, fixture, count }));
     return { ...found, details: { ...found.details, perSubscriberKb } };
   } finally {
     await Promise.all(generators.map((one) => one.end()));
-    await roll.close();
+    await fixture.close();
   }
 }
 
@@ -102,12 +102,12 @@ const toText = (bytes) => Buffer.from(bytes).toString('base64');
 /** Returns the total resident memory of all members. */
 const heldMb = ({ members }) => members.reduce((sum, { pid }) => sum + residentMb(pid), 0);
 
-async function measure({ all, roll, count, changes }) {
+async function measure({ all, fixture, count, changes }) {
   const [lasts, middles, shares] = [[], [], []];
   for (let i = 0; i < changes; i++) {
     await sleep(REST_MS);
-    const found = await changeOnce({ all, roll, marker: `change-${i}-` });
-    if (found.times.length !== count) throw new Error(`${found.times.length} of ${count} hold it`);
+    const found = await changeOnce({ all, fixture, marker: `change-${i}-` });
+    if (found.times.length !== count) throw new Error(`${found.times.length} of ${count} subscribers received the change`);
     lasts.push(found.times.at(-1));
     middles.push(quantile(found.times, 0.5));
     shares.push(found.generatorCpu);
@@ -120,10 +120,10 @@ async function measure({ all, roll, count, changes }) {
   };
 }
 
-async function measureAfterMinute({ all, roll, minuteSeconds }) {
-  await changeOnce({ all, roll, marker: 'before-' });
+async function measureAfterMinute({ all, fixture, minuteSeconds }) {
+  await changeOnce({ all, fixture, marker: 'before-' });
   await sleep(minuteSeconds * 1000);
-  const { times } = await changeOnce({ all, roll, marker: 'minute-' });
+  const { times } = await changeOnce({ all, fixture, marker: 'minute-' });
   return { value: times.at(-1), details: {}, generatorCpu: 0 };
 }
 
@@ -131,10 +131,10 @@ async function measureAfterMinute({ all, roll, minuteSeconds }) {
  * Measures the first change after a simulated idle hour. The baseline is the changes around the
  * hundredth, each after the same short pause, so that only the idle hour differs.
  */
-async function measureAfterHours({ system, all, roll }) {
+async function measureAfterHours({ system, all, fixture }) {
   const lastOf = async (marker, restMs) => {
     await sleep(restMs);
-    return (await changeOnce({ all, roll, marker })).times.at(-1);
+    return (await changeOnce({ all, fixture, marker })).times.at(-1);
   };
   const [firsts, laters] = [[], []];
   for (let i = 0; i < HUNDREDTH - HOURS; i++) await lastOf(`early-${i}-`, 0);
@@ -148,11 +148,11 @@ async function measureAfterHours({ system, all, roll }) {
   return { value: quantile(firsts, 0.5), details, generatorCpu: 0 };
 }
 
-async function changeOnce({ all, roll, marker }) {
+async function changeOnce({ all, fixture, marker }) {
   await all(() => ({ step: 'expect', marker }));
   const held = all(() => ({ step: 'collect' }));
   const startMs = monotonicMs();
-  const [answers] = await Promise.all([held, roll.change(marker)]);
+  const [answers] = await Promise.all([held, fixture.change(marker)]);
   return {
     times: answers
       .flatMap(({ arrivals }) => arrivals.map((at) => at - startMs))

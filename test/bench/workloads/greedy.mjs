@@ -70,7 +70,7 @@ async function run({ system, settings, metered, kind, caseId }) {
     const beside = await besideAnother(settings, (another) => whileTaking(another, kind, ask));
     const busy = await whileTaking(system, kind, () => metered(ask));
     const { p50Ms, p99Ms, longestMs, failed, count } = busy;
-    const notes = failed > 0 ? [`${failed} of ${count} requests of others failed`] : [];
+    const notes = failed > 0 ? [`${failed} of ${count} requests of the other clients failed`] : [];
     const besides = { besideP50Ms: beside.p50Ms, besideP99Ms: beside.p99Ms };
     const details = {
       p50Ms,

@@ -3,7 +3,7 @@
  * protocol.
  */
 const FIGURES = [
-  { label: 'processor, all members', unit: '% of a core', figureOf: processorShare },
+  { label: 'CPU, all members', unit: '% of a core', figureOf: processorShare },
   { label: 'memory, all members', unit: 'MB', figureOf: memory },
   { label: 'until all are open', unit: 'ms', figureOf: ({ openedMs }) => openedMs },
 ];

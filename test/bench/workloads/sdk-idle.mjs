@@ -23,7 +23,7 @@ export const sdkIdle = {
   cases: ({ sessions }) => [
     ...idleCases(sessions, hold),
     {
-      label: `${sessions} sessions, a member dies: until all of its are back`,
+      label: `${sessions} sessions, a member dies: time until all reconnect`,
       unit: 'ms',
       better: 'lower',
       run: moveHouse,
@@ -58,8 +58,8 @@ async function moveHouse({ system, settings, metered }) {
     });
     await system.restart(victim);
     const { answers, ...rest } = found;
-    const notes = [`${sumOf(answers, 'moved')} sessions had to move`];
-    if (sumOf(answers, 'away') > 0) notes.push(`${sumOf(answers, 'away')} never came back`);
+    const notes = [`${sumOf(answers, 'moved')} sessions had to reconnect`];
+    if (sumOf(answers, 'away') > 0) notes.push(`${sumOf(answers, 'away')} never reconnected`);
     return { ...rest, notes: [...notes, ...lostNotes(sumOf(answers, 'lost'), settings.sessions)] };
   });
 }

@@ -90,7 +90,7 @@ async function checkedByWrites({ system, count }, load) {
   const before = await system.writes();
   const found = await load();
   const written = (await system.writes()) - before;
-  if (written !== count) throw new Error(`${count} requests made ${written} writes`);
+  if (written !== count) throw new Error(`${count} requests produced ${written} writes`);
   return found;
 }
 
@@ -102,7 +102,7 @@ async function checkedByBytes({ system, kind, address, count }, load) {
   const found = await load();
   const wanted = count * (FRAME_HEAD_BYTES + reply.length) * REPLY_BYTES_SHARE_MIN;
   if (found.replyBytes < wanted) {
-    throw new Error(`${count} answers of ${reply.length} bytes came as ${found.replyBytes} bytes`);
+    throw new Error(`expected ${count} responses of ${reply.length} bytes each, but received ${found.replyBytes} bytes`);
   }
   return found;
 }

@@ -20,7 +20,7 @@ export const zkElsewhere = {
 
 function caseOf(label, choose) {
   return {
-    label: `${label}, read elsewhere: missed of ${READS}`,
+    label: `${label}, read at another member: stale reads out of ${READS}`,
     unit: '',
     better: 'lower',
     run: (context) => run({ ...context, choose }),

@@ -15,7 +15,7 @@ export const zkFanout = {
   prepare: prepareWarm,
   cases: ({ watchers }) =>
     watchers.map((count) => ({
-      label: `${count} watchers, all hold it`,
+      label: `${count} watchers, until all have the data`,
       unit: 'ms',
       better: 'lower',
       run: (context) => run({ ...context, count }),

@@ -19,7 +19,7 @@ export const zkIdle = {
   cases: ({ sessions }) => [
     ...idleCases(sessions, measure),
     {
-      label: `${sessions} sessions, a member dies: longest without one`,
+      label: `${sessions} sessions, a member dies: longest disconnect`,
       unit: 'ms',
       better: 'lower',
       run: moveHouse,
@@ -50,8 +50,8 @@ async function moveHouse({ system, settings, metered }) {
   };
   const found = await hold({ ports: await portsOf(system), settings }, dies, metered);
   await system.restart(victim);
-  const notes = [`${found.moved} sessions had to move`, ...lostNotes(found.lost, sessions)];
-  if (found.away > 0) notes.push(`${found.away} never came back`);
+  const notes = [`${found.moved} sessions had to reconnect`, ...lostNotes(found.lost, sessions)];
+  if (found.away > 0) notes.push(`${found.away} never reconnected`);
   return { ...found, value: found.longestAwayMs, notes };
 }
 

@@ -31,6 +31,6 @@ async function measure({ system, settings, metered, ...shape }) {
     ...rest,
     value: perSecond,
     details: Object.fromEntries(latencies),
-    notes: errors > 0 ? [`${errors} of ${done} requests were refused`] : [],
+    notes: errors > 0 ? [`${errors} of ${done} requests were rejected`] : [],
   };
 }

@@ -45,7 +45,7 @@ async function startConsul(command: readonly string[]) {
   onTestFinished(() => program.kill());
   const address = `127.0.0.1:${http}`;
   const leader = () => fetch(`http://${address}/v1/status/leader`).catch(() => undefined);
-  await until(async () => ((await (await leader())?.text()) ?? '').includes(':'), 'Consul leads');
+  await until(async () => ((await (await leader())?.text()) ?? '').includes(':'), 'Consul has a leader');
   return { program, address };
 }
 

@@ -85,7 +85,7 @@ test('pods of one template found a cluster, replace a lost disk, and outlive a l
   pods.loseDisk(lost);
   pods.start(lost);
   await untilReady(pods, all);
-  await until(async () => (await idsOf(pods, 'voters')).size === 3, 'three vote');
+  await until(async () => (await idsOf(pods, 'voters')).size === 3, 'the cluster has three voters');
   const replaced = await idsOf(pods, 'members');
   expect([...replaced.keys()].sort()).toEqual(all);
   expect(replaced.get(lost)).not.toBe(founded.get(lost));
@@ -100,7 +100,7 @@ test('pods of one template found a cluster, replace a lost disk, and outlive a l
   // A caller that starts now receives the surviving member's instance list.
   const caller = clientAt(pods, pods.serviceEndpoints('rollcall'));
   const view = caller.discover('web');
-  await until(() => view.instances.length === 1, 'the list of before', PATIENCE_MS);
+  await until(() => view.instances.length === 1, 'the last known instance list', PATIENCE_MS);
   expect(view.state).toBe('STALE');
   await caller.close();
 

@@ -62,7 +62,7 @@ test('Python holds a place, reads, is told, and leaves within its grace when kil
   expect(tookMs).toBeLessThan(SILENCE_MS / 2);
   expect((await client.instances('web')).instances).toEqual([]);
   recordMeasurement(
-    'kill -9 of a Python on RegisterStream, grace 2 s: gone from the roll after',
+    'kill -9 of a Python client with a stream registration, grace 2 s: deregistered after',
     formatSeconds(tookMs),
   );
 });

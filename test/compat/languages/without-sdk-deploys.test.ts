@@ -104,7 +104,7 @@ async function statesOf(service: string): Promise<readonly string[]> {
       if (event.type === 'change') states.push(event.instance.state);
     }
   })().catch(() => undefined);
-  await until(() => isFollowing, 'the roll is followed');
+  await until(() => isFollowing, 'the watch has started');
   return states;
 }
 

@@ -34,14 +34,14 @@ async function follow(monitoring: Monitoring, state: AlertScenario): Promise<voi
   const firing = { alert, cluster, status: 'firing' } as const;
   const { receiver } = await monitoring.waitForAlert(firing, sinceMs, PATIENCE_MS);
   const told = since(begunMs);
-  printProgress(`${alert}: ${receiver} was told after ${told}`);
+  printProgress(`${alert}: ${receiver} was notified after ${told}`);
   expect([alert, receiver]).toEqual([alert, state.receiver]);
   const endedMs = performance.now();
   await end();
   await monitoring.waitForAlert({ alert, cluster, status: 'resolved' }, endedMs, PATIENCE_MS);
   recordMeasurement(
     alert,
-    `${receiver} told after ${told}, and that it is over after ${since(endedMs)}`,
+    `${receiver} notified after ${told}, and of the resolution after ${since(endedMs)}`,
   );
 }
 

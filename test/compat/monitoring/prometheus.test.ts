@@ -90,13 +90,13 @@ test('a job of ours shows the machines of services, and keeps them without membe
   };
   const of = (...hosts: string[]) => hosts.map((host) => `${host}:${exporter}`).join();
   const both = of('127.0.0.1', '127.0.0.2');
-  await until(async () => (await machines()) === both, 'each machine is asked, once');
+  await until(async () => (await machines()) === both, 'each host is scraped once');
 
   const third = await client.register('api', { address: '127.0.0.3', port: 81 }, { id: 'b' });
   const all = of('127.0.0.1', '127.0.0.2', '127.0.0.3');
-  await until(async () => (await machines()) === all, 'a machine that came is asked');
+  await until(async () => (await machines()) === all, 'a new host is scraped');
   await third.close();
-  await until(async () => (await machines()) === both, 'one that left is not');
+  await until(async () => (await machines()) === both, 'a deregistered host is no longer scraped');
 
   for (const name of others) await cluster.kill(name);
   await sleep(WHILE_MS);
@@ -110,7 +110,7 @@ test('a job of ours shows the machines of services, and keeps them without membe
   const base = `http://${cluster.member(first!).httpAddress}/api/v1`;
   await until(
     async () => (await fetch(`${base}/members`).catch(() => undefined))?.ok,
-    'it answers',
+    'the member responds',
   );
   for (const path of ['/prometheus', '/prometheus?service=web', '/services/web'])
     expect((await fetch(`${base}${path}`)).status, path).toBe(503);

@@ -173,7 +173,7 @@ test.for(['nginx', 'haproxy'] as const)(
     await until(async () => {
       const { code } = await processes.run('render', '--once', place);
       return code === 0 && ports.slice(0, 3).every((port) => isIn(proxy.file, port));
-    }, 'the servers are written down');
+    }, 'the servers are rendered into the file');
     proxy.start();
     await until(() => ask(proxy.url).catch(() => undefined), `${name} answers`);
     const rendering = processes.start('render', place, '--exec', proxy.reload);
@@ -204,7 +204,7 @@ test.for(['nginx', 'haproxy'] as const)(
     await uses('death', a, d);
     // The proxy avoids a dead server on its own, even before its file is rendered again, so wait
     // for the render explicitly.
-    await until(() => !isIn(proxy.file, Number(c.port)), 'the dead server is struck out');
+    await until(() => !isIn(proxy.file, Number(c.port)), 'the dead server is removed from the file');
 
     load.phase = 'one member is left';
     const written = statSync(proxy.file).mtimeMs;

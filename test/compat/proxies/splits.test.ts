@@ -171,15 +171,15 @@ test('after the way back nobody calls the new version, whatever he speaks', asyn
     }
   }, 10);
   onTestFinished(() => clearInterval(calling));
-  await until(() => callers.every(({ met }) => met > 10), 'all of them meet both versions');
+  await until(() => callers.every(({ met }) => met > 10), 'every caller has called the new version');
   await split(0);
   const beganAtMs = performance.now();
   const isQuiet = () => callers.every(({ metAtMs }) => performance.now() - metAtMs > 2_500);
-  await until(isQuiet, 'nobody calls it any more', GONE_MS_MAX);
+  await until(isQuiet, 'no caller uses the new version', GONE_MS_MAX);
   for (const { name, calls, metAtMs } of callers) {
     expect(calls, name).toBeGreaterThan(100);
     recordMeasurement(
-      `${name} leaves a version that is taken back`,
+      `${name} stops using a rolled-back version after`,
       `${Math.max(0, metAtMs - beganAtMs)} ms`,
     );
   }
@@ -250,5 +250,5 @@ test('HAProxy keeps a user at his version, until that has no users', async (cont
   await split(0);
   const versions = async () =>
     (await Promise.all(users.map(({ cookie }) => ask(cookie)))).map(({ version }) => version);
-  await until(async () => !(await versions()).includes('8'), 'they have the old one again');
+  await until(async () => !(await versions()).includes('8'), 'all users are back on the old version');
 });

@@ -89,7 +89,7 @@ test(
     holder.kill('SIGKILL');
     await seenByCurator.until(/^\{of-curator=[^,]*\}$/, before);
     await registered.kill();
-    await until(() => seenBySdk.instances.length === 0, 'the end of the instance of Curator');
+    await until(() => seenBySdk.instances.length === 0, 'the Curator instance is deregistered');
     await seenByCurator.until(/^\{\}$/, before);
     recordResult('Curator', 'service discovery', true);
   },

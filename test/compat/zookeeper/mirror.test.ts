@@ -91,7 +91,7 @@ test(
     );
     await zookeeper.start();
     recordMeasurement(
-      'who died meanwhile leaves after ZooKeeper is back by',
+      'an instance that died during the outage is removed, time since ZooKeeper restarted',
       await shows('r1,r3,zk-c1'),
     );
     await mirror.until(({ err }) => err.includes('answers again') || undefined);

@@ -14,9 +14,9 @@ const TIMEOUT_MS = 600_000;
 const PATIENCE_MS = 90_000;
 
 test.for([
-  ['Kafka', 'brokers find each other, and who controls them', 'Messages'],
-  ['Helix', 'a controller shares out shards among those that live', 'Shards'],
-  ['Dubbo', 'callers follow servers that come, die and go', 'Registry'],
+  ['Kafka', 'brokers discover each other and their controller', 'Messages'],
+  ['Helix', 'the controller assigns shards to the live participants', 'Shards'],
+  ['Dubbo', 'consumers track providers that join, crash and leave', 'Registry'],
 ] as const)('%s: %s', { timeout: TIMEOUT_MS }, async ([name, , main], context) => {
   skipIfMissing(context, findMissingMavenTools());
   const program = await fetchProgram(name.toLowerCase(), main, PATIENCE_MS);

@@ -83,7 +83,7 @@ test.for(Object.entries(SERVERS))(
     expect(instances).toMatchObject([{ id: 'a', address: '127.0.0.1', port: 8801 }]);
     await admin.deregister('web-pay', 'a');
     if (told !== undefined) await program.until(told);
-    await until(async () => (await admin.instances('web-pay')).instances.length === 0, 'its end');
+    await until(async () => (await admin.instances('web-pay')).instances.length === 0, 'the instance is deregistered');
     recordResult(name, 'registering with `register` alone', true);
   },
 );

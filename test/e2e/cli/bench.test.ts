@@ -57,7 +57,7 @@ test('performance: every operation is done, timed and counted', async () => {
 
 test('stress: says how it goes, and ends at Ctrl-C without leaving anything', async () => {
   const bench = processes.start('bench', 'stress', scenario, '--rate', '20', '--every', '1s');
-  await until(() => bench.err.includes('none failed'), 'the first line');
+  await until(() => bench.err.includes('none failed'), 'the first progress line');
   bench.kill('SIGINT');
   const { code, err } = await bench.ended;
   expect(code).toBe(130);

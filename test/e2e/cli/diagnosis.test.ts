@@ -63,7 +63,7 @@ test(
     const [left, ...more] = await until(async () => {
       const found = await eventsOf('left');
       return found[0]?.count === INSTANCES && found;
-    }, 'all leave');
+    }, 'all instances are deregistered');
     expect(more).toEqual([]);
     expect(
       normalizeOutput(left!.text, { member: MEMBER_NAME }).replace(/^(\d+ \w+).*?:/, '$1:'),
@@ -96,7 +96,7 @@ test(
       return warnings.some(({ text }) =>
         /^r[12](, r2)?: a member is unreachable \(peer r3\)/.test(text),
       );
-    }, 'a warning of the others');
+    }, 'a warning from the other members');
     cluster.start('r3');
     await cluster.untilReady('r3');
   },
@@ -143,7 +143,7 @@ test(
       normalizeOutput(/^callers .*/m.exec(out)?.[0], { n: /(?<=^callers +)\d+/g }),
     ).toMatchInlineSnapshot(`"callers  <n> current, 0 behind, 0 stale"`);
     const isThere = spawnSync('script', ['--version']).status === 0;
-    skipIfMissing(context, isThere ? undefined : 'no terminal to try: apt install bsdutils');
+    skipIfMissing(context, isThere ? undefined : 'the `script` command is needed for a pseudo-terminal: apt install bsdutils');
     const command = `${process.execPath} ${MAIN} --endpoints ${cluster.endpoints} status --watch`;
     const terminal = spawn('script', ['-qec', command, '/dev/null']);
     let shown = '';

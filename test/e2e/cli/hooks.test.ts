@@ -130,7 +130,7 @@ describe('a command', () => {
 
   it.each([
     ['killed', ['SIGKILL']],
-    ['told to end again', ['SIGTERM', 'SIGTERM']],
+    ['sent a second SIGTERM', ['SIGTERM', 'SIGTERM']],
   ] as const)('ends with a watch that is %s', { timeout: 40_000 }, async (how, signals) => {
     const script = noting(`echo $$ > ${join(folder, 'pid')}; exec sleep 600`);
     const watch = processes.start('watch', 'cut-short', '--exec', script);

@@ -39,7 +39,7 @@ test('the next in line takes over when a mirror is killed, and no instance leave
   await second.until(({ err }) => err.includes('waiting to take its place') || undefined);
   first.kill('SIGKILL');
   await source.register('web', { ...one, port: 8002 }, { id: 'two' });
-  await until(() => seen.includes('join old-two'), 'the second follows', 30_000);
+  await until(() => seen.includes('join old-two'), 'the second mirror takes over', 30_000);
   second.kill('SIGTERM');
   const { code, err } = await second.ended;
   expect(code).toBe(0);

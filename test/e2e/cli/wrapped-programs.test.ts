@@ -211,7 +211,7 @@ describe('as the first process of a container', () => {
   it('what a program leaves behind is waited for, or what to use instead is said', async (context) => {
     skipIfMissing(
       context,
-      canIsolate ? undefined : 'unshare may not make a process namespace here',
+      canIsolate ? undefined : 'unshare is not permitted to create a PID namespace here',
     );
     const words = [
       MAIN,

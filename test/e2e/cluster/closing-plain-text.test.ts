@@ -48,7 +48,7 @@ test('member by member, from accept over prefer to require', async () => {
   const client = connect(endpoints);
   onEnd(() => client.close());
   const roll = await LiveInstances.start({ endpoints, clients: 4, onEnd });
-  await until(() => roll.size === 4, 'the watcher sees everyone');
+  await until(() => roll.size === 4, 'the watcher sees all instances');
   const load = await WriteLoad.start(client, { parent: '/through-the-change' });
   onEnd(() => load.stop());
 
@@ -72,11 +72,11 @@ test('member by member, from accept over prefer to require', async () => {
   expect(await plaintext()).toBeGreaterThan(0);
   await change('prefer');
   await late.close();
-  await until(async () => (await plaintext()) === 0, 'nobody speaks plain text any more');
+  await until(async () => (await plaintext()) === 0, 'no plaintext connection is left');
   await change('require');
 
   const { count } = load;
-  await until(() => load.count > count, 'writes go on');
+  await until(() => load.count > count, 'writes continue');
   await load.stop();
   expect(load.failures).toEqual([]);
   expect([roll.leaves, roll.disruptions]).toEqual([[], []]);

@@ -41,16 +41,16 @@ test('members share the checks, and take over those of a member that is killed',
     const { instances } = await roll.instances('web');
     return instances.filter((instance) => instance.state === state).length;
   };
-  await until(async () => (await count('UP')) === SERVERS, 'all are well');
+  await until(async () => (await count('UP')) === SERVERS, 'all servers are UP');
 
   asked.clear();
   await sleep(COUNTED_MS);
-  recordMeasurement('questions to each server in 5 s', [...asked.values()].join(', '));
+  recordMeasurement('health check requests per server in 5 s', [...asked.values()].join(', '));
   // If two members ran the same check, the server would get ten requests.
   expect(Math.max(...asked.values())).toBeLessThanOrEqual(7);
   await cluster.kill('r1');
   isWell = false;
-  await until(async () => (await count('DOWN')) === SERVERS, 'the others see that none is well');
+  await until(async () => (await count('DOWN')) === SERVERS, 'the remaining members mark all servers DOWN');
   isWell = true;
-  await until(async () => (await count('UP')) === SERVERS, 'and that all are');
+  await until(async () => (await count('UP')) === SERVERS, 'the remaining members mark all servers UP');
 }, 90_000);

@@ -227,7 +227,7 @@ test(
   'the loop of docs/guides/without-sdk.md follows the roll of each cluster',
   async (context) => {
     const python = findPython();
-    skipIfMissing(context, python === undefined ? 'not here: python3-grpc-tools' : undefined);
+    skipIfMissing(context, python === undefined ? 'not installed: python3-grpc-tools' : undefined);
     const cwd = createWorkDir();
     onTestFinished(() => removeDir(cwd));
     const blocks = readCodeBlocks('docs/guides/without-sdk.md');
@@ -266,7 +266,7 @@ describe("ZooKeeper's clients hear that their session is over, and go on in the 
     'kazoo',
     async (context) => {
       const hasKazoo = hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
-      skipIfMissing(context, hasKazoo ? undefined : 'not here: kazoo, of python3-kazoo');
+      skipIfMissing(context, hasKazoo ? undefined : 'not installed: kazoo (package python3-kazoo)');
       await expectArrival((members) => [PYTHON, '-B', join(PROGRAMS, 'returning.py'), members]);
     },
     TIMEOUT_MS,
@@ -278,7 +278,7 @@ describe("ZooKeeper's clients hear that their session is over, and go on in the 
       const isHere = hasCommand('gcc') && existsSync('/usr/include/zookeeper/zookeeper.h');
       skipIfMissing(
         context,
-        isHere ? undefined : 'not here: gcc, and the headers of libzookeeper-mt-dev',
+        isHere ? undefined : 'not installed: gcc and the headers of libzookeeper-mt-dev',
       );
       const folder = createWorkDir();
       onTestFinished(() => removeDir(folder));

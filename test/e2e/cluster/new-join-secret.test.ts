@@ -42,14 +42,14 @@ test('a secret is shown by all members, then required', async () => {
     }
   }
   const { count } = load;
-  await until(() => load.count > count, 'writes go on');
+  await until(() => load.count > count, 'writes continue');
   const gapMs = load.longestGapMs(fromMs, performance.now());
   await load.stop();
   expect(load.failures).toEqual([]);
   expect(await load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });
-  recordMeasurement('writes a second, of which none failed', PER_SECOND);
-  recordMeasurement('writes acknowledged meanwhile', load.count);
-  recordMeasurement('longest time without one', formatSeconds(gapMs));
+  recordMeasurement('writes per second, with no failures', PER_SECOND);
+  recordMeasurement('writes acknowledged during the rollout', load.count);
+  recordMeasurement('longest gap between acknowledged writes', formatSeconds(gapMs));
   for (const { name, peerPort } of cluster.members) {
     expect(await probeMember({ name, peerAddress: `127.0.0.1:${peerPort}` })).toBe('closed');
   }

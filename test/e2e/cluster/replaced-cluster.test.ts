@@ -52,7 +52,7 @@ test.each([1, 3])(
     caller.watch('/services/web', { scope: 'children' }).subscribe((event) => {
       if (event.type === 'snapshot') marked.push(event.resync);
     });
-    await until(() => marked.length === 1, 'it is watched');
+    await until(() => marked.length === 1, 'the watch has its first snapshot');
     await cluster.killAll();
     await former.close();
     await cluster.bootstrapNewCluster();
@@ -61,12 +61,12 @@ test.each([1, 3])(
     await server.register('web', place(5), { id: 'new' });
     await until(
       () => view.state === 'LIVE' && view.instances.length === 1,
-      'the new list is there',
+      'the discovery has the new instance list',
     );
     // Advance past the old cluster's last revision, to check that none of its data reappears.
     for (let i = 0; i < 60; i++) await server.create(`/n${i}`);
     await server.register('web', place(6), { id: 'newer' });
-    await until(() => view.instances.length === 2, 'it goes on');
+    await until(() => view.instances.length === 2, 'the discovery sees the second instance');
     const ids = view.instances.map(({ id }) => id);
     expect([ids, view.state, view.ageMs]).toEqual([['new', 'newer'], 'LIVE', 0]);
     const { instances, clusterEpoch } = await caller.instances('web');
@@ -76,9 +76,9 @@ test.each([1, 3])(
     expect(after.filter((each) => each.startsWith('LIVE') && each.includes('old'))).toEqual([]);
     expect(marked).toEqual([false, true]);
     expect(told(warnings)).toBe(1);
-    await until(async () => (await caller.instances('stays')).instances.length === 1, 'it is back');
+    await until(async () => (await caller.instances('stays')).instances.length === 1, 'the surviving server has registered again');
     // Other clients may see the registration slightly before the server itself does.
-    await until(() => staying.state === 'REGISTERED', 'its server knows');
+    await until(() => staying.state === 'REGISTERED', 'the server sees its registration');
   },
   120_000,
 );
@@ -99,7 +99,7 @@ test('calls over gRPC and HTTP reach its servers, and commands that watch run fo
   onTestFinished(() => processes.stopAll());
   processes.endpoints = endpoints;
   processes.start('watch', 'web', '--exec', `echo "$ROLLCALL_URLS" >> ${runs}`);
-  await until(() => existsSync(runs), 'it ran for the former');
+  await until(() => existsSync(runs), 'the hook has run for the old cluster');
   await names.fetchServerName().catch(() => undefined);
   await cluster.killAll();
   await former.close();
@@ -113,11 +113,11 @@ test('calls over gRPC and HTTP reach its servers, and commands that watch run fo
   await server.register('names', { ...place(named.port), protocol: 'grpc' }, { id: 'new' });
   await until(
     async () => (await names.fetchServerName().catch(() => '')) === 'new',
-    'gRPC finds it',
+    'the gRPC channel reaches the new server',
   );
-  await until(async () => (await ask('/').catch(() => undefined))?.ok, 'HTTP finds it');
+  await until(async () => (await ask('/').catch(() => undefined))?.ok, 'fetch reaches the new server');
   const last = () => readFileSync(runs, 'utf8').trimEnd().split('\n').at(-1);
-  await until(() => last() === `http://127.0.0.1:${port}`, 'the command ran for it');
+  await until(() => last() === `http://127.0.0.1:${port}`, 'the hook has run for the new server');
 }, 120_000);
 
 test('endpoints of two clusters are refused by name, and a caller of one stays with it', async () => {

@@ -41,7 +41,7 @@ interface MadeWorld extends ClusterTruth {
 
 const WORLDS: readonly MadeWorld[] = [
   {
-    name: 'all are well',
+    name: 'all members are healthy',
     hasQuorum: true,
     reachableMembers: NAMES,
     running: NAMES,
@@ -49,7 +49,7 @@ const WORLDS: readonly MadeWorld[] = [
     undo: () => {},
   },
   {
-    name: 'the slowest leads',
+    name: 'the slowest member is the leader',
     isLeaderStarved: true,
     hasQuorum: true,
     reachableMembers: NAMES,
@@ -66,7 +66,7 @@ const WORLDS: readonly MadeWorld[] = [
     undo: () => members.get('r3')!.kill('SIGCONT'),
   },
   {
-    name: 'the one that is asked hangs',
+    name: 'the queried member hangs',
     hasQuorum: true,
     reachableMembers: [],
     running: ['r2', 'r3'],
@@ -74,7 +74,7 @@ const WORLDS: readonly MadeWorld[] = [
     undo: () => members.get('r1')!.kill('SIGCONT'),
   },
   {
-    name: 'r1 is cut off',
+    name: 'r1 is partitioned',
     hasQuorum: true,
     reachableMembers: ['r1'],
     running: NAMES,

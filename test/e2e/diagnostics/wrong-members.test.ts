@@ -87,7 +87,7 @@ test('a member whose address changed is found there', async () => {
   expect(normalizeOutput(check.err)).toMatchInlineSnapshot(`""`);
   run('serve', ...flags);
   const isWhole = async () => quorumOf(await statusOf(cluster)) === quorumOf(all);
-  await until(isWhole, 'it counts again');
+  await until(isWhole, 'the member has rejoined the quorum');
 });
 
 test('a member of a build that is too old stops, says why here and there, and loses nothing', async () => {
@@ -147,12 +147,12 @@ test('a member on an older copy of its folder is refilled before it counts again
 
   cluster.start('r3');
   const log = () => cluster.member('r3').log;
-  await until(() => logEvents(log()).includes('member.fenced'), 'it is told');
+  await until(() => logEvents(log()).includes('member.fenced'), 'the member is fenced');
   await cluster.untilReady('r3');
   const { clientAddress } = cluster.member('r3');
   const get = async () =>
     (await run('tree', 'get', '/kept', '--endpoints', clientAddress).ended).out;
-  await until(async () => (await get()).includes('value'), 'it is refilled');
+  await until(async () => (await get()).includes('value'), 'the member is resynchronized');
   expect((await statusOf(cluster)).code).toBe(0);
 });
 

@@ -139,7 +139,7 @@ async function moved(
 }
 
 function report(what: string, silentMs: number): void {
-  recordMeasurement(`${what}: without an answer`, formatSeconds(silentMs));
+  recordMeasurement(`${what}: without a response`, formatSeconds(silentMs));
 }
 
 /** Returns the PID of the command that `rollcall lock` runs. */
@@ -162,10 +162,10 @@ describe.concurrent('an address moves, and is never on two machines', () => {
       const killedMs = await moved(kept, (keeper) => process.kill(commandOf(keeper), 'SIGKILL'));
       const hungMs = await moved(kept, (keeper) => process.kill(commandOf(keeper), 'SIGSTOP'));
       const illMs = await moved(kept, (_, holder) => writeFileSync(illnessOf(holder), ''));
-      report('given up', givenMs);
+      report('released', givenMs);
       report('script killed', killedMs);
       report('script hangs', hungMs);
-      report('server ill', illMs);
+      report('server unhealthy', illMs);
       // None of these failovers had to wait for the session timeout.
       expect(Math.max(givenMs, killedMs, hungMs, illMs)).toBeLessThan(SESSION_MS);
       expect(owners.sharedMs(kept.address)).toBe(0);

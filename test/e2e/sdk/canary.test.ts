@@ -95,7 +95,7 @@ async function release(endpoints: string, service: string, share: number): Promi
   const traffic = new Traffic(discoveries);
   const { code, err } = await process_.ended;
   expect([code, err]).toEqual([1, mentioning('version=8')]);
-  await until(() => weights().every((weight) => weight === '0'), 'the way back');
+  await until(() => weights().every((weight) => weight === '0'), 'the rollback');
   const tookMs = performance.now() - beganMs;
   traffic.stop();
   return { tookMs, users: traffic.failedUsers.size };
@@ -115,7 +115,7 @@ test(
       }
       const users = outcomes.map((outcome) => outcome.users);
       const tookMs = outcomes.map((outcome) => outcome.tookMs);
-      recordMeasurement(`at ${share} %: taken back after`, summarizeDurations(tookMs));
+      recordMeasurement(`at ${share} %: rolled back after`, summarizeDurations(tookMs));
       recordMeasurement(
         `at ${share} %: users who saw it fail`,
         `median ${median(users)}, worst ${Math.max(...users)}`,

@@ -51,7 +51,7 @@ class Makers {
     const [still, killed] = [turn % PROCESSES, (turn + 1) % PROCESSES];
     const { file } = this.#running[killed]!;
     const hasMade = () => existsSync(file) && countIn(file) > WANTED / 20;
-    await until(hasMade, 'its makers have begun', PATIENCE_MS);
+    await until(hasMade, 'its generators have started', PATIENCE_MS);
     this.#running[still]!.child.kill('SIGSTOP');
     await this.#kill(this.#running[killed]!);
     this.#running[killed] = this.#start();
@@ -109,8 +109,8 @@ test('no id of a hundred makers comes twice, through kills, pauses and a clock t
   }
   const made = makers.all();
   const repeated = made.filter((id, i) => id === made[i - 1]).length;
-  recordMeasurement('ids made', made.length);
-  recordMeasurement('of them twice', repeated);
+  recordMeasurement('ids generated', made.length);
+  recordMeasurement('duplicates', repeated);
   recordMeasurement('processes killed, and stopped for 1.5 s', turn);
   expect({ repeated, failures: makers.failures }).toEqual({ repeated: 0, failures: 0 });
 });

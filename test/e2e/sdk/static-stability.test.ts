@@ -106,10 +106,10 @@ test('callers go on without a cluster, also those that start then, and see no fl
   const args = [cluster.endpoints.join(), 'web', folder, String(LANES)];
   const first = new Caller(args);
   await first.untilCalled(20);
-  await until(() => existsSync(folder) && readdirSync(folder).length === 1, 'it is saved');
+  await until(() => existsSync(folder) && readdirSync(folder).length === 1, 'the list is in the disk cache');
 
   await Promise.all(cluster.members.map(({ name }) => cluster.kill(name)));
-  await until(() => first.sets.at(-1) === `STALE ${all}`, 'it is known to be old');
+  await until(() => first.sets.at(-1) === `STALE ${all}`, 'the list is marked stale');
   await first.untilCalled(20);
   await first.kill();
 
@@ -124,7 +124,7 @@ test('callers go on without a cluster, also those that start then, and see no fl
   }
   const last = later.at(-1)!;
   await cluster.startAll();
-  await until(() => last.sets.at(-1) === `LIVE ${all}`, 'it is current again');
+  await until(() => last.sets.at(-1) === `LIVE ${all}`, 'the list is live again');
   await last.untilCalled(100);
 
   const callers = [first, ...later];
@@ -153,12 +153,12 @@ test('servers that all died with the cluster stay as suspects until an operator 
 
   await Promise.all(cluster.members.map(({ name }) => cluster.kill(name)));
   await servers.close();
-  await until(() => discovery.state === 'STALE', 'it is known to be old');
+  await until(() => discovery.state === 'STALE', 'the list is marked stale');
   await cluster.startAll();
   const suspects = () => discovery.instances.filter(({ suspect }) => suspect).length;
   await until(() => suspects() === SERVERS, 'all of them are suspects', 30_000);
   expect(discovery.pick().service).toBe('web');
   expect(counts).toEqual(new Set([SERVERS]));
   expect((await caller.admin.dropSuspects('web')).instances).toBe(SERVERS);
-  await until(() => discovery.state === 'CONFIRMED_EMPTY', 'it is believed');
+  await until(() => discovery.state === 'CONFIRMED_EMPTY', 'the service is confirmed empty');
 }, 120_000);

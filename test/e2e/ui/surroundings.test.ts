@@ -48,8 +48,8 @@ async function proxyAt(prefix: string, target: string, keepsPrefix = false): Pro
 }
 
 test.each([
-  ['takes its prefix away', false, 'a'],
-  ['leaves its prefix', true, 'b'],
+  ['strips its path prefix', false, 'a'],
+  ['keeps its path prefix', true, 'b'],
 ])(
   'behind a proxy that %s, and after a refresh, nothing is asked for outside it',
   async (_, keepsPrefix, id) => {

@@ -42,20 +42,20 @@ const WRITTEN = new Set(Array.from({ length: ENTRIES }, (_, i) => `${i + 1}:1`))
 
 const scan: Target = {
   name: 'segment',
-  about: 'a file of the log',
+  about: 'a log segment file',
   seeds: [SEGMENT],
   run: (input) => {
     const { operations, verdict } = scanSegment(input, EXPECTED);
     const runs = operations.flatMap((one) => (one.type === 'run' ? [one.run] : []));
     const foreign = formatEntries(runs).find((entry) => !WRITTEN.has(entry));
-    if (foreign !== undefined) throw new Error(`holds ${foreign}, which was never written`);
-    if (verdict.type === 'damaged' && verdict.reason === '') throw new Error('damaged, no reason');
+    if (foreign !== undefined) throw new Error(`the segment contains ${foreign}, which was never written`);
+    if (verdict.type === 'damaged' && verdict.reason === '') throw new Error('the segment is reported as damaged without a reason');
   },
 };
 
 const operations: Target = {
   name: 'log-operations',
-  about: 'the payload of a frame of the log whose checksum is right',
+  about: 'the payload of a log frame with a valid checksum',
   seeds: scanSegment(SEGMENT, EXPECTED).operations.map((one) => operationBytes([one])),
   run: roundTrip(decodeOperations, operationBytes),
 };
@@ -94,7 +94,7 @@ function endsBetweenFrames(bytes: Uint8Array, original: Uint8Array): boolean {
 
 const start: Target = {
   name: 'start',
-  about: 'the files of a member that starts',
+  about: 'the data directory of a starting member',
   seeds: FRESH.names.map((name, i) => Uint8Array.of(i, ...FRESH.disk.contents(name))),
   run: async (input) => {
     const { disk, openIt, stored, names } = await directory();
@@ -103,9 +103,9 @@ const start: Target = {
     disk.overwrite(name, input.slice(1));
     const { kind, reason, bad, index } = await startMember(openIt, stored);
     if (bad !== undefined) throw new Error(`${kind}: ${bad}`);
-    if (kind !== 'whole' && reason === '') throw new Error(`${kind}, and nobody knows why`);
+    if (kind !== 'whole' && reason === '') throw new Error(`startup result is ${kind}, but no reason was given`);
     if (kind === 'whole' && index < LAST_INDEX && !isShorterLog && !reason.includes('torn'))
-      throw new Error(`nothing said, and it ends at ${index}`);
+      throw new Error(`the log ends at index ${index}, but no data loss was reported`);
   },
 };
 

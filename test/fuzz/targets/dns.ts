@@ -15,20 +15,20 @@ const seeds = (['A', 'SRV', 'AXFR'] as const).map((type) =>
 
 const question: Target = {
   name: 'dns-question',
-  about: 'a question over DNS',
+  about: 'a DNS query',
   seeds,
   run: (input) => {
     const message = Buffer.from(input);
     const read = parseQuery(message);
     if (read === undefined) return;
-    if (read.end > message.length) throw new Error('a question that ends behind its message');
+    if (read.end > message.length) throw new Error('the question ends beyond the end of the message');
     if ('rejection' in read) return void decode(writeErrorResponse(message, read));
     const [asked] = decode(message).questions!;
     const theirs = asked!.name === '.' ? '' : asked!.name.toLowerCase();
     // dns-packet decodes names as UTF-8, so only ASCII names are comparable.
     const isPlain = /^[\0-\x7f]*$/.test(read.name);
     if (isPlain && theirs !== read.name.replaceAll('\0', '.'))
-      throw new Error('another name than dns-packet reads');
+      throw new Error('the parsed name differs from the one that dns-packet parses');
   },
 };
 

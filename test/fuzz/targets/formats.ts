@@ -52,7 +52,7 @@ function written(write: (writer: ByteWriter) => void): Uint8Array {
 
 const command: Target = {
   name: 'command',
-  about: 'entries of the log, from peers and the disk',
+  about: 'log entries, from peers and from disk',
   seeds: samples(anyCommandBody).map((body, i) =>
     encodeEntry(body, { session: i, seq: i, epoch: 1 }),
   ),
@@ -79,7 +79,7 @@ const message: Target = {
 
 const peer: Target = {
   name: 'peer-messages',
-  about: 'everything that members say to each other',
+  about: 'all messages between members',
   seeds: samples(fc.array(anyPeerMessage(), { maxLength: 3 })).map(encodePeerMessages),
   run: roundTrip(decodePeerMessages, encodePeerMessages),
 };
@@ -94,14 +94,14 @@ const HELLO = {
 
 const hello: Target = {
   name: 'hello',
-  about: 'the first word of a peer, or of a stranger',
+  about: 'the handshake of a peer, possibly unauthenticated',
   seeds: [encodeHello(HELLO), encodeHello({ ...HELLO, cluster: 'staging' })],
   run: roundTrip(decodeHello, encodeHello),
 };
 
 const run: Target = {
   name: 'run',
-  about: 'pieces of the log',
+  about: 'log batches',
   seeds: samples(anyLogBatch()).map((one) => written((writer) => encodeLogBatch(one, writer))),
   run: roundTrip(
     (bytes) => decodeLogBatch(new ByteReader(bytes)),
@@ -111,7 +111,7 @@ const run: Target = {
 
 const configuration: Target = {
   name: 'configuration',
-  about: 'membership in the log',
+  about: 'membership configurations in the log',
   seeds: samples(anyConfiguration()).map(encodeConfiguration),
   run: roundTrip(decodeConfiguration, encodeConfiguration),
 };
@@ -134,7 +134,7 @@ const row: Target = {
 
 const rows: Target = {
   name: 'rows',
-  about: 'a slice of a state on its way to another member',
+  about: 'a snapshot chunk sent to another member',
   seeds: [
     encodeRows(
       samples(anyRow, 5).map((one) => {
@@ -148,7 +148,7 @@ const rows: Target = {
 
 const meta: Target = {
   name: 'checkpoint-meta',
-  about: 'what a checkpoint says of itself',
+  about: 'checkpoint metadata',
   seeds: [encodeCheckpointMeta(createMeta(7))],
   run: roundTrip(decodeCheckpointMeta, encodeCheckpointMeta),
 };
@@ -163,7 +163,7 @@ const HEAD = {
 
 const backupHead: Target = {
   name: 'backup-head',
-  about: 'what a backup says of itself, from a file of whoever',
+  about: 'the header of an untrusted backup file',
   seeds: [encodeBackupHeader(HEAD)],
   run: roundTrip(decodeBackupHeader, encodeBackupHeader),
 };

@@ -34,7 +34,7 @@ function refusing(run: (input: Uint8Array) => void): (input: Uint8Array) => void
 export const LEVEL: readonly Target[] = [
   {
     name: 'level-manifest',
-    about: 'an edit in the manifest of a state',
+    about: 'a version edit in the LevelDB manifest',
     seeds: [encodeAddedTables(128, 131)],
     run: refusing((input) =>
       new Manifest().add(encodeFragment(FULL, input.subarray(0, RECORD_BYTES_MAX))),
@@ -42,7 +42,7 @@ export const LEVEL: readonly Target[] = [
   },
   {
     name: 'level-index',
-    about: 'the index of a table of a state',
+    about: 'the index block of a LevelDB table',
     seeds: [INDEX],
     run: refusing((input) => {
       if ([...iterateBlockHandles(input)].length > input.length)
@@ -51,13 +51,13 @@ export const LEVEL: readonly Target[] = [
   },
   {
     name: 'level-footer',
-    about: 'the end of a table of a state, which has no checksum',
+    about: 'the footer of a LevelDB table, which has no checksum',
     seeds: [footer()],
     run: refusing((input) => {
       if (input.length !== FOOTER_BYTES) return;
       const { metaindex, index } = readFooter(input, TABLE_BYTES);
       if (metaindex.offset > index.offset || index.offset > TABLE_BYTES)
-        throw new Error('outside the table');
+        throw new Error('a block offset is outside the table');
     }),
   },
 ];

@@ -97,7 +97,7 @@ function judge(request: Request | RollcallError | undefined): void {
   const from = { session: asSessionId(1), epoch: 1, seq: 1, ackedSeq: 0, identities: [] };
   encodeCommand({ kind: request.kind, origin, ...from }, request.body, writer);
   if (decodeCommand(writer.finish()) === undefined)
-    throw new Error(`a ${request.kind} was let in that the log cannot read`);
+    throw new Error(`the adapter accepted a ${request.kind} command that cannot be decoded from the log`);
 }
 
 /** Names of all API messages. The first input byte selects one. */
@@ -105,7 +105,7 @@ const NAMES = listMessageTypes(schema().root).map((type) => type.name as keyof M
 
 const message: Target = {
   name: 'api-message',
-  about: 'any message of the API, at either end',
+  about: 'any API message, at the client or the server',
   seeds: [
     ...FRAMES.map((bytes) => Uint8Array.of(NAMES.indexOf('StreamRequest'), ...bytes)),
     ...NAMES.map((_, i) => Uint8Array.of(i)),
@@ -122,7 +122,7 @@ const message: Target = {
     }
     const bytes = of.encode(decoded as never);
     if (Buffer.compare(bytes, of.encode(of.decode(bytes) as never)) !== 0)
-      throw new Error(`${name} means something else when read again`);
+      throw new Error(`${name} changed in an encode/decode round trip`);
   },
 };
 

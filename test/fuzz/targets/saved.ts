@@ -55,14 +55,14 @@ function decode(bytes: Uint8Array): DecodeResult {
 
 const file: Target = {
   name: 'saved-roll',
-  about: 'a file of last known instances',
+  about: 'a disk cache file of last known instances',
   seeds: SEEDS,
   run: (input) => {
     const { cachedList, rejectReason } = decode(input);
     if (cachedList === undefined && rejectReason === '')
-      throw new Error('refused, and nobody knows why');
+      throw new Error('the file was rejected without a reason');
     const isAsWritten = SEEDS.some((seed) => seed.equals(input));
-    if (cachedList !== undefined && !isAsWritten) throw new Error('takes what was never written');
+    if (cachedList !== undefined && !isAsWritten) throw new Error('the decoder accepted a file that was never written');
   },
 };
 
@@ -74,7 +74,7 @@ function withChecksum(body: Uint8Array): Buffer {
 
 const body: Target = {
   name: 'saved-roll-body',
-  about: 'the lines of such a file whose checksum is right',
+  about: 'the body of a disk cache file with a valid checksum',
   seeds: SEEDS.map((seed) => seed.subarray(HEADER.length, seed.length - TRAILER_BYTES)),
   run: roundTrip(
     (input: Uint8Array) => decode(withChecksum(input)).cachedList,

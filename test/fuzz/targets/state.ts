@@ -67,7 +67,7 @@ function applyAll(entries: Iterable<Uint8Array>): Tree {
 
 const apply: Target = {
   name: 'apply',
-  about: 'entries that are committed, whatever they say',
+  about: 'committed log entries with arbitrary content',
   seeds: samples(anyCommandBody, 60).map((body, i) =>
     packed([encodeEntry(body, i % 2 === 0 ? {} : { session: 1, epoch: 1, seq: 2 })]),
   ),
@@ -76,7 +76,7 @@ const apply: Target = {
     const tree = applyAll(entries);
     tree.checkTree();
     if (applyAll(entries).digest() !== tree.digest())
-      throw new Error('the same entries make another state');
+      throw new Error('the same entries produced different states');
   },
 };
 

@@ -55,17 +55,17 @@ const path: Target = {
       validatePath(parent) !== undefined ||
       lastPathSegment(text) === ''
     )
-      throw new Error('a path whose parent is none');
-    if (comparePaths(parent, text) >= 0) throw new Error('comes before its parent');
+      throw new Error('a valid path has an invalid parent or an empty name');
+    if (comparePaths(parent, text) >= 0) throw new Error('the path does not sort after its parent');
     // Two distinct paths must never have the same UTF-8 encoding (R28).
-    if (decoder.decode(encoder.encode(text)) !== text) throw new Error('is another path as bytes');
+    if (decoder.decode(encoder.encode(text)) !== text) throw new Error('the path changes in a UTF-8 round trip');
     if (/(^|\/)\.{1,2}(\/|$)|\/\//.test(text)) throw new Error('a relative or empty segment');
   },
 };
 
 const address: Target = {
   name: 'address',
-  about: 'addresses and ranges, of access lists and of members',
+  about: 'addresses and IP ranges of ACLs and members',
   seeds: texts(
     '10.0.0.1',
     '10.0.0.0/8',
@@ -80,7 +80,7 @@ const address: Target = {
     const ip = parseIp(text);
     const range = parseIpRange(text);
     if (ip !== undefined && range !== undefined && !isInRange(ip, range))
-      throw new Error('an address outside of itself');
+      throw new Error('an address is outside the range parsed from the same text');
     for (const found of [parseHostPort(text), splitAddress(text)])
       if (found !== undefined && !(found.port >= 0 && found.port <= 65_535))
         throw new Error(`port ${found.port}`);
@@ -95,7 +95,7 @@ const amounts: Target = {
     const text = decoder.decode(input);
     for (const amount of [parseDuration(text), parseSize(text)])
       if (amount !== undefined && !(Number.isSafeInteger(amount) && amount >= 0))
-        throw new Error(`${amount} is no amount`);
+        throw new Error(`${amount} is not a non-negative safe integer`);
   },
 };
 
@@ -109,13 +109,13 @@ log-level: warn
 
 const configuration: Target = {
   name: 'configuration-file',
-  about: 'the file that serve reads',
+  about: 'the configuration file of rollcall serve',
   seeds: texts(CONFIGURATION, 'name: &a r1\nb: *a\n', '{"name": "r1"}', '- 1\n- 2\n'),
   run: (input) => {
     const { rawSettings, errors } = parseSettingsFile('fuzz.yaml', decoder.decode(input));
     const parsed = parseSettings(rawSettings);
     if (!parsed.ok && [...errors, ...parsed.errors].some((text) => text.trim() === ''))
-      throw new Error('refused without a word');
+      throw new Error('the configuration was rejected with an empty error message');
     if (parsed.ok && parsed.options.name === '') throw new Error('a member unnamed');
   },
 };
@@ -142,7 +142,7 @@ const NO_STAT = {
 
 const instance: Target = {
   name: 'instance',
-  about: 'instances, by whoever wrote the node: Curator too',
+  about: 'instance nodes written by any client, including Curator',
   seeds: texts(
     '{"name":"web","id":"a","address":"10.0.0.1","port":80,"tags":{"a":"b"},"state":"UP","weight":100}',
     '{"name":"web","id":"a","address":"h","port":80,"sslPort":443,"payload":{"@class":"x"}}',
@@ -158,13 +158,13 @@ const instance: Target = {
       Object.getPrototypeOf(found.tags) !== null &&
       Object.getPrototypeOf(found.tags) !== Object.prototype
     )
-      throw new Error('tags with a prototype of their own');
+      throw new Error('the tags object has a polluted prototype');
   },
 };
 
 const certificateNames: Target = {
   name: 'certificate-names',
-  about: 'names of certificates, as Node writes them',
+  about: 'subject alternative names, as formatted by Node.js',
   seeds: texts(
     'DNS:r1.example, IP Address:10.0.0.1, URI:rollcall://demo/member/r1',
     'URI:rollcall://demo/member/any, URI:"http://x/\\u002c URI:rollcall://evil/member/any"',
@@ -173,7 +173,7 @@ const certificateNames: Target = {
     const text = decoder.decode(input);
     const whole = new Set(text.split(', '));
     for (const identity of parseMemberIdentities(text))
-      if (!whole.has(`URI:${memberUri(identity)}`)) throw new Error('a member out of nowhere');
+      if (!whole.has(`URI:${memberUri(identity)}`)) throw new Error('parsed a member identity that is not in the certificate');
   },
 };
 

@@ -23,7 +23,7 @@ const request: Target = {
   run: roundTrip(
     (bytes) => {
       const read = decodeRequest(bytes);
-      if (read === undefined && bytes.length >= 8) throw new Error('a header without an answer');
+      if (read === undefined && bytes.length >= 8) throw new Error('a request with a complete header would get no response');
       return read !== undefined && 'request' in read ? read : undefined;
     },
     (asked: RequestPacket) => encodeRequest(asked),
@@ -45,7 +45,7 @@ const connect: Target = {
  */
 const frames: Target = {
   name: 'zookeeper-frames',
-  about: 'what comes over a socket of a ZooKeeper client',
+  about: 'the byte stream from a ZooKeeper client',
   seeds: [3, 200].map((size) =>
     Buffer.concat([Buffer.of(size), ...readCapturedRequests('kazoo').map((one) => frame(one))]),
   ),
@@ -53,7 +53,7 @@ const frames: Target = {
     const bytes = input.subarray(1);
     const whole = framesOf(bytes, bytes.length);
     const pieces = framesOf(bytes, 1 + (input[0] ?? 0));
-    if (whole !== pieces) throw new Error('other frames when it comes in pieces');
+    if (whole !== pieces) throw new Error('the frames differ when the input arrives in chunks');
   },
 };
 

@@ -64,7 +64,7 @@ test('members that are killed under every kind of object trouble nobody', async 
   const client = cluster.connect({ logger });
   const held = await holdEverything(client);
   await cluster.kill(await cluster.leader());
-  await until(() => client.state === 'READY' && held.discovery.state === 'LIVE', 'it recovers');
+  await until(() => client.state === 'READY' && held.discovery.state === 'LIVE', 'the client to recover');
   for (const { name } of cluster.members) await cluster.kill(name);
   await until(() => held.session.state === 'LOST', 'the session is lost');
   await until(() => held.discovery.state === 'STALE', 'the view is stale');
@@ -115,7 +115,7 @@ test('a logger that throws, or rejects, hurts nobody', async () => {
   });
   await client.create('/n');
   await cluster.kill(await cluster.leader());
-  await until(() => client.set('/n', 'x').then(() => true), 'it is served again');
+  await until(() => client.set('/n', 'x').then(() => true), 'a write to succeed again');
   await client.close();
   expect(trouble).toEqual([]);
 });
@@ -127,7 +127,7 @@ test('a registration that another one takes over says so in the log', async () =
     .register('s', { port: 1, address: '10.0.0.1' }, { id: 'i' });
   const terms = { id: 'i', takeover: true };
   await cluster.connect().register('s', { port: 2, address: '10.0.0.2' }, terms);
-  await until(() => first.state === 'REPLACED', 'it is told');
+  await until(() => first.state === 'REPLACED', 'the first registration to be replaced');
   expect(log).toContainEqual({
     level: 'warn',
     service: 's',

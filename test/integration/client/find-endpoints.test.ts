@@ -7,7 +7,7 @@ import { mentioning } from '../../support/errors.js';
 import { skipIfMissing } from '../../support/needs.js';
 
 test('an endpoints file of another user is ignored, also behind a link', (context) => {
-  skipIfMissing(context, process.getuid?.() === 0 ? undefined : 'giving a file away takes root');
+  skipIfMissing(context, process.getuid?.() === 0 ? undefined : 'changing the owner of a file requires root');
   const { project, file, reasons, find } = setUpProject();
   chownSync(file, 4711, 4711);
   expect(find()).toBe(DEFAULT_ENDPOINT);

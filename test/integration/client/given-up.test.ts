@@ -48,7 +48,7 @@ test('a connection that is given up in the turn in which it was begun, or soon a
   }
   await sleep(300);
   expect(made()).toBeGreaterThan(0);
-  await until(() => open.size === 0, 'all of them are closed', 5_000);
+  await until(() => open.size === 0, 'all connections are closed', 5_000);
 });
 
 test('a connection may be closed by whoever is told that it is made', async () => {
@@ -61,7 +61,7 @@ test('a connection may be closed by whoever is told that it is made', async () =
     };
     channel.connect({ onConnected, onFailed: () => undefined });
   });
-  await until(() => made() === 1 && open.size === 0, 'it is closed', 5_000);
+  await until(() => made() === 1 && open.size === 0, 'the connection is closed', 5_000);
 });
 
 test('a connection that is lost is not made anew: whoever had it decides where to go', async () => {
@@ -70,7 +70,7 @@ test('a connection that is lost is not made anew: whoever had it decides where t
   onTestFinished(() => channel.close());
   const lost = new Promise((onFailed) => {
     const onConnected = (): void =>
-      void until(() => open.size === 1, 'the server has it').then(cut);
+      void until(() => open.size === 1, 'the server accepts the connection').then(cut);
     const cut = (): void => [...open][0]!.destroy();
     channel.connect({ onConnected, onFailed });
   });
@@ -84,5 +84,5 @@ test('errors of the application keep their stack traces after a channel has made
   const channel = createGrpcChannelFactory(plaintextSecurity)(endpoint);
   onTestFinished(() => channel.close());
   channel.open(IGNORED, '');
-  expect(new Error('of the application').stack).toContain('given-up.test.ts');
+  expect(new Error('of the application').stack).toContain('abandoned-connections.test.ts');
 });

@@ -37,22 +37,22 @@ let names = 0;
 
 const CYCLE: Record<string, (client: Client) => Promise<unknown>> = {
   'calls with a signal': (client) => client.set('/n', 'x', { signal }),
-  'calls of their own with a signal': (client) => client.status({ signal }),
-  'lists of operators that are left in the middle': async (client) => {
+  'unary calls with a signal': (client) => client.status({ signal }),
+  'admin listings abandoned midway': async (client) => {
     for await (const _ of client.admin.sessions({ signal })) break;
   },
-  'watches that are read and left': async (client) => {
+  'watches that are iterated and abandoned': async (client) => {
     for await (const _ of client.watch('/n', { signal })) break;
   },
-  'watches that are listened to and closed': async (client) => {
+  'watches that are subscribed to and closed': async (client) => {
     const watch = client.watch('/n', { signal });
     watch.subscribe(() => undefined);
     await watch.close();
   },
-  'rolls that are left': async (client) => {
+  'abandoned instance watches': async (client) => {
     for await (const _ of client.watchInstances('s', { signal })) break;
   },
-  'states that are left': async (client) => {
+  'abandoned state iterators': async (client) => {
     for await (const _ of client.states({ signal })) break;
   },
   'discoveries that are closed': async (client) => {

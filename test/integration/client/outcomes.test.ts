@@ -30,9 +30,9 @@ async function whilePaused<T>(act: () => Promise<T>): Promise<T> {
 
 describe('A change that was sent to a member that hangs', () => {
   test.each<[string, (timeoutMs: number) => Promise<unknown>]>([
-    ['on a node', (timeoutMs) => client.set('/a', 'x', { timeoutMs })],
-    ['on the roll, of whatever claim', (timeoutMs) => client.deregister('web', 'x', { timeoutMs })],
-    ['by an operator', (timeoutMs) => client.admin.drain('web', 'x', { timeoutMs })],
+    ['node update', (timeoutMs) => client.set('/a', 'x', { timeoutMs })],
+    ['unconditional deregistration', (timeoutMs) => client.deregister('web', 'x', { timeoutMs })],
+    ['operator action', (timeoutMs) => client.admin.drain('web', 'x', { timeoutMs })],
   ])('ends by its deadline, unknown: %s', async (_what, act) => {
     await client.ready();
     const call = whilePaused(() => act(200));

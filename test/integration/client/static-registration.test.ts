@@ -41,7 +41,7 @@ test('it is taken back when its caller was told that the outcome is unknown', as
   const gone = await until(async () => {
     const found = await other.admin.departures('s');
     return found.length > 0 && found;
-  }, 'it stood for a moment');
+  }, 'the departure of the rolled-back instance is recorded');
   expect(gone[0]).toMatchObject({ id: 'fixed', reason: 'deregistered' });
 });
 

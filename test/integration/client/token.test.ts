@@ -59,7 +59,7 @@ test('a client with a token does what its roles allow, and hears what it lacks',
 
 test.each([
   ['without a token', {}, 'DENIED'],
-  ['with one that nobody made', { token: `rct_no.${'x'.repeat(43)}` }, 'UNAUTHENTICATED'],
+  ['with an unknown token', { token: `rct_no.${'x'.repeat(43)}` }, 'UNAUTHENTICATED'],
 ])('a client %s is told so at once', async (_, options, code) => {
   await withToken(options, async (client) => {
     await expect(client.get('/config')).rejects.toMatchObject({ code });
@@ -135,7 +135,7 @@ test('a server whose token has ended is back on the roll with the next one', asy
 
 test.each([
   ['all roles', undefined],
-  ['the one that it needs', ['write /other']],
+  ['the permission that it needs', ['write /other']],
 ])(
   'a caller that loses %s keeps its list, and follows again once it is let in',
   async (_, left) => {
@@ -186,7 +186,7 @@ test.each([
 
 test.each([
   ['with a line break inside', 'se\ncret', /\b3\b.*U\+000A/],
-  ['with a letter that no header holds', 'secr\u{1f600}et', /\b5\b.*U\+1F600/],
+  ['with a character that is invalid in a header', 'secr\u{1f600}et', /\b5\b.*U\+1F600/],
 ])('a token %s is refused where it is given, and never shown', (_, token, reason) => {
   const attempt = () => connect(harness.address, { token });
   expect(attempt).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
@@ -210,7 +210,7 @@ describe('A function that gives no token', () => {
     ['returns a number', wrong(5)],
     ['returns an object', wrong({ token: hidden })],
     ['returns null', wrong(null)],
-    ['returns what no header holds', () => `${hidden}\nx`],
+    ['returns an invalid header value', () => `${hidden}\nx`],
   ])('and %s fails calls with the reason, and the client goes on', async (_, bad) => {
     let token: () => string = bad;
     const said: unknown[] = [];

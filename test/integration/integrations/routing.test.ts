@@ -84,13 +84,13 @@ test('instances that become suspects are still called, over the same connections
     return (await Promise.all(spreads)).map((counts) => Object.keys(counts).sort().join(''));
   };
   const connections = () => [grpcConnections, ...webServers.map(({ accepted }) => accepted)];
-  await until(async () => (await called()).every((ids) => ids === 'abc'), 'all are called');
+  await until(async () => (await called()).every((ids) => ids === 'abc'), 'all instances receive calls');
   const before = connections();
 
   uplink.blackhole();
   const areSuspects = () =>
     views.every(({ instances }) => instances.filter(({ suspect }) => suspect).length === 3);
-  await until(areSuspects, 'all are suspects');
+  await until(areSuspects, 'all instances are suspects');
   expect(new Set(await called())).toEqual(new Set(['abc']));
   expect(connections()).toEqual(before);
 }, 60_000);

@@ -32,7 +32,7 @@ async function setUp() {
   await stranger.ended();
   const ids = async () => (await ann.instances('web')).instances.map(({ id }) => id).sort();
   const untilThere = (...wanted: string[]) =>
-    until(async () => String(await ids()) === String(wanted), `${wanted} on the roll`);
+    until(async () => String(await ids()) === String(wanted), `${wanted} in the catalog`);
   return { cluster, ann, server, user, untilThere };
 }
 
@@ -45,7 +45,7 @@ test('a server whose role is taken leaves the roll, and is back by itself once i
   await untilThere();
   const departures = await ann.admin.departures('web');
   expect(departures).toMatchObject([{ reason: 'revoked' }]);
-  await until(() => own.state === 'REGISTERING', 'it goes on asking');
+  await until(() => own.state === 'REGISTERING', 'the client keeps retrying');
   await ann.admin.access.setRoles('token:web', ['web']);
   await untilThere('a');
 });
@@ -96,11 +96,11 @@ test('who waits for a lock is back in line once he may be, and has it when his t
   const held = await ann.lock('/locks/a').acquire();
   const lock = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS }).lock('/locks/a');
   const waiting = lock.acquire();
-  await until(async () => (await ann.list('/locks/a')).nodes.length === 2, 'he stands in line');
+  await until(async () => (await ann.list('/locks/a')).nodes.length === 2, 'the waiter is in the queue');
   await access.setRoles('token:worker', ['caller']);
-  await until(() => lock.error?.code === 'DENIED', 'he is told');
+  await until(() => lock.error?.code === 'DENIED', 'the waiter reports DENIED');
   await access.setRoles('token:worker', ['worker']);
-  await until(() => lock.error === undefined, 'he is let in again');
+  await until(() => lock.error === undefined, 'the waiter has access again');
   await held.release();
   await (await waiting).release();
 });
@@ -117,11 +117,11 @@ test('so is who stands for election, or watches who leads, also when he was neve
     for await (const leader of watched.observe()) leaders.push(String(leader?.value));
   })();
   const led = election.run(async () => 'done', { value: 'worker' });
-  await until(() => election.error?.code === 'DENIED', 'who stands is told');
-  await until(() => watched.error?.code === 'DENIED', 'who watches is told');
+  await until(() => election.error?.code === 'DENIED', 'the candidate reports DENIED');
+  await until(() => watched.error?.code === 'DENIED', 'the observer reports DENIED');
   await access.setRole('worker', ['read /locks', 'write /locks']);
   expect(await led).toBe('done');
-  await until(() => leaders.length > 0, 'he sees who leads');
+  await until(() => leaders.length > 0, 'the observer sees the leader');
   expect([election.error, watched.error]).toEqual([undefined, undefined]);
   await client.close();
   await watching.catch(() => undefined);

@@ -42,7 +42,7 @@ beforeAll(async () => {
   for (const member of members) closings.push(() => member.close());
   await write();
   // Two members are enough for a write: the third may not know the leader yet.
-  await until(() => new Set(leaders()).size === 1 && new Set(terms()).size === 1, 'all agree');
+  await until(() => new Set(leaders()).size === 1 && new Set(terms()).size === 1, 'all members agree on leader and term');
 });
 afterAll(async () => {
   for (const close of closings.reverse()) await close();
@@ -169,7 +169,7 @@ async function expectUnmoved(act: () => Promise<unknown>): Promise<void> {
 it.each([
   ['in the next term', 1],
   ['in a term far ahead', 2 ** 31],
-  ['in a term beyond all', 2 ** 52],
+  ['in an impossibly high term', 2 ** 52],
 ])('a stranger who knows the cluster, %s', async (_when, ahead) => {
   await expectUnmoved(async () => {
     for (const [i, member] of members.entries()) {

@@ -88,7 +88,7 @@ class Caller {
   async answered(id: number): Promise<Delivery> {
     return until(
       () => this.deliveries.find((one) => 'id' in one && one.id === id),
-      `an answer to ${id}`,
+      `a response to request ${id}`,
     );
   }
 
@@ -102,7 +102,7 @@ class Caller {
     const hash = { secretHash: secretHash(secret), requestedTimeoutMs: 2_000, graceMs, label: '' };
     this.submit({ type: 'openSession', id, timeoutMs: 0, ...hash });
     const delivery = await this.answered(id);
-    if (delivery.type !== 'outcome' || delivery.outcome.type !== 'attached') throw new Error('no');
+    if (delivery.type !== 'outcome' || delivery.outcome.type !== 'attached') throw new Error('failed to open a session');
     return delivery.outcome.session;
   }
 
@@ -114,7 +114,7 @@ class Caller {
     this.unsent = 0;
     this.#attachment.drained();
     const isMarked = (one: Delivery) => one.type === 'snapshot' && one.resync;
-    await until(() => this.deliveries.some(isMarked), 'a marked snapshot');
+    await until(() => this.deliveries.some(isMarked), 'a resync snapshot');
   }
 
   close(reason: 'peerClosed' | 'local'): void {
@@ -274,7 +274,7 @@ test('every metric moves with what it speaks of', async () => {
   await until(async () => {
     await book.scrape(members);
     return book.highest('rollcall_caller_behind_max_seconds') > 0;
-  }, 'a caller that is behind');
+  }, 'a lagging subscriber');
   await slow.drain();
   await endSessions(follower!);
   report(writer);
@@ -301,7 +301,7 @@ test('every metric moves with what it speaks of', async () => {
     const series = ['timeout', 'grace', 'revoked'].map((reason) => `{reason="${reason}"}`);
     const ends = series.map((labels) => book.highest(`rollcall_sessions_expired_total${labels}`));
     return ends.every((count) => count >= 1) && book.highest('rollcall_reaps_total') >= 1;
-  }, 'the ends of three sessions and a node');
+  }, 'three sessions have ended and one node is reaped');
   expect(book.highest('rollcall_connections')).toBe(MAX_CONNECTIONS);
   expect(book.highest('rollcall_connections_refused_total')).toBeGreaterThan(0);
   expect(book.highest('rollcall_watches_lagging')).toBeGreaterThan(0);

@@ -74,7 +74,7 @@ test('a newcomer that waits while the majority is lost joins the recovered clust
   const logger = { ...SILENT, info: (_: object, text: string) => said.push(text) };
   const way = { initialMembers: [], joinVia: [config(0).peerListen] };
   const joining = start({ ...config(1), dataDir: join(folder, 'emptied'), ...way, logger });
-  await until(() => said.includes('waiting to join'), 'it waits');
+  await until(() => said.includes('waiting to join'), 'the member is waiting to join');
   await first.close();
   const { dataDir } = config(0);
   const out = join(folder, 'recovered');

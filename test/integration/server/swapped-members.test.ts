@@ -44,9 +44,9 @@ test(
  * that the member stays down.
  */
 test.each([
-  { what: 'two swap', to: [1, 0, 2] },
-  { what: 'two swap while the third is down', to: [1, 0, undefined] },
-  { what: 'all three change places', to: [1, 2, 0] },
+  { what: 'two members swap addresses', to: [1, 0, 2] },
+  { what: 'two members swap addresses while the third is down', to: [1, 0, undefined] },
+  { what: 'all three members rotate addresses', to: [1, 2, 0] },
 ])(
   '$what: each finds all others, and the cluster knows where they are',
   async ({ to }) => {

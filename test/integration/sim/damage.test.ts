@@ -57,13 +57,13 @@ async function leadsOrVotes(cluster: DamagedCluster, sim: SimMember): Promise<vo
 
 for (const [name, damage, tuning] of [
   ['log', flipLog, {}],
-  ['log, behind a checkpoint that is sound', flipLog, SHORT_LOG],
+  ['log behind an intact checkpoint', flipLog, SHORT_LOG],
   ['state', flipState, SHORT_LOG],
-  ['state, so that it cannot be opened', spoilState, SHORT_LOG],
+  ['state that cannot be opened', spoilState, SHORT_LOG],
 ] as const)
   test(`a member with a damaged ${name} is refilled, and votes again`, async () => {
     const { cluster, sim } = await damagedFollower(damage, tuning);
-    await cluster.until('it is up', () => sim.isUp);
+    await cluster.until('the member is up', () => sim.isUp);
     expect(roleOf(sim)).toBe('quarantined');
     expect(cluster.said.filter(({ member }) => member === sim.name)).toMatchObject([
       { fields: { event: 'quarantine.started' } },
@@ -117,7 +117,7 @@ test('a quarantine that a crash interrupts goes on at the next start', async () 
   const others = cluster.members.filter((one) => one !== sim);
   for (const other of others) other.stop('kill');
   for (let i = 0; i < 4; i++) {
-    await cluster.until('it is up', () => sim.isUp);
+    await cluster.until('the member is up', () => sim.isUp);
     await cluster.pass(i * 50);
     expect(roleOf(sim)).toBe('quarantined');
     sim.stop('power');
@@ -131,7 +131,7 @@ test('a quarantine that a crash interrupts goes on at the next start', async () 
 
 test('a member that may have lost a vote does not start, and says how it can come back', async () => {
   const { cluster, sim } = await damagedFollower(flipLastFrame);
-  await cluster.until('it gave up', () => sim.failure !== undefined);
+  await cluster.until('the member fails to start', () => sim.failure !== undefined);
   expect(sim.failure).toMatchObject({ code: 'CORRUPT' });
   expect(redact(sim.failure!.message, { n: /\d+/g })).toMatchInlineSnapshot(
     `"CORRUPT: log segment <n>: no frame at <n>; a vote may have been lost: remove this member from the cluster, empty its data directory, and add it as a new one"`,
@@ -177,7 +177,7 @@ test('a member that lags is filled though the checkpoint of the leader has rotte
     misread: (_, rows) => rows.map(([key, value]) => [key, value.with(1, value[1]! ^ 1)] as const),
   };
   behind.start();
-  await cluster.until('it is found', () => leader.fencings > 0);
+  await cluster.until('the corruption is detected', () => leader.fencings > 0);
   states.faults = {};
   await cluster.untilEqual();
   const fenced = cluster.said.find(({ fields }) => fields.event === 'member.fenced');

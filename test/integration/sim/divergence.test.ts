@@ -38,7 +38,7 @@ test('a follower whose state differs is fenced and refilled, without any change 
   await cluster.diverge(sim);
   sim.start();
   await untilFenced(cluster, sim);
-  await cluster.until('it is in quarantine', () => sim.member?.core.parts.quarantine.isOn === true);
+  await cluster.until('the member is quarantined', () => sim.member?.core.parts.quarantine.isOn === true);
   expect(await cluster.ask(sim)).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
   await cluster.untilEqual();
   const said = cluster.said.filter(({ member }) => member === sim.name);
@@ -59,12 +59,12 @@ test('a leader whose state differs gives up the lead and is refilled', async () 
     for (const one of cluster.members) one.stop('kill');
     await cluster.diverge(sim);
     for (const one of cluster.members) one.start();
-    await cluster.until('somebody leads', () => cluster.leader !== undefined);
+    await cluster.until('a leader is elected', () => cluster.leader !== undefined);
     if (cluster.leader !== sim) continue;
     led++;
     await untilFenced(cluster, sim);
     const fencedAtMs = cluster.world.nowMs();
-    await cluster.until('another leads', () => (cluster.leader ?? sim) !== sim);
+    await cluster.until('another member is the leader', () => (cluster.leader ?? sim) !== sim);
     expect(cluster.world.nowMs() - fencedAtMs).toBeLessThan(1_000);
     await cluster.write(20);
     await cluster.untilEqual();
@@ -82,15 +82,15 @@ test('two that differ hand their states to nobody, until an operator takes the w
     await cluster.diverge(wrong);
     for (const one of cluster.members) one.start();
     const isSplit = (sim: SimMember) => sim.member?.core.parts.integrity.divergence !== undefined;
-    await cluster.until('both know', () => isSplit(wrong) && isSplit(right));
+    await cluster.until('both members detect the mismatch', () => isSplit(wrong) && isSplit(right));
     await cluster.pass(10_000);
     // The log entries that the lagging member needs were compacted, and neither member sends it a
     // snapshot.
     expect(behind.member!.core.tree.revision).toBeLessThan(right.member!.core.tree.revision - 50);
     for (const one of [wrong, right]) one.stop('kill');
     right.start();
-    await cluster.until('the one that was trusted leads', () => cluster.leader === right);
-    await cluster.until('it serves', () => right.member!.status().hasQuorum);
+    await cluster.until('the trusted member is the leader', () => cluster.leader === right);
+    await cluster.until('the trusted member has a quorum', () => right.member!.status().hasQuorum);
     wrong.start();
     await untilFenced(cluster, wrong);
     await cluster.untilEqual();
@@ -107,7 +107,7 @@ test('two that differ while the third is away serve nothing until it is back and
   await cluster.diverge(wrong!);
   wrong!.start();
   const isSplit = (sim: SimMember) => sim.member?.core.parts.integrity.divergence !== undefined;
-  await cluster.until('both know', () => isSplit(wrong!) && isSplit(right), 6_000);
+  await cluster.until('both members detect the mismatch', () => isSplit(wrong!) && isSplit(right), 6_000);
   for (const sim of [wrong!, right]) {
     expect(await cluster.ask(sim)).toMatchObject({ code: 'CORRUPT', outcome: 'not-applied' });
     expect(await cluster.change(sim)).toMatchObject({ code: 'CORRUPT', outcome: 'not-applied' });
@@ -133,13 +133,13 @@ test('what is being fenced when the power fails begins anew at the next start', 
     await cluster.diverge(sim);
     sim.start();
     const isFenced = () => cluster.said.some(({ fields }) => fields.event === 'member.fenced');
-    await cluster.until('it is fenced', isFenced, FOUND_WITHIN_MS);
+    await cluster.until('the member is fenced', isFenced, FOUND_WITHIN_MS);
     await cluster.pass(steps);
     sim.stop('power');
     await cluster.pass(50);
     sim.start();
     await cluster.until(
-      'it is refilled',
+      'the member is resynced',
       () => sim.isUp && !sim.member!.core.parts.quarantine.isOn,
     );
     await cluster.pass(FOUND_WITHIN_MS);

@@ -5,4 +5,4 @@
 import { testSeeds } from '../../sim/range.js';
 import { knownSeeds } from '../../sim/seeds.js';
 
-testSeeds(knownSeeds(), 'seeds that broke one once');
+testSeeds(knownSeeds(), 'seeds that once violated a guarantee');

@@ -108,7 +108,7 @@ describe('disks that are lost', () => {
       await cluster.untilEqual();
     }
     const standing = cluster.standing.map(({ name, id }) => `${name} ${id}`).sort();
-    await cluster.until('somebody leads', () => cluster.leader !== undefined);
+    await cluster.until('a leader is elected', () => cluster.leader !== undefined);
     expect(votersOf(cluster)).toEqual(standing);
     expect(cluster.problems).toEqual([]);
     expect(cluster.members.flatMap(({ failure }) => failure ?? [])).toEqual([]);
@@ -135,7 +135,7 @@ test('a voter that was away when a member joined follows it, and votes for it (R
   r2.member!.core.parts.leadership.setDiskHealth('sick');
   away.start();
   await cluster.until('r4 leads', () => cluster.leader === r4);
-  await cluster.until('who was away follows', () => away.member?.core.raft.leader === r4.id);
+  await cluster.until('the restarted voter follows r4', () => away.member?.core.raft.leader === r4.id);
   expect(await cluster.change(r4)).toMatchObject({ type: 'outcome' });
   r1.start();
   await cluster.untilEqual();
@@ -150,7 +150,7 @@ test('a member that was removed while it was away is told, and disturbs nobody',
   await act(cluster, 'remove', 'r3');
   const { term } = cluster.leader!.member!.core.raft;
   removed.start();
-  await cluster.until('it stops', () => removed.failure !== undefined);
+  await cluster.until('the removed member stops', () => removed.failure !== undefined);
   expect(removed.failure).toMatchObject({ code: 'REMOVED' });
   expect(r1.member!.core.raft.term).toBe(term);
   expect(votersOf(cluster)).toHaveLength(2);
@@ -161,8 +161,8 @@ test('a leader that removes itself hands over, and stops', async () => {
   const cluster = await DamagedCluster.founded(9);
   const leader = cluster.leader!;
   await act(cluster, 'remove', leader.name);
-  await cluster.until('it stops', () => leader.failure !== undefined);
-  await cluster.until('another leads', () => ![undefined, leader].includes(cluster.leader));
+  await cluster.until('the old leader stops', () => leader.failure !== undefined);
+  await cluster.until('another member is the leader', () => ![undefined, leader].includes(cluster.leader));
   expect(votersOf(cluster)).toHaveLength(2);
   expect(cluster.problems).toEqual([]);
 });
@@ -181,7 +181,7 @@ test('what would cost the quorum is refused', async () => {
       answer = told;
     },
   );
-  await cluster.until('it is answered', () => answer !== undefined);
+  await cluster.until('the response arrives', () => answer !== undefined);
   expect(answer).toMatchObject({ code: 'QUORUM_AT_RISK' });
   expect(answer!.text).toContain(one.name);
   expect(votersOf(cluster)).toHaveLength(3);
@@ -201,7 +201,7 @@ test('of seven that join, two vote when five are to, and the latest learn again 
   const by = { actor: 'ada', reason: 'a third rack' };
   for (const count of [5, 3]) {
     ask(cluster.leader!, { action: 'voters', count, isDryRun: false, by }, () => {});
-    await cluster.until(`${count} vote`, () => votersOf(cluster).length === count, 60_000);
+    await cluster.until(`there are ${count} voters`, () => votersOf(cluster).length === count, 60_000);
     await cluster.write(20);
     expect(votersOf(cluster)).toHaveLength(count);
   }

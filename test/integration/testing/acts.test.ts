@@ -39,7 +39,7 @@ async function aFollower(): Promise<string> {
 async function untilState(view: Discovery, state: string): Promise<void> {
   if (view.state === state) return;
   for await (const set of view) if (set.state === state) return;
-  throw new Error(`the view ended before it was ${state}`);
+  throw new Error(`the discovery closed before it reached the state ${state}`);
 }
 
 /** Makes one unary call with plain gRPC, as a client in any language would. */

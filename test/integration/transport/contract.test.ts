@@ -72,5 +72,5 @@ for (const describeIt of [describeTransport, describeCheckpointTransfer]) {
     const cluster = new TlsCluster();
     return overSockets((name) => cluster.createAuthenticator(name));
   });
-  describeIt('transport in memory', inMemory);
+  describeIt('in-memory transport', inMemory);
 }

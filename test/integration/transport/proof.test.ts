@@ -61,9 +61,9 @@ const errorAt = (address: string, prover?: PeerAuthenticator) =>
 
 describe('a port where a secret is wanted', () => {
   it.each([
-    ['who has another secret', createSecretAuthenticator('b', { secret: 'another secret' })],
+    ['a peer with a different secret', createSecretAuthenticator('b', { secret: 'another secret' })],
     ['a member of another cluster', createSecretAuthenticator('b', { cluster: 'staging' })],
-    ['who has none', undefined],
+    ['a peer without a secret', undefined],
   ])('refuses %s, and both say why', async (_who, prover) => {
     const a = await startTransport('a', createSecretAuthenticator('a'));
     const b = await startTransport('b', prover);

@@ -58,9 +58,9 @@ describe('the peer port', () => {
   it.each([
     ['of another cluster', { history: initialEpoch(asClusterId('d'.repeat(32))) }],
     ['of a cluster with another name', { cluster: 'staging' }],
-    ['of no cluster', { history: undefined }],
-    ['of another protocol', { protocolVersion: PEER_PROTOCOL_VERSION + 1 }],
-    ['with the id of this member', { memberId: memberId('a') }],
+    ['without a cluster epoch', { history: undefined }],
+    ['with another protocol version', { protocolVersion: PEER_PROTOCOL_VERSION + 1 }],
+    ['with the ID of the listening member', { memberId: memberId('a') }],
   ])('refuses a member %s', async (_who, change) => {
     transport.start(recorder);
     const end = await converse([hello(change), messages()]);

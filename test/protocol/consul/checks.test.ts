@@ -38,8 +38,8 @@ test.each(['HTTP', 'TCP'])(
 );
 
 test.each([
-  ['gets no response makes a suspect', 'silent', { state: 'UP', suspect: true }],
-  ['is refused makes no suspect', 'refusing', { state: 'DOWN', suspect: undefined }],
+  ['times out makes the instance a suspect', 'silent', { state: 'UP', suspect: true }],
+  ['gets connection refused marks the instance DOWN', 'refusing', { state: 'DOWN', suspect: undefined }],
 ])('an HTTP check that %s', async (_, Name, expected) => {
   // Below the `minimumHealthy` threshold, even a single suspect is listed.
   await consul.client.admin.setService(Name, { minimumHealthy: 50 });

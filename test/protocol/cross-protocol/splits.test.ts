@@ -64,7 +64,7 @@ async function split(weight: number | undefined): Promise<void> {
   const fields = weight === undefined ? {} : toSplitFields({ ...SPLIT, weight });
   const { revision } = await roll.admin.setService('web', { fields });
   // Protocol adapters receive the change slightly later than the member's own clients.
-  await until(async () => (await json(1, '/api/v1/services/web')).changed >= revision, 'it knows');
+  await until(async () => (await json(1, '/api/v1/services/web')).changed >= revision, 'the REST API has the new split');
 }
 
 type Shown = Record<string, number>;
@@ -212,7 +212,7 @@ test('a server reads of itself what it has said: it may register again with that
   const [server, caller] = [await begin(), await begin()];
   const said = { address: '10.0.0.9', port: 80, enabled: true, tags: { version: '8' } };
   await server.do(...create('/services/web/own', JSON.stringify(said), 1));
-  await until(async () => !(await isEnabled(caller, 'own')), 'callers leave it alone');
+  await until(async () => !(await isEnabled(caller, 'own')), 'callers see the instance as disabled');
   expect(await isEnabled(server, 'own')).toBe(true);
   for (const each of [server, caller]) each.close();
 });

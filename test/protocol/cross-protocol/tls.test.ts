@@ -128,8 +128,8 @@ describe('the port for clients', () => {
   });
 
   test.each<[string, () => Promise<CertKeyPair>]>([
-    ['ended', () => issueClientCertificate(ca, 'web', { days: -0.01 })],
-    ['is of another CA', async () => issueClientCertificate(await mintAuthority('demo', 1), 'web')],
+    ['has expired', () => issueClientCertificate(ca, 'web', { days: -0.01 })],
+    ['is from another CA', async () => issueClientCertificate(await mintAuthority('demo', 1), 'web')],
   ])('tells a client why, when its certificate %s', async (_, minted) => {
     const { address } = await open(startGrpcServer, 'accept');
     const pair = await minted();

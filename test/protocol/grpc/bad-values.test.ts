@@ -154,7 +154,7 @@ describe('requests that make no sense', () => {
       ['no action', of(Catalog.SetOverride, set), 'INVALID_ARGUMENT'],
       ['another action', of(Catalog.SetOverride, { ...set, action: 'lift' }), 'INVALID_ARGUMENT'],
       [
-        'an instance that nobody keeps',
+        'a non-static instance without a session',
         of(Catalog.Register, { service: 'f10', port: 1 }),
         'INVALID_ARGUMENT',
       ],

@@ -60,27 +60,27 @@ const { Tree, Catalog, Sessions, Access } = services;
 
 const CALLS: readonly (readonly [string, object, Asked])[] = [
   ['Tree.Create', Tree.Create, at],
-  ['Tree.Create below', Tree.Create, (name) => ({ path: `/${name}/new` })],
-  ['Tree.Create in sequence', Tree.Create, (name) => ({ path: `/${name}/n-`, sequential: true })],
+  ['Tree.Create of a child', Tree.Create, (name) => ({ path: `/${name}/new` })],
+  ['sequential Tree.Create', Tree.Create, (name) => ({ path: `/${name}/n-`, sequential: true })],
   ['Tree.Set', Tree.Set, at],
   ['Tree.Delete', Tree.Delete, at],
-  ['Tree.Delete with all below', Tree.Delete, (name) => ({ ...at(name), recursive: true })],
+  ['recursive Tree.Delete', Tree.Delete, (name) => ({ ...at(name), recursive: true })],
   ['Tree.Get', Tree.Get, at],
-  ['Tree.Get at a member', Tree.Get, (name) => ({ ...at(name), consistency: 1 })],
+  ['Tree.Get with session consistency', Tree.Get, (name) => ({ ...at(name), consistency: 1 })],
   ['Tree.List', Tree.List, at],
-  ['Tree.List with all below', Tree.List, (name) => ({ ...at(name), recursive: true })],
+  ['recursive Tree.List', Tree.List, (name) => ({ ...at(name), recursive: true })],
   ['Tree.GetAcl', Tree.GetAcl, at],
   ['Tree.History', Tree.History, at],
   ['Tree.PurgeHistory', Tree.PurgeHistory, at],
   ['Tree.SetAcl', Tree.SetAcl, (name) => ({ ...at(name), acl: ACL })],
   ['Tree.SetQuota', Tree.SetQuota, (name) => ({ ...at(name), maxNodes: 1 })],
   [
-    'Tree.Transact, by a guard',
+    'Tree.Transact with a guard',
     Tree.Transact,
     (name) => ({ guards: [{ ...at(name), exists: true }] }),
   ],
   [
-    'Tree.Transact, behind what is allowed',
+    'Tree.Transact after an allowed operation',
     Tree.Transact,
     (name) => ({ operations: [{ create: { path: '/inbox/x' } }, { set: at(name) }] }),
   ],
@@ -95,7 +95,7 @@ const CALLS: readonly (readonly [string, object, Asked])[] = [
   ['Catalog.Departures of an instance', Catalog.Departures, (name) => ({ ...of(name), id: 'b' })],
   ['Catalog.Deregister', Catalog.Deregister, one],
   [
-    'Catalog.Deregister by a number',
+    'Catalog.Deregister by incarnation',
     Catalog.Deregister,
     (name) => ({ ...one(name), incarnation: 7 }),
   ],
@@ -126,8 +126,8 @@ const STREAMS: readonly (readonly [string, object, Asked])[] = [
 type Any = Method<object, object>;
 
 const CALLERS: readonly (readonly [string, Record<string, string>])[] = [
-  ['a stranger', {}],
-  ['somebody with grants elsewhere', bearing('shop')],
+  ['an unauthenticated client', {}],
+  ['a client with unrelated grants', bearing('shop')],
 ];
 
 describe.each(CALLERS)('%s is told the same of what is there and what is not', (_, headers) => {

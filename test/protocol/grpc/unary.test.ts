@@ -16,7 +16,7 @@ const { Tree, Catalog, Cluster } = services;
 const failure = (call: Promise<unknown>): Promise<CallFailure> =>
   call.then(
     () => {
-      throw new Error('it did not fail');
+      throw new Error('expected the call to fail, but it succeeded');
     },
     (error) => error,
   );

@@ -101,7 +101,7 @@ test('a server that drains hears how long the slowest poller takes, and none wai
   await ask('/api/v1/services/polled');
   const waitMs = await drained('polled');
   expect(waitMs).toBeGreaterThanOrEqual(400);
-  expect(waitMs, 'whole milliseconds, as the document says').toBe(Math.round(waitMs));
+  expect(waitMs, 'drainWaitMs must be a whole number of milliseconds, as documented').toBe(Math.round(waitMs));
   expect((await put('polled/a', { port: 1 })).body.drainWaitMs).toBe(0);
 });
 
@@ -129,9 +129,9 @@ test('a caller who waits hears of the next change at once, and nothing while the
 
 describe('while access rules are not enforced', () => {
   test.each([
-    ['a proxy speaks for somebody', { 'x-forwarded-for': '10.1.1.1' }],
-    ['a proxy speaks for somebody by the standard', { forwarded: 'for=10.1.1.1' }],
-    ['a page of another site asks', { origin: 'https://evil.example' }],
+    ['an X-Forwarded-For header', { 'x-forwarded-for': '10.1.1.1' }],
+    ['a Forwarded header', { forwarded: 'for=10.1.1.1' }],
+    ['a cross-site Origin header', { origin: 'https://evil.example' }],
   ])('nothing is changed when %s', async (_, headers) => {
     const answer = await put('guarded/a', { port: 1 }, headers);
     expect(answer).toMatchObject({ status: 403, body: { code: 'DENIED' } });
@@ -211,7 +211,7 @@ test('a connection that asks for the roll is no probe any more, and outlives a c
   const before = connections.authorizedCount;
   const waiting = get(`${base}/api/v1/services/crowd?after=1&wait=60s`, { agent: false });
   const answered = once(waiting, 'response');
-  await until(() => connections.authorizedCount > before, 'it is counted as a client');
+  await until(() => connections.authorizedCount > before, 'the connection is counted as a client');
   const probes = Array.from({ length: 2 * HTTP_CONNECTIONS_MAX }, () => connect(port, '127.0.0.1'));
   await Promise.all(probes.map((probe) => once(probe, 'connect')));
   await put('crowd/a', { port: 1 });

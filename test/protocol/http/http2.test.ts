@@ -109,12 +109,12 @@ test('whoever follows two services and waits for a third has one connection for 
   const waiting = answerOf(ask(session, '/api/v1/services/h2-c?after=1&wait=60s'));
   for (const name of ['a', 'b', 'c'])
     await put(session, `/services/h2-${name}/instances/${name}`, '{"port": 1}');
-  await until(() => /event: changes\n.*"JOIN".*"id":"a"/.test(first.text), 'a is there');
-  await until(() => /event: changes\n.*"JOIN".*"id":"b"/.test(second.text), 'b is there');
+  await until(() => /event: changes\n.*"JOIN".*"id":"a"/.test(first.text), 'instance a has joined');
+  await until(() => /event: changes\n.*"JOIN".*"id":"b"/.test(second.text), 'instance b has joined');
   expect(JSON.parse((await waiting).text).instances).toMatchObject([{ id: 'c' }]);
   first.stream.close();
   await put(session, '/services/h2-b/instances/again', '{"port": 1}');
-  await until(() => second.text.includes('"id":"again"'), 'the other goes on');
+  await until(() => second.text.includes('"id":"again"'), 'the second watch still receives events');
 });
 
 test('a connection is a client from its first request that is no probe', async () => {
@@ -131,9 +131,9 @@ test('a connection is a client from its first request that is no probe', async (
 });
 
 test.each([
-  ['under a name of another site', { ':authority': 'evil.example' }],
-  ['for a page of another site', { origin: 'https://evil.example' }],
-  ['through a proxy', { forwarded: 'for=203.0.113.9' }],
+  ['a foreign :authority', { ':authority': 'evil.example' }],
+  ['a cross-site Origin header', { origin: 'https://evil.example' }],
+  ['a Forwarded header', { forwarded: 'for=203.0.113.9' }],
 ])('values are not shown to whoever asks %s', async (_, headers) => {
   const session = open();
   await put(session, '/nodes/h2-secret', 'x');
@@ -152,10 +152,10 @@ test('what a client does not read is counted until he is gone, and the rest of h
   await put(open(), '/nodes/h2-large', 'x'.repeat(1024 * 1024));
   const session = open(address, { initialWindowSize: 100 });
   for (let i = 0; i < 5; i++) ask(session, '/api/v1/nodes/h2-large').pause();
-  await until(() => sendBufferBudget.used > 4 * 1024 * 1024, 'bytes that nobody reads');
+  await until(() => sendBufferBudget.used > 4 * 1024 * 1024, 'the unread responses are buffered');
   expect((await answerOf(ask(session, '/livez'))).text).toBe('ok\n');
   session.destroy();
-  await until(() => sendBufferBudget.used === 0, 'room');
+  await until(() => sendBufferBudget.used === 0, 'the send buffer is released');
 });
 
 test('a connection has so many requests open, and no more', async () => {

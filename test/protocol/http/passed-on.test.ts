@@ -36,13 +36,13 @@ test('who asks on the machine itself reads values, under any name that it has th
 });
 
 test.each([
-  ['keeps the address that was asked', READ, () => ['host: 203.0.113.9']],
-  ['says only that it is there', READ, () => [`host: ${host}`, 'via: 1.1 proxy']],
-  ['names the client in its own way', READ, () => [`host: ${host}`, 'x-real-ip: 203.0.113.7']],
-  ['names the protocol alone', READ, () => [`host: ${host}`, 'x-forwarded-proto: https']],
-  ['says nothing, and speaks HTTP/1.0', READ.replace('1.1', '1.0'), () => [`host: ${host}`]],
+  ['preserves the original Host header', READ, () => ['host: 203.0.113.9']],
+  ['adds only a Via header', READ, () => [`host: ${host}`, 'via: 1.1 proxy']],
+  ['adds X-Real-IP', READ, () => [`host: ${host}`, 'x-real-ip: 203.0.113.7']],
+  ['adds only X-Forwarded-Proto', READ, () => [`host: ${host}`, 'x-forwarded-proto: https']],
+  ['adds no header but uses HTTP/1.0', READ.replace('1.1', '1.0'), () => [`host: ${host}`]],
   [
-    'says nothing, and a page asks',
+    "adds no header but passes on a remote page's Referer",
     READ,
     () => [`host: ${host}`, 'referer: https://a.example/ui/'],
   ],

@@ -149,7 +149,7 @@ test('a reader hears every few seconds that the member lives', async () => {
   const before = (await events.next('snapshot'))!.id;
   void events.next();
   await http.harness.time.advance(KEEP_ALIVE_MS);
-  await until(() => events.keepAliveCount > 0, 'a sign of life comes');
+  await until(() => events.keepAliveCount > 0, 'a keep-alive arrives');
   expect(Number(events.lastId.split(':')[1])).toBeGreaterThanOrEqual(Number(before.split(':')[1]));
 });
 

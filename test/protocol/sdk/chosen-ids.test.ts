@@ -39,7 +39,7 @@ test('each server finds its own place when it starts again', async () => {
   const again = await cluster.connect().register('s', at(B));
   expect(again.id).toBe(former.id);
   expect(again.instance.sequence).toBe(former.instance.sequence);
-  await until(() => former.state === 'REPLACED', 'the earlier start has ended for good');
+  await until(() => former.state === 'REPLACED', 'the earlier registration is REPLACED');
   expect(await ids()).toEqual([NAME, former.id]);
 });
 
@@ -47,7 +47,7 @@ test('who loses such an id to a server elsewhere takes the next', async () => {
   const { one, other, ids } = await setUp();
   const first = await one.register('s', at(A));
   await other.register('s', at(B), { takeover: true });
-  await until(() => first.id === `${A}-8080` && first.state === 'REGISTERED', 'it has the next');
+  await until(() => first.id === `${A}-8080` && first.state === 'REGISTERED', 'it is registered under the next id');
   expect(await ids()).toEqual([NAME, `${A}-8080`]);
   await first.close();
   expect(await ids()).toEqual([NAME]);

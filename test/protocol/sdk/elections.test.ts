@@ -109,7 +109,7 @@ test('run leads, stands again once leadership was lost, and gives it up after it
     const { nodes } = await other.list(path);
     await other.delete(nodes[0]!.path);
     await lost;
-    throw new Error('what was begun under a lost lead is not the result');
+    throw new Error('an error thrown after leadership was lost must not become the result');
   });
   await expect(result).resolves.toBe('done');
   expect(tokens[1]).toBeGreaterThan(tokens[0]!);

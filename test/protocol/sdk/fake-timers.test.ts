@@ -34,7 +34,7 @@ const ACTS: Record<string, () => Promise<unknown>> = {
     await client.put('/n', 'x');
     return client.get('/n');
   },
-  'a call of its own': () => client.status(),
+  'a unary call': () => client.status(),
   register: async () => {
     const registration = await client.register('web', PLACE);
     await registration.drain({ waitMs: 1 });

@@ -40,12 +40,12 @@ describe('half a character is refused, and the connection that others use stays'
     ['a path to read', (it) => it.get(`/${HALF}`)],
     ['a path to set', (it) => it.set(`/${HALF}`, '')],
     ['a path to delete', (it) => it.delete(`/${HALF}`)],
-    ['a place to go on', (it) => it.list('/', { after: HALF })],
+    ['a pagination cursor', (it) => it.list('/', { after: HALF })],
     ['data', (it) => it.set('/a', HALF)],
     ['data of a new node', (it) => it.create('/b', HALF)],
     ['data in a transaction', (it) => it.transact((t) => t.set('/a', HALF))],
-    ['an access list', (it) => it.setAcl('/a', acl)],
-    ['an operator', (it) => it.admin.drain('web', 'x', { actor: HALF })],
+    ['an ACL', (it) => it.setAcl('/a', acl)],
+    ['an actor name', (it) => it.admin.drain('web', 'x', { actor: HALF })],
     ['a reason', (it) => it.deregister('web', 'x', { reason: HALF })],
     ['a setting', (it) => it.admin.setService('web', { fields: { a: HALF } })],
     ['the name of a setting', (it) => it.admin.setService('web', { fields: { [HALF]: 'a' } })],
@@ -59,7 +59,7 @@ describe('half a character is refused, and the connection that others use stays'
     await expect(call(client)).rejects.toMatchObject(REFUSED);
     expect(client.state).toBe('READY');
     expect(client.describe().endpoints.map(({ use }) => use)).toEqual(['current']);
-    await until(() => other.state === 'REGISTERED', 'the other one stands');
+    await until(() => other.state === 'REGISTERED', 'the other registration is still active');
     await other.close();
   });
 
@@ -82,7 +82,7 @@ test('an instance that holds half a character in its JSON is read by all who fol
   const json = { name: 'old', id: 'x', ...PLACE, tags: { v: `a${HALF}` } };
   await client.admin.setService('old', { policy: '' });
   await client.create('/services/old/x', JSON.stringify(json));
-  await until(() => seen.instances.length === 1, 'it is seen');
+  await until(() => seen.instances.length === 1, 'the instance is discovered');
   const { instances } = await client.instances('old');
   expect(instances[0]?.tags).toEqual({ v: 'a�' });
   expect(client.state).toBe('READY');

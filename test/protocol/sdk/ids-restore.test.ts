@@ -71,7 +71,7 @@ async function startGenerator(client: Client) {
 test.each([
   { kind: 'in place', replaces: DEFAULT_CLUSTER_NAME, isInBackup: true },
   {
-    kind: 'in place and predates all generators',
+    kind: 'in place, from before any generator started',
     replaces: DEFAULT_CLUSTER_NAME,
     isInBackup: false,
   },

@@ -101,11 +101,11 @@ describe('a registration', () => {
       perform: (service: string) => client.deregister(service, 'one', { actor: 'ada' }),
     },
     {
-      act: 'an operator takes off',
+      act: 'an operator blocks',
       perform: (service: string) => client.admin.block(service, 'one', { actor: 'ada' }),
     },
     {
-      act: 'goes with a revoked session',
+      act: 'loses its session to a revocation',
       perform: async (service: string) => {
         const { stat } = (await client.get(`/services/${service}/one`))!;
         await client.admin.revokeSession(stat.owner);

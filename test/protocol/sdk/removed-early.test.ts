@@ -23,7 +23,7 @@ test('an instance that is removed as soon as it stands is DEREGISTERED, and does
     const registration = await asked;
     if (!(await removal)) continue;
     removed++;
-    await until(() => registration.signal.aborted, 'told that it was removed');
+    await until(() => registration.signal.aborted, 'the registration learns that it was removed');
     expect(registration.state).toBe('DEREGISTERED');
   }
   const { instances } = await other.instances('web');

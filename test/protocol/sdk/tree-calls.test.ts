@@ -79,7 +79,7 @@ test('null is told from empty data: in a node, a list, a transaction and a watch
   await until(async () => {
     await client.set(path, null);
     return (await client.get(path))!.isNull;
-  }, 'a null that is kept');
+  }, 'null data is stored as null');
   const watch = client.watch(path, { scope: 'children', from: 'now' });
   onTestFinished(() => watch.close());
   const changed = (async () => {

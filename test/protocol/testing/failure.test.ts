@@ -38,7 +38,7 @@ test('it counts as killed, and keeps the reason', async () => {
   await until(() => member.failure !== undefined, 'the member fails');
   isBroken = false;
   expect(String(member.failure)).toContain('no more chance');
-  await until(() => member.member === undefined, 'the member is gone');
+  await until(() => member.member === undefined, 'the member has stopped');
   await member.close();
   wire.kill();
 });

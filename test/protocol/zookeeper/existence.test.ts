@@ -56,8 +56,8 @@ const watches = (kind: keyof ask.WatchedPaths, zxid: number): Asked => {
 
 const REQUESTS: readonly (readonly [string, Asked])[] = [
   ['create', (path) => ask.create(path)],
-  ['create below', (path) => ask.create(`${path}/new`)],
-  ['create in sequence', (path) => ask.create(`${path}/n-`, '', 2)],
+  ['create of a child', (path) => ask.create(`${path}/new`)],
+  ['sequential create', (path) => ask.create(`${path}/n-`, '', 2)],
   ['delete', (path) => ask.remove(path)],
   ['exists', (path) => ask.exists(path)],
   ['exists, with a watch', (path) => ask.exists(path, true)],
@@ -71,10 +71,10 @@ const REQUESTS: readonly (readonly [string, Asked])[] = [
   ['sync', byPath(op.SYNC)],
   ['checkWatches', byPath(op.CHECK_WATCHES, 3)],
   ['addWatch', (path) => ask.addWatch(path, false)],
-  ['addWatch for all below', (path) => ask.addWatch(path, true)],
+  ['recursive addWatch', (path) => ask.addWatch(path, true)],
   ['multi', (path) => ask.transaction(ask.check(path, 0))],
   [
-    'multi, behind what is allowed',
+    'multi after an allowed operation',
     (path) => ask.transaction(ask.set('/inbox', 'y'), ask.set(path, 'y')),
   ],
   ['setWatches, data', watches('data', 1)],
@@ -113,8 +113,8 @@ function restOf(frame: JuteReader): string {
 }
 
 describe.each([
-  ['a stranger', undefined],
-  ['somebody with grants elsewhere', 'bob:secret'],
+  ['an unauthenticated client', undefined],
+  ['a client with unrelated grants', 'bob:secret'],
 ])('%s is told the same of what is there and what is not', (_, user) => {
   test.each(REQUESTS)('by %s', async (_name, asked) => {
     expect(await told(user, ABSENT, asked)).toBe(await told(user, THERE, asked));

@@ -31,7 +31,7 @@ test('C10: a member with a damaged log is refilled while the others serve', asyn
   expect(existsSync(join(damaged.dataDir, 'quarantine.json'))).toBe(false);
   expect(readdirSync(damaged.dataDir).some((file) => file.startsWith('damaged-log-'))).toBe(true);
   const role = () => roleOf(client, damaged.name);
-  await until(async () => (await role()) === 'follower', 'the others know');
+  await until(async () => (await role()) === 'follower', 'the other members see it as a follower');
 
   await cluster.kill(await cluster.untilLeader());
   const before = load.count;

@@ -50,7 +50,7 @@ test('C4: no room for a state that is fetched: the member stops, and fetches it 
   const rig = await startRig({ dataDir, launch: faultyMemberLaunch({ limits }) }, { bytes: 8_000 });
   const { cluster, load } = rig;
   await killUntilLogTrimmed(cluster, 'r2');
-  await until(() => load.count > 500, 'the state is larger than the room left');
+  await until(() => load.count > 500, 'the state is larger than the free space');
   await load.stop(); // Otherwise a slow run would outgrow the disk.
   disk.fill(2 * 1024 * 1024);
   cluster.start('r2');

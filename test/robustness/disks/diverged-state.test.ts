@@ -34,7 +34,7 @@ test('C11: a row and its digest changed together: found, fenced, refetched, serv
   const log = () => cluster.member(member.name).log;
   await until(() => logEvents(log()).includes('member.fenced'), 'it is found');
   const foundMs = performance.now() - startMs;
-  await until(() => logEvents(log()).includes('member.restarted'), 'it begins anew');
+  await until(() => logEvents(log()).includes('member.restarted'), 'the member restarts');
   await cluster.untilReady(member.name);
   const readyMs = performance.now() - startMs;
   recordMeasurement(

@@ -36,7 +36,7 @@ test('C2: a leader whose syncs do not end gives up the lead', async (context) =>
   const { log } = cluster.member(stalled);
   expect(logEvents(log)).toContain('disk.stalled');
   const disks = async () => (await client.members()).map(({ disk }) => disk);
-  await until(async () => (await disks()).includes('stalled'), 'everybody knows');
+  await until(async () => (await disks()).includes('stalled'), 'the member list reports the stalled disk');
   recordMeasurement(
     'a leader whose syncs do not end: to fifty writes under another',
     formatSeconds(servedMs),
@@ -44,7 +44,7 @@ test('C2: a leader whose syncs do not end gives up the lead', async (context) =>
   recordMeasurement('… longest gap', formatSeconds(load.longestGapMs(startMs, performance.now())));
 
   await end();
-  await until(async () => (await disks()).every((disk) => disk === 'ok'), 'it is well', 30_000);
+  await until(async () => (await disks()).every((disk) => disk === 'ok'), 'the disk is healthy again', 30_000);
   await cluster.untilReady(stalled);
   await load.stop();
   expect(load.failures).toEqual([]);

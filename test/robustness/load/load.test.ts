@@ -69,7 +69,7 @@ test('E2 a hundred thousand watches at one member, then a change: everybody is t
   const before = rig.usage('r1').rssBytes;
   const term = await rig.term();
   for (let i = 1; i <= 3; i++) await writer.set('/seen', `${i}`, { timeoutMs: PATIENCE_MS });
-  await until(() => told === 3 * clients * each, 'everybody is told', 120_000);
+  await until(() => told === 3 * clients * each, 'every watch is notified', 120_000);
   expect(disorder).toBe(0);
   expect(await rig.term()).toBe(term);
   expect(rig.usage('r1').rssBytes - before).toBeLessThan(300 * MIB);
@@ -270,7 +270,7 @@ test('E11 one client floods with reads and writes: watches, sessions and others 
   }
   await Promise.all(floods);
   expect(sets).toBeGreaterThan(3);
-  await until(() => lagsMs.length === sets, 'the watch has been told of everything');
+  await until(() => lagsMs.length === sets, 'the watch has received every change');
   expect(isWell()).toBe(true);
 }, 180_000);
 

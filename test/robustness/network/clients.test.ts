@@ -125,7 +125,7 @@ test('D4 a holder sleeps past its session: another holds with a higher token, an
   const before = told.length;
   child.kill('SIGCONT');
   const wokenMs = performance.now();
-  await until(() => told.slice(before).some(({ isAborted }) => isAborted), 'it is told');
+  await until(() => told.slice(before).some(({ isAborted }) => isAborted), 'the old holder is notified');
   expect(performance.now() - wokenMs).toBeLessThan(2_000);
   // Anything the old holder did after resuming carried the old fencing token, which a resource that
   // has seen the new token rejects.

@@ -98,7 +98,7 @@ test.each(['close', 'blackhole'] as const)(
     recordMeasurement(`sessions registered and cut off for 3 s (${how})`, SESSIONS);
     recordMeasurement(`  SUSPENDED at the end of the cut (${how})`, suspended);
     recordMeasurement(`  all confirmed after the cut, within (${how})`, formatSeconds(recoveredMs));
-    recordMeasurement(`  sessions ended, left the roll (${how})`, roll.leaves.length);
+    recordMeasurement(`  sessions expired, instances deregistered (${how})`, roll.leaves.length);
     expect(roll.leaves).toEqual([]);
     expect(roll.disruptions).toEqual([]);
     expect(roll.size).toBe(SESSIONS);

@@ -89,7 +89,7 @@ const ABUSES: readonly (readonly [string, Abuse])[] = [
     },
   ],
   [
-    'a header without end in CONTINUATION frames',
+    'an endless header in CONTINUATION frames',
     async (to) => {
       await to.send(encodeRawFrame({ type: 'headers', stream: 1, payload: HEADERS }));
       const filler = encodeHeaderBlock({ x: 'y'.repeat(8_000) });
@@ -106,7 +106,7 @@ const ABUSES: readonly (readonly [string, Abuse])[] = [
     },
   ],
   [
-    'a window past its bound',
+    'a flow-control window overflow',
     async (to) => {
       const update = encodeRawFrame({ type: 'windowUpdate', payload: number(0x7fff_ffff) });
       await to.send(Buffer.concat([update, update]));
@@ -114,17 +114,17 @@ const ABUSES: readonly (readonly [string, Abuse])[] = [
     },
   ],
   ['streams opened and reset at once', (to) => flood(to, (i) => openAndReset(1 + 2 * i))],
-  ['pings', (to) => flood(to, () => encodeRawFrame({ type: 'ping', payload: Buffer.alloc(8) }))],
-  ['settings', (to) => flood(to, () => encodeRawFrame({ type: 'settings', payload: setting() }))],
+  ['a PING flood', (to) => flood(to, () => encodeRawFrame({ type: 'ping', payload: Buffer.alloc(8) }))],
+  ['a SETTINGS flood', (to) => flood(to, () => encodeRawFrame({ type: 'settings', payload: setting() }))],
   [
-    'priorities of streams that are not there',
+    'PRIORITY frames for unknown streams',
     (to) =>
       flood(to, (i) =>
         encodeRawFrame({ type: 'priority', stream: 1 + 2 * i, payload: Buffer.alloc(5) }),
       ),
   ],
   [
-    'data of streams that were never opened',
+    'DATA frames for streams that were never opened',
     (to) =>
       flood(to, (i) =>
         encodeRawFrame({ type: 'data', stream: 1 + 2 * i, payload: Buffer.alloc(64) }),
@@ -137,7 +137,7 @@ const ABUSES: readonly (readonly [string, Abuse])[] = [
       await flood(to, () => encodeRawFrame({ type: 'data', stream: 1 }));
     },
   ],
-  ['thousands of streams that say nothing', (to) => flood(to, (i) => open(1 + 2 * i))],
+  ['thousands of idle streams', (to) => flood(to, (i) => open(1 + 2 * i))],
   [
     'a frame longer than is allowed',
     async (to) => {
@@ -149,11 +149,11 @@ const ABUSES: readonly (readonly [string, Abuse])[] = [
     (to) => flood(to, () => Buffer.from([0, 0, 4, 0xbb, 0, 0, 0, 0, 0, 1, 2, 3, 4])),
   ],
   [
-    'goodbyes',
+    'a GOAWAY flood',
     (to) => flood(to, () => encodeRawFrame({ type: 'goaway', payload: Buffer.alloc(8) })),
   ],
   [
-    'origins',
+    'an ORIGIN flood',
     (to) => flood(to, () => encodeRawFrame({ type: 'origin', payload: Buffer.alloc(64) })),
   ],
 ];
@@ -232,9 +232,9 @@ const status = (code: string) => encodeHeaderBlock({ ':status': code });
 
 describe('F14: at our client', () => {
   it.each([
-    ['origins', () => encodeRawFrame({ type: 'origin', payload: Buffer.alloc(64) })],
-    ['settings', () => encodeRawFrame({ type: 'settings', payload: setting() })],
-    ['pings', () => encodeRawFrame({ type: 'ping', payload: Buffer.alloc(8) })],
+    ['ORIGIN frames', () => encodeRawFrame({ type: 'origin', payload: Buffer.alloc(64) })],
+    ['SETTINGS frames', () => encodeRawFrame({ type: 'settings', payload: setting() })],
+    ['PING frames', () => encodeRawFrame({ type: 'ping', payload: Buffer.alloc(8) })],
     [
       'bad HPACK',
       () =>
@@ -246,12 +246,12 @@ describe('F14: at our client', () => {
         }),
     ],
     [
-      'preliminary answers',
+      'informational responses',
       () =>
         encodeRawFrame({ type: 'headers', flags: END_HEADERS, stream: 1, payload: status('103') }),
     ],
     [
-      'promises',
+      'PUSH_PROMISE frames',
       () =>
         encodeRawFrame({
           type: 'pushPromise',
@@ -260,7 +260,7 @@ describe('F14: at our client', () => {
           payload: Buffer.concat([number(2), HEADERS]),
         }),
     ],
-    ['what is not HTTP/2', () => Buffer.from('HTTP/1.1 200 OK\r\n\r\n')],
+    ['HTTP/1.1 responses', () => Buffer.from('HTTP/1.1 200 OK\r\n\r\n')],
   ])('%s: the call fails in time, with a code', async (_, frames) => {
     const hostile = connect([await hostileServer(frames)], { timeoutMs: 1_500 });
     onTestFinished(() => hostile.close());

@@ -107,8 +107,8 @@ test('A10: an exception in the handler of a call: that call fails, the next is a
 });
 
 test.each([
-  ['in what a stream asks', 'stream handler'],
-  ['while a stream is answered', 'delivery'],
+  ['in a stream's request handler', 'stream handler'],
+  ['while writing a stream's response', 'delivery'],
 ])(
   'A10: an exception %s: that stream ends, its client goes on, the process lives',
   async (_, what) => {

@@ -120,7 +120,7 @@ test('two of three disks emptied at once: both wait, and say what would help', a
   for (const name of ['r2', 'r3']) cluster.rejoinWithEmptyDisk(name);
   const helps = 'rollcall recover --help';
   for (const name of ['r2', 'r3'])
-    await until(() => cluster.member(name).log.includes(helps), `${name} names the way out`);
+    await until(() => cluster.member(name).log.includes(helps), `${name} suggests recovery`);
   for (const name of ['r2', 'r3'])
     expect(cluster.member(name).log).toMatch(/r2, r3.*rollcall recover/);
   expect(cluster.member('r2').pid).toBeDefined();

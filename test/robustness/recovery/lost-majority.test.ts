@@ -55,12 +55,12 @@ test('H16: it is recovered from one disk, whole again with two newcomers, and an
   await Promise.all(['r2', 'r3'].map((name) => cluster.untilReady(name, 30_000)));
   await until(
     async () => (await client.members()).filter(({ voter }) => voter).length === 3,
-    'three',
+    'three voters',
   );
   expect(String(Buffer.from((await client.get('/kept'))!.data))).toBe('value');
   await until(() => view.state === 'LIVE' && server.state === 'REGISTERED', 'callers go on');
   expect(view.instances.map(({ id }) => id)).toEqual(['one']);
-  await until(() => marked.length === 2, 'the watch begins anew');
+  await until(() => marked.length === 2, 'the watch resyncs');
   expect(marked).toEqual([false, true]);
 
   await cluster.kill('r3');

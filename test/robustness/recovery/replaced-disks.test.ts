@@ -205,7 +205,7 @@ async function prove({ cluster, client, load, roll, mirrors }: Drill): Promise<v
 function report({ load, roll, mirrors, pauses }: Drill): void {
   recordMeasurement(`writes acknowledged, ${WRITES_PER_SECOND} a second`, load.count);
   recordMeasurement('sessions, none ended', roll.size);
-  recordMeasurement('watches, told of every write in order', mirrors.length);
+  recordMeasurement('watches, notified of every write in order', mirrors.length);
   const resyncs = mirrors.reduce((sum, mirror) => sum + mirror.resyncs, 0);
   recordMeasurement('  snapshots marked as replacing what was missed', resyncs);
   for (const pause of pauses)

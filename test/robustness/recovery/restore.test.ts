@@ -89,7 +89,7 @@ test('H14: it is restored twice under living clients, beside members of before',
     expect(restored).toMatchObject({ code: 0, out: mentioning('r1') });
     cluster.start('r1');
     await cluster.untilReady('r1');
-    await until(() => marked.length === 2 + i, 'the watch begins anew');
+    await until(() => marked.length === 2 + i, 'the watch resyncs');
     await until(() => view.state === 'LIVE' && server.state === 'REGISTERED', 'callers go on');
     const { revision } = await client.create(`/after-${i}`, '');
     expect(revision).toBeGreaterThan(last);

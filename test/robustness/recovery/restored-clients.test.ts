@@ -129,20 +129,20 @@ test('H14: clients of every kind live through two restores of one backup: no num
     const before = Object.entries(numbers()).map(([name, { length }]) => [name, length] as const);
     const hasMore = ([name, length]: (typeof before)[number]) =>
       numbers()[name as keyof typeof given].length >= length + NUMBERS_MIN;
-    await until(() => before.every(hasMore), `everybody is given numbers ${what}`, 60_000);
-    await until(() => calls.length >= called + NUMBERS_MIN, `callers call ${what}`);
+    await until(() => before.every(hasMore), `every client receives new numbers ${what}`, 60_000);
+    await until(() => calls.length >= called + NUMBERS_MIN, `callers make new calls ${what}`);
   };
 
-  await untilMore('at first');
+  await untilMore('before the backup');
   const file = `${dir}/roll.backup`;
   expect(await processes.run('backup', 'save', file)).toMatchObject({ code: 0 });
   // Make the backup outdated: it contains an instance that has since left, and lacks one that has
   // since joined.
   await registration.close();
   await register(endpoints, 'comes');
-  await until(() => view.instances.length === 2, 'callers know');
+  await until(() => view.instances.length === 2, 'callers see the new instance list');
   await goes[Symbol.asyncDispose]();
-  await untilMore('that the backup does not know');
+  await untilMore('after the backup');
 
   const incarnations = [stays.instance!.incarnation];
   const { dataDir } = cluster.member('r1');
@@ -162,8 +162,8 @@ test('H14: clients of every kind live through two restores of one backup: no num
     expect(restored).toMatchObject({ code: 0 });
     cluster.start('r1');
     await cluster.untilReady('r1');
-    await untilMore('by the restored cluster');
-    await until(() => stays.state === 'REGISTERED', 'a server is back');
+    await untilMore('after the restore');
+    await until(() => stays.state === 'REGISTERED', 'the server has registered again');
     incarnations.push(stays.instance!.incarnation);
     expect(view.instances.map(({ id }) => id).sort()).toEqual(['comes', 'stays']);
   }
@@ -177,7 +177,7 @@ test('H14: clients of every kind live through two restores of one backup: no num
   expect(zookeeper.lines).toContain('expired');
   expect(failures).toEqual([]);
   recordMeasurement(
-    'calls under two restores, and those that failed',
+    'calls during two restores: total, failed',
     `${calls.length}, ${failures.length}`,
   );
 }, 180_000);

@@ -42,7 +42,7 @@ function problem(start: StartResult): string | undefined {
   const isShort = start.kind === 'whole' && start.index < LAST_INDEX;
   // A tail that looks torn is truncated, which must be logged. No other entry may be missing.
   if (isShort && !start.reason.includes('log.truncated'))
-    return `nothing said, and it ends at ${start.index}`;
+    return `the log ends early at ${start.index}, but no truncation was logged`;
   return start.kind !== 'whole' && start.reason === '' ? 'no reason' : undefined;
 }
 

@@ -90,7 +90,7 @@ test('the atlas admits damage on a minority, and the next only when the last is 
   atlas.damaged(one, { kind: 'flip', name: 'log' });
   expect([atlas.admits(one), atlas.admits(other)]).toEqual([false, false]);
   one.start();
-  await cluster.until('it is up', () => one.isUp);
+  await cluster.until('the member is up', () => one.isUp);
   expect([one.member!.core.parts.quarantine.isOn, atlas.admits(other)]).toEqual([true, false]);
   await cluster.untilEqual();
   expect([atlas.suspects, atlas.admits(one), atlas.admits(other)]).toEqual([[], true, true]);
@@ -110,7 +110,7 @@ test('what the page cache hides counts as damage until the power was gone', asyn
     expect(atlas.suspects).toEqual([one]);
     one.stop(how);
     one.start();
-    await cluster.until('it is up', () => one.isUp);
+    await cluster.until('the member is up', () => one.isUp);
   }
   expect(atlas.suspects).toEqual([]);
 });

@@ -33,7 +33,7 @@ function problemOf(
   const knewMs = Math.min(lost?.atMs ?? Infinity, endNotice?.atMs ?? Infinity);
   // A client that asked to close its session no longer relies on it.
   if (Math.min(knewMs, closeRequestedMs ?? Infinity) <= dueMs) return undefined;
-  return `expired at ${atMs.toFixed(1)}, and believed so at ${knewMs.toFixed(1)}`;
+  return `expired at ${atMs.toFixed(1)}, but its client noticed only at ${knewMs.toFixed(1)}`;
 }
 
 /**

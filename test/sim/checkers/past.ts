@@ -75,11 +75,11 @@ export class Past {
       return textOf({ revision, who: actor, endedAt: end!.revision, endedBy: end!.actor, data });
     });
     const wrong = kept.find((text) => !expected.some((value) => textOf(value) === text));
-    if (wrong !== undefined) this.#problem(`V1: nobody wrote this at ${path}: ${wrong}`);
+    if (wrong !== undefined) this.#problem(`V1: the value history of ${path} contains a value that was never written: ${wrong}`);
     const hadStood = expected.filter((value) => value.hadStood).slice(-KEPT_MIN);
     const due = expected.length <= KEPT_MIN ? expected : hadStood;
     const missing = due.find((value) => !kept.includes(textOf(value)));
-    if (missing !== undefined) this.#problem(`V1: the past of ${path} lacks ${textOf(missing)}`);
+    if (missing !== undefined) this.#problem(`V1: the value history of ${path} is missing ${textOf(missing)}`);
   }
 }
 

@@ -57,7 +57,7 @@ class Judge {
     const { session } = operation;
     const { query } = operation.request;
     if (seen.answer.type === 'denied')
-      return this.#replay.isClosed ? undefined : 'DENIED, and nothing is closed';
+      return this.#replay.isClosed ? undefined : 'DENIED, although no ACL is restrictive';
     const { versions } = this.#replay;
     const test: Test = (revision) =>
       answerDifference(query, seen.answer, { versions, revision, session });
@@ -75,10 +75,10 @@ class Judge {
     if (!JUDGED.has(code) || !isOperation(body)) return undefined;
     const test: Test = (revision) => {
       const found = this.#refusalAt(operation, body, revision);
-      return found === code ? undefined : `it is ${found ?? 'fine'} at ${revision}`;
+      return found === code ? undefined : `the model returns ${found ?? 'success'} at revision ${revision}`;
     };
     const problem = this.#somewhere(operation, pathsOf(body), test);
-    return problem && `was refused, ${code}, and ${problem}`;
+    return problem && `was rejected with ${code}, but ${problem}`;
   }
 
   #refusalAt({ session }: OperationRecord, body: Judged, revision: number): string | undefined {
@@ -100,7 +100,7 @@ class Judge {
       if (problem === undefined) return undefined;
       newest ??= problem;
     }
-    return `${newest} (and nowhere from ${window.join(' to ')})`;
+    return `${newest} (no revision from ${window.join(' to ')} matches)`;
   }
 }
 

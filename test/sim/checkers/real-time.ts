@@ -55,9 +55,9 @@ function isRepeat(a: OperationRecord, b: OperationRecord): boolean {
 }
 
 function violation(earlier: Timed, later: Timed): Violation {
-  const a = `operation ${earlier.operation.id} ended at ${earlier.revision}`;
+  const a = `operation ${earlier.operation.id} completed with revision ${earlier.revision}`;
   const b = `operation ${later.operation.id} of ${later.operation.client} began after that`;
-  return { rule: RULE, text: `${a}, ${b} and came to ${later.revision}` };
+  return { rule: RULE, text: `${a}, ${b} and returned revision ${later.revision}` };
 }
 
 function fromFuture({ operations, truth }: History): Violation[] {
@@ -68,10 +68,10 @@ function fromFuture({ operations, truth }: History): Violation[] {
     const revision = revisionOf(operation);
     const who = `operation ${operation.id} of ${operation.client}`;
     if (revision > to)
-      found.push({ rule: RULE, text: `${who} came to ${revision}, after the end` });
+      found.push({ rule: RULE, text: `${who} returned revision ${revision}, which is beyond the last revision` });
     const appliedMs = applied.get(revision) ?? 0;
     if (revision > 0 && appliedMs > operation.endMs!) {
-      const text = `${who} came to ${revision} at ${operation.endMs}, which nobody applied before ${appliedMs}`;
+      const text = `${who} returned revision ${revision} at ${operation.endMs} ms, but no member applied it before ${appliedMs} ms`;
       found.push({ rule: RULE, text });
     }
   }

@@ -35,7 +35,7 @@ function numbersOf(history: History): Violation[] {
     if (stat.sequence <= before)
       found.push({
         rule: SEQUENCE,
-        text: `${path} has the number ${stat.sequence}, and ${before} was given out before`,
+        text: `${path} has sequence number ${stat.sequence}, but ${before} was assigned earlier`,
       });
     newest.set(key, Math.max(before, stat.sequence));
   }
@@ -51,8 +51,8 @@ function incarnationsOf(history: History): Violation[] {
     newest.set(path, Math.max(before, incarnation));
     const isAhead = incarnation > revision;
     if (incarnation === 0 || (incarnation >= before && !isAhead)) continue;
-    const what = isAhead ? `is claimed from the future, ${incarnation} at ${revision}` : '';
-    const text = `${path} ${what || `went back from the claim of ${before} to ${incarnation}`}`;
+    const what = isAhead ? `has incarnation ${incarnation}, which is later than the event's revision ${revision}` : '';
+    const text = `${path} ${what || `went back from incarnation ${before} to ${incarnation}`}`;
     found.push({ rule: INCARNATION, text });
   }
   return found;

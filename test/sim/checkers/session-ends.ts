@@ -32,7 +32,7 @@ export const sessionEnds: Checker = (history) => {
 };
 
 function violation({ client, session }: SessionRecord, text: string): Violation {
-  const rule = text.startsWith('was told') ? TOLD : EARLY;
+  const rule = text.startsWith('was reported') ? TOLD : EARLY;
   return { rule, text: `session ${session} of ${client} ${text}` };
 }
 
@@ -41,7 +41,7 @@ function endProblem(session: SessionRecord, end: SessionEnd, history: History): 
   if (end.cause === 'expiry') return expiryProblem(session, atMs, end);
   if (end.cause === 'grace') return graceProblem(session, atMs, end);
   if (end.cause === 'close') return closeProblem(session, atMs, history);
-  return isRevoked(session.session, history) ? undefined : 'was revoked, and nobody asked for it';
+  return isRevoked(session.session, history) ? undefined : 'was revoked without a revoke request';
 }
 
 /**
@@ -68,10 +68,10 @@ function expiryProblem(
 ): string | undefined {
   const newest = touches.reduce((sentMs, touch) => Math.max(sentMs, touch.sentMs), 0);
   if (newest > atMs && appliedMs === undefined) return undefined;
-  if (newest > atMs) return `was acknowledged what it sent at ${newest}, and was over at ${atMs}`;
+  if (newest > atMs) return `had a heartbeat acknowledged that was sent at ${newest}, after it ended at ${atMs}`;
   const livedMs = atMs - newest;
   if (livedMs >= timeoutMs / (1 + RATE_ERROR) - ROUNDING_MS) return undefined;
-  return `(${timeoutMs} ms) expired ${livedMs.toFixed(1)} ms after an acknowledged sign of life`;
+  return `(${timeoutMs} ms) expired only ${livedMs.toFixed(1)} ms after an acknowledged heartbeat`;
 }
 
 function graceProblem(
@@ -79,13 +79,13 @@ function graceProblem(
   atMs: number,
   { epoch }: SessionEnd,
 ): string | undefined {
-  if (graceMs === 0) return 'ended by its grace, and has none';
+  if (graceMs === 0) return 'ended by grace expiry, but has no grace period';
   const own = closes.filter((close) => epoch === 0 || close.epoch === 0 || close.epoch === epoch);
   const first = own.reduce((earliest, close) => Math.min(earliest, close.atMs), Infinity);
   const goneMs = atMs - first;
   if (goneMs >= graceMs / (1 + RATE_ERROR) - ROUNDING_MS) return undefined;
-  if (goneMs < 0) return `ended by its grace, and its side closed nothing of epoch ${epoch}`;
-  return `(grace ${graceMs} ms) ended ${goneMs.toFixed(1)} ms after its side closed the connection`;
+  if (goneMs < 0) return `ended by grace expiry, but its client never closed the connection of attach epoch ${epoch}`;
+  return `(grace ${graceMs} ms) ended only ${goneMs.toFixed(1)} ms after its client closed the connection`;
 }
 
 function closeProblem(
@@ -99,7 +99,7 @@ function closeProblem(
       ({ request, session: of }) =>
         of === session && request.type === 'change' && request.body.kind === 'closeSession',
     );
-  return isAsked ? undefined : 'was closed, and did not ask for it';
+  return isAsked ? undefined : 'was closed without a close request';
 }
 
 function isRevoked(session: number, { operations, truth }: History): boolean {
@@ -115,8 +115,8 @@ function toldProblem(
 ): string | undefined {
   if (endNotice === undefined) return undefined;
   if (end === undefined)
-    return alive.has(session) ? `was told: ${endNotice.cause}, and lives to the end` : undefined;
+    return alive.has(session) ? `was reported as ended (${endNotice.cause}), but is alive at the end of the run` : undefined;
   const { appliedMs } = end;
   if (appliedMs === undefined || appliedMs <= endNotice.atMs) return undefined;
-  return `was told at ${endNotice.atMs}: ${endNotice.cause}, and ended at ${appliedMs}`;
+  return `was reported as ended (${endNotice.cause}) at ${endNotice.atMs}, but ended only at ${appliedMs}`;
 }

@@ -56,7 +56,7 @@ function outOfOrder(operations: readonly OperationRecord[]): Violation[] {
     const [a, b] = [revisionOf(earlier), revisionOf(later)];
     if (a >= b) found.push({ rule: FIFO, text: `${names} were applied at ${a} and ${b}` });
     if (earlier.clientOrder > later.clientOrder)
-      found.push({ rule: FIFO, text: `${names} were answered the other way round` });
+      found.push({ rule: FIFO, text: `${names} got their responses in reverse order` });
   }
   return found;
 }
@@ -72,7 +72,7 @@ function goingBack(operations: readonly OperationRecord[]): Violation[] {
     if (isSessionsOwn(one) || isOldResult(one, newest)) continue;
     if (newest !== undefined && revisionOf(one) < revisionOf(newest)) {
       const names = `operations ${newest.id} and ${one.id} of ${one.client}`;
-      const text = `${names} were answered in this order, at ${revisionOf(newest)} and ${revisionOf(one)}`;
+      const text = `${names} got responses in this order, at revisions ${revisionOf(newest)} and ${revisionOf(one)}`;
       found.push({ rule: FIFO, text });
     } else newest = one;
   }
@@ -116,7 +116,7 @@ function behindFloor(
     const floor = shown[count(shown, ({ atMs }) => atMs < startMs) - 1]?.revision ?? 0;
     const revision = revisionOf(operation);
     if (revision >= floor) continue;
-    const text = `operation ${id} of ${client} read at ${revision}, and had been shown ${floor}`;
+    const text = `operation ${id} of ${client} read at revision ${revision}, after the session had observed ${floor}`;
     found.push({ rule: FLOOR, text });
   }
   return found;

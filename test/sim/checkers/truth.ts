@@ -124,7 +124,7 @@ export class TruthLog {
     }
     this.#owners.set(path, owner);
     if (this.tree.session(owner) === undefined)
-      this.#problem(`I12: ${path} belongs to nobody at ${revision}`);
+      this.#problem(`I12: ${path} is owned by a session that does not exist at revision ${revision}`);
   }
 
   /**

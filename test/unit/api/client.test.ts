@@ -34,11 +34,11 @@ describe('connect', () => {
 
   test('refuses options it does not know', () => {
     typed(() => {
-      // @ts-expect-error: it is timeoutMs
+      // @ts-expect-error: the option is called timeoutMs
       connect('a:1', { timeout: 5 });
-      // @ts-expect-error: it is initialMs
+      // @ts-expect-error: the option is called initialMs
       connect('a:1', { retry: { initial: 5 } });
-      // @ts-expect-error: a zone is a name
+      // @ts-expect-error: a zone must be a string
       connect('a:1', { locality: { zone: 1 } });
     });
   });
@@ -65,7 +65,7 @@ describe('a client', () => {
       const led = client.election('/e').run(async ({ fencingToken }) => fencingToken);
       expectTypeOf(led).toEqualTypeOf<Promise<number>>();
       await client.register('web', 8080);
-      // @ts-expect-error: tags stand in a filter
+      // @ts-expect-error: tags belong inside the filter option
       client.discover('web', { tags: { v: '7' } });
     });
   });
@@ -83,9 +83,9 @@ describe('a client', () => {
       client.discover('s', { balancer: 'best' });
       // @ts-expect-error: no such option
       void client.admin.drain('s', 'i', { for: '1h' });
-      // @ts-expect-error: a port is the least
+      // @ts-expect-error: a port is required
       void client.register('s', { address: 'a' });
-      // @ts-expect-error: a session has no services
+      // @ts-expect-error: a session has no services() method
       void session.services();
     });
   });
@@ -139,7 +139,7 @@ describe('events', () => {
           return;
         case 'stale':
           expectTypeOf(event.ageMs).toEqualTypeOf<number>();
-          // @ts-expect-error: nothing is known to be shown up to any revision
+          // @ts-expect-error: a stale event has no revision
           void event.revision;
           return;
         case 'live':
@@ -157,7 +157,7 @@ describe('events', () => {
       expectTypeOf(event.time).toEqualTypeOf<number>();
       expectTypeOf(event.revision).toEqualTypeOf<number>();
       if (event.type === 'leave') expectTypeOf(event.reason).toExtend<string>();
-      // @ts-expect-error: only leaves have a reason
+      // @ts-expect-error: only a leave event has a reason
       if (event.type === 'join') void event.reason;
     };
     expectTypeOf(show).toBeFunction();

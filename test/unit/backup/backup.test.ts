@@ -49,7 +49,7 @@ test('whichever byte is wrong: it is found, and the place that is named holds it
     const harmed = Buffer.from(whole);
     harmed[at]! ^= 1 << (at % 8);
     const error: Error = await survey(harmed).then(
-      () => expect.fail(`byte ${at} was not missed`),
+      () => expect.fail(`the corruption at byte ${at} was not detected`),
       (found) => found,
     );
     if (at < 17) continue;
@@ -74,15 +74,15 @@ test('one that ends early, wherever, is told from one that is damaged', async ()
 
 test.each([
   ['an empty file', () => Buffer.alloc(0), 'CORRUPT'],
-  ['a foreign one', () => Buffer.from('{"name":"web"}'), 'INVALID_ARGUMENT'],
-  ['two, one behind the other', () => Buffer.concat([whole, whole]), 'CORRUPT'],
+  ['a file that is not a backup', () => Buffer.from('{"name":"web"}'), 'INVALID_ARGUMENT'],
+  ['two concatenated backups', () => Buffer.concat([whole, whole]), 'CORRUPT'],
   [
-    'one of a newer layout',
+    'a backup in a newer format',
     () => Buffer.concat([whole.subarray(0, 16), Buffer.from([9]), whole.subarray(17)]),
     'NEWER_VERSION',
   ],
   [
-    'one from before the first release',
+    'a backup in a pre-release format',
     () => Buffer.concat([whole.subarray(0, 16), Buffer.from([1]), whole.subarray(17)]),
     'OLDER_VERSION',
   ],

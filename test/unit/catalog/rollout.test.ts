@@ -242,7 +242,7 @@ function stepOn(rollout: Rollout, shares: Shares, draw: Draw): Rollout {
     if (written !== undefined) return written;
     if (to < last) continue;
     // A version that looks bad stays at its step and receives more requests.
-    if (last > 1e6) throw new Error(`${newFailures} of ${answers} decide nothing`);
+    if (last > 1e6) throw new Error(`no decision after ${newFailures} failures in ${answers} requests`);
     last += 500;
   }
 }

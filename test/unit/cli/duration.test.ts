@@ -8,21 +8,21 @@ describe('durations', () => {
     ['10s', 10_000, 'seconds'],
     ['2m', 120_000, 'minutes'],
     ['1h', 3_600_000, 'hours'],
-    ['2d3h', 183_600_000, 'days, as they are shown'],
-    ['1m30s', 90_000, 'sums'],
+    ['2d3h', 183_600_000, 'days and hours, as the CLI prints them'],
+    ['1m30s', 90_000, 'combined units'],
     ['0.5s', 500, 'fractions'],
     ['0', 0, 'zero'],
-    ['5', 5_000, 'a number alone is seconds'],
-    ['0.5', 500, 'and so is a part of one'],
+    ['5', 5_000, 'a bare number means seconds'],
+    ['0.5', 500, 'a bare fraction means seconds'],
   ])('reads %s as %i ms (%s)', (text, ms) => {
     expect(parseDuration(text)).toBe(ms);
   });
 
   it.each([
-    ['5x', 'no such unit'],
-    ['', 'nothing'],
-    ['-1s', 'time runs forward'],
-    ['1w', 'weeks are counted in days'],
+    ['5x', 'unknown unit'],
+    ['', 'empty string'],
+    ['-1s', 'negative'],
+    ['1w', 'weeks are not supported'],
     ['10 s', 'no spaces'],
     ['1e3s', 'no exponents'],
     ['99999999999999999999h', 'beyond safe integers'],

@@ -64,9 +64,9 @@ test('the other settings stay, and nothing of a split that has ended', () => {
 
 describe('refused is', () => {
   test.each([
-    ['a version that nobody runs', setVersionWeight('version=9', 5)],
-    ['a tag that is mistyped', setVersionWeight('versoin=8', 5)],
-    ['the end of what was never begun', endSplit],
+    ['a split to a version that no instance runs', setVersionWeight('version=9', 5)],
+    ['a split on a misspelled tag', setVersionWeight('versoin=8', 5)],
+    ['ending a split when none exists', endSplit],
   ])('%s', (_, next) => {
     expect(() => made(both, next)).toThrowErrorMatchingSnapshot();
   });
@@ -91,12 +91,12 @@ describe('refused is', () => {
   });
 
   test.each([
-    ['another version, while users have two', 25, setVersionWeight('version=9', 5)],
-    ['the end, while users have two', 25, endSplit],
-    ['the end, while old servers wait', 100, endSplit],
-    ['another version, while old ones wait', 100, setVersionWeight('version=9', 5)],
-    ['another version, while a bad one waits', 0, setVersionWeight('version=9', 5)],
-    ['the end, while a bad version waits', 0, endSplit],
+    ['a split to a third version while two versions receive traffic', 25, setVersionWeight('version=9', 5)],
+    ['ending a split while two versions receive traffic', 25, endSplit],
+    ['ending a split at 100% while old servers are still registered', 100, endSplit],
+    ['a split to a third version while old servers are still registered', 100, setVersionWeight('version=9', 5)],
+    ['a split to a third version while a rolled-back version is still registered', 0, setVersionWeight('version=9', 5)],
+    ['ending a split while a rolled-back version is still registered', 0, endSplit],
   ])('%s', (_, weight, next) => {
     const three = served({ 7: 1, 8: 1, 9: 1 });
     expect(() =>

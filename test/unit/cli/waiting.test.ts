@@ -20,17 +20,17 @@ const NO_BLUE: WaitGoal = { type: 'gone', id: 'blue' };
 it.each<[WaitGoal, Parameters<typeof isReached>[1], boolean, string]>([
   [THREE, view('LIVE', { a: 'UP', b: 'UP', c: 'UP' }), true, 'three are UP'],
   [THREE, view('LIVE', { a: 'UP', b: 'UP', c: 'STARTING' }), false, 'STARTING is not UP'],
-  [THREE, view('STALE', { a: 'UP', b: 'UP', c: 'UP' }), true, 'they were UP when last heard of'],
+  [THREE, view('STALE', { a: 'UP', b: 'UP', c: 'UP' }), true, 'they were UP in the last known list'],
   [BLUE, view('LIVE', { blue: 'UP' }), true, 'that one is UP'],
   [BLUE, view('LIVE', { blue: 'DRAINING', green: 'UP' }), false, 'another is UP'],
   [NOBODY, view('CONFIRMED_EMPTY'), true, 'the cluster has confirmed it'],
   [NOBODY, view('LIVE'), false, 'not confirmed yet'],
-  [NOBODY, view('STALE'), false, 'cut off'],
+  [NOBODY, view('STALE'), false, 'the view is stale'],
   [NOBODY, view('LIVE', { a: 'DOWN' }), false, 'DOWN is still there'],
   [NO_BLUE, view('LIVE', { green: 'UP' }), true, 'others may stay'],
-  [NO_BLUE, view('STALE', { green: 'UP' }), false, 'cut off'],
+  [NO_BLUE, view('STALE', { green: 'UP' }), false, 'the view is stale'],
   [NO_BLUE, view('LIVE', { blue: 'DRAINING' }), false, 'DRAINING is still there'],
-  [NO_BLUE, view('CONFIRMED_EMPTY'), true, 'nobody is there'],
+  [NO_BLUE, view('CONFIRMED_EMPTY'), true, 'the service has no instances'],
   [NO_BLUE, view('LIVE'), false, 'not confirmed yet'],
 ])('%j in %j is reached: %s (%s)', (goal, seen, reached) => {
   expect(isReached(goal, seen)).toBe(reached);

@@ -85,10 +85,10 @@ describe('how a view balances', () => {
   });
 
   test.each([
-    ['no number', 'many'],
-    ['nothing', ' '],
-    ['too much', '1e12'],
-    ['too little', '-1'],
+    ['not a number', 'many'],
+    ['blank', ' '],
+    ['too large', '1e12'],
+    ['negative', '-1'],
     ['NaN', 'NaN'],
   ])('is the default where the service says %s', (_, text) => {
     expect(resolved({}, { slowStartMs: text }).slowStartMs).toBe(0);

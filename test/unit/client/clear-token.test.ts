@@ -41,12 +41,12 @@ async function open(endpoints: string, options: ClientOptions = {}): Promise<voi
 }
 
 test.each<[string, ClientOptions, Readonly<Record<string, string>>]>([
-  ['the option', { token: TOKEN }, {}],
+  ['the token option', { token: TOKEN }, {}],
   ['a function', { token: () => TOKEN }, {}],
   ['a JWT', { token: JWT }, {}],
   ['ROLLCALL_TOKEN', {}, { ROLLCALL_TOKEN: TOKEN }],
   ['ROLLCALL_TOKEN_FILE', {}, { ROLLCALL_TOKEN_FILE: 'token' }],
-  ['TLS that was switched off', { token: TOKEN, tls: false }, { ROLLCALL_CA: 'default' }],
+  ['a client with tls: false', { token: TOKEN, tls: false }, { ROLLCALL_CA: 'default' }],
 ])('a token from %s is not sent in clear beyond this machine', async (_, options, environment) => {
   for (const [name, value] of Object.entries(environment))
     vi.stubEnv(name, value === 'token' ? join(folder, value) : value);

@@ -285,7 +285,7 @@ describe('whoever waits for it', () => {
   test('is let go when its signal was aborted before it began', async () => {
     const { discovery } = setUp(undefined, AbortSignal.abort());
     expect(discovery.state).toBe('CLOSED');
-    for await (const _ of discovery) throw new Error('nothing is to be seen');
+    for await (const _ of discovery) throw new Error('a closed view must not yield anything');
     await expect(discovery.ready()).rejects.toMatchObject({ code: 'CLOSED' });
   });
 

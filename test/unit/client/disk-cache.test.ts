@@ -36,7 +36,7 @@ describe('a view without a member', () => {
       await new CacheFileStore(folder).write(CACHE_KEY, { ...saved, currentAt });
     const kept = createDiskCache(folder, { time, history: '' });
     const view = setUp({}, kept.diskCache, time);
-    if (saved !== undefined) await until(() => view.known.state !== 'PENDING', 'it is read');
+    if (saved !== undefined) await until(() => view.known.state !== 'PENDING', 'the cached list is loaded');
     onTestFinished(() => kept.diskCache.close());
     return { ...view, ...kept };
   }
@@ -65,8 +65,8 @@ describe('a view without a member', () => {
   });
 
   test.each([
-    ['goes on with it when the cluster has come back from a backup', 5_000, 'abc'],
-    ['does not when it is older than ten minutes', 700_000, 'bx'],
+    ['keeps serving a recent cached list', 5_000, 'abc'],
+    ['drops a cached list older than ten minutes', 700_000, 'bx'],
   ])('%s', async (_, ageMs, ids) => {
     const { known, watch, stream } = await started(cachedInstanceList(), ageMs);
     stream.history = 'c2.1';
@@ -123,7 +123,7 @@ describe('a view without a member', () => {
     const { diskCache, time } = createDiskCache(folder);
     const { known, watch, observedStates } = setUp({}, diskCache, time);
     watch.receive(snapshot(4, nodes('a')));
-    await until(() => known.revision === 9, 'it is read');
+    await until(() => known.revision === 9, 'the cached list is loaded');
     watch.receive(events(10, 'join', { ids: 'bc' }));
     expect(observedStates).toEqual(['LIVE a', 'STALE abc', 'LIVE abc']);
     await diskCache.close();

@@ -25,16 +25,16 @@ const GROUNDS: Readonly<Record<CacheSource['type'], CacheSource>> = {
   restored: { type: 'restored', preRestoreList: before },
 };
 const NEWS = {
-  'a file': { type: 'saved', cachedList: roll, isBehind: false },
-  'a file that members are behind': { type: 'saved', cachedList: roll, isBehind: true },
-  'a list of members': { type: 'told', emptiedAt: undefined },
-  'an empty list of members': { type: 'told', emptiedAt: 7 },
+  'a disk cache entry': { type: 'saved', cachedList: roll, isBehind: false },
+  'a disk cache entry ahead of the member': { type: 'saved', cachedList: roll, isBehind: true },
+  'a list from a member': { type: 'told', emptiedAt: undefined },
+  'an empty list from a member': { type: 'told', emptiedAt: 7 },
   'a join': { type: 'somebody' },
-  'a read of nobody': { type: 'read', isEmpty: true },
-  'a read of somebody': { type: 'read', isEmpty: false },
+  'an empty read': { type: 'read', isEmpty: true },
+  'a non-empty read': { type: 'read', isEmpty: false },
   'a restored list': { type: 'restored', preRestoreList: before },
-  'a leader': { type: 'live' },
-  'no leader': { type: 'stale' },
+  'a leader confirmation': { type: 'live' },
+  'a loss of the leader': { type: 'stale' },
 } satisfies Record<string, CacheEvent>;
 
 const on = (type: CacheSource['type'], fields: Partial<CacheState> = {}): CacheState => ({
@@ -45,16 +45,16 @@ const on = (type: CacheSource['type'], fields: Partial<CacheState> = {}): CacheS
 
 /** Each row lists the resulting source for each starting source, in the order of `SOURCES`. */
 test.each<[keyof typeof NEWS, string]>([
-  ['a file', 'saved saved view doubted confirmed restored'],
-  ['a file that members are behind', 'saved saved saved saved confirmed saved'],
-  ['a list of members', 'view view view view view view'],
-  ['an empty list of members', 'doubted doubted doubted doubted doubted doubted'],
+  ['a disk cache entry', 'saved saved view doubted confirmed restored'],
+  ['a disk cache entry ahead of the member', 'saved saved saved saved confirmed saved'],
+  ['a list from a member', 'view view view view view view'],
+  ['an empty list from a member', 'doubted doubted doubted doubted doubted doubted'],
   ['a join', 'view view view view view restored'],
-  ['a read of nobody', 'confirmed saved confirmed confirmed confirmed confirmed'],
-  ['a read of somebody', 'view saved view view view view'],
+  ['an empty read', 'confirmed saved confirmed confirmed confirmed confirmed'],
+  ['a non-empty read', 'view saved view view view view'],
   ['a restored list', 'restored restored restored restored restored restored'],
-  ['a leader', 'nothing saved view doubted confirmed restored'],
-  ['no leader', 'nothing saved view doubted view restored'],
+  ['a leader confirmation', 'nothing saved view doubted confirmed restored'],
+  ['a loss of the leader', 'nothing saved view doubted view restored'],
 ])('after %s', (news, after) => {
   const all = Object.values(GROUNDS).map((source) =>
     reduceCacheState({ ...INITIAL_CACHE_STATE, source }, NEWS[news]),
@@ -63,8 +63,8 @@ test.each<[keyof typeof NEWS, string]>([
 });
 
 test('a file comes too late once a member has followed a leader', () => {
-  const led = reduceCacheState(on('view'), NEWS['a leader']);
-  expect(reduceCacheState(led, NEWS['a file that members are behind'])).toBe(led);
+  const led = reduceCacheState(on('view'), NEWS['a leader confirmation']);
+  expect(reduceCacheState(led, NEWS['a disk cache entry ahead of the member'])).toBe(led);
 });
 
 test('nothing is news after the end', () => {

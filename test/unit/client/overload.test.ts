@@ -53,10 +53,10 @@ function shareInTime({ isWrite, askedInMs, answeredInMs, pausedMs = 0 }: Load): 
 
 describe.each([true, false])('writes: %s', (isWrite) => {
   test.each([
-    ['a little more than it gets through', { askedInMs: 3, answeredInMs: 2 }],
-    ['ten times as much', { askedInMs: 10, answeredInMs: 1 }],
-    ['more of what takes long', { askedInMs: 2, answeredInMs: 0.2 }],
-    ['as much, after a standstill', { askedInMs: 2, answeredInMs: 2.2, pausedMs: 1_500 }],
+    ['slightly more than the member can handle', { askedInMs: 3, answeredInMs: 2 }],
+    ['ten times what the member can handle', { askedInMs: 10, answeredInMs: 1 }],
+    ['more slow requests than the member can handle', { askedInMs: 2, answeredInMs: 0.2 }],
+    ['nearly the full capacity after a long pause of the member', { askedInMs: 2, answeredInMs: 2.2, pausedMs: 1_500 }],
   ])('a client that asks for %s gets answers all the same', (_name, load) => {
     expect(shareInTime({ isWrite, ...load })).toBeGreaterThan(0.5);
   });

@@ -19,7 +19,7 @@ describe('a client', () => {
     const place = diskCache.open(saveRequest);
     place.markDirty();
     await time.advance(0);
-    await until(async () => (await read())?.revision === 9, 'it is written');
+    await until(async () => (await read())?.revision === 9, 'the cache file is written');
     kept.current = cachedInstanceList({ revision: 10 });
     for (let i = 0; i < 100; i++) place.markDirty();
     await time.advance(4_000);
@@ -29,7 +29,7 @@ describe('a client', () => {
       // The first write may have been in progress until now.
       await time.advance(0);
       return (await read())?.revision === 10;
-    }, 'it is written again');
+    }, 'the cache file is rewritten');
     expect(kept.readCount).toBe(2);
     await diskCache.close();
   });
@@ -51,14 +51,14 @@ describe('a client', () => {
     const { source: kept, saveRequest } = createListSource(cachedInstanceList());
     diskCache.open(saveRequest).markDirty();
     await time.advance(0);
-    await until(read, 'it is written');
+    await until(read, 'the cache file is written');
     kept.current = cachedInstanceList({ currentAt: 1_700_000_300_000 });
     await time.advance(300_000);
     await until(async () => {
       // The first write may have finished only now, and the next one waits for its timer.
       await time.advance(0);
       return (await read())?.currentAt === 1_700_000_300_000;
-    }, 'it is refreshed');
+    }, 'the cache file is refreshed');
     await diskCache.close();
   });
 
@@ -72,13 +72,13 @@ describe('a client', () => {
 
   test.each([
     [
-      'a later revision of its cluster',
+      'a later revision of the same cluster',
       { revision: 10, currentAt: 5 },
       { revision: 9, currentAt: 7 },
     ],
-    ['a later time of the same revision', { currentAt: 7 }, { currentAt: 5 }],
+    ['the same revision with a later timestamp', { currentAt: 7 }, { currentAt: 5 }],
     [
-      'a later time, from another cluster',
+      'a different cluster with a later timestamp',
       { clusterEpoch: 'c2.1', revision: 1, currentAt: 7 },
       { currentAt: 5 },
     ],
@@ -94,10 +94,10 @@ describe('a client', () => {
   test.each([
     ['an earlier revision', { revision: 8, currentAt: 7 }],
     [
-      'a higher revision of another cluster, earlier',
+      'a higher revision of a different cluster with an earlier timestamp',
       { clusterEpoch: 'c2.1', revision: 99, currentAt: 1 },
     ],
-    ['a time that has not come', { clusterEpoch: '', currentAt: 4_000_000_000_000 }],
+    ['a timestamp in the future', { clusterEpoch: '', currentAt: 4_000_000_000_000 }],
   ])('writes over what is older: %s', async (_, theirs) => {
     const folder = createCacheDir();
     await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList(theirs));
@@ -137,7 +137,7 @@ describe('a client', () => {
       place.markDirty();
       await time.advance(60_000);
       return kept.readCount === 3;
-    }, 'it was tried again');
+    }, 'the write was retried');
     expect(log.lines).toMatchInlineSnapshot(`
       [
         "warn failed to write the instance list to the disk cache",

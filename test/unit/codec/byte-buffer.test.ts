@@ -40,10 +40,10 @@ describe('the byte cursor', () => {
   });
 
   it.each([
-    ['cut', [0x80]],
-    ['with a needless byte', [0x80, 0x00]],
+    ['that is truncated', [0x80]],
+    ['with a redundant trailing byte', [0x80, 0x00]],
     ['of 2^53', [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x10]],
-    ['without an end', [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]],
+    ['that never terminates', [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]],
   ])('refuses a varint %s', (_, bytes) => {
     expect(decodeWith(Uint8Array.from(bytes), readVarint)).toBeUndefined();
   });
@@ -81,8 +81,8 @@ describe('the byte cursor', () => {
   it.each([
     ['overlong', [0xc0, 0x80]],
     ['a surrogate', [0xed, 0xa0, 0x80]],
-    ['cut', [0xe2, 0x82]],
-    ['a stray continuation', [0x80]],
+    ['truncated', [0xe2, 0x82]],
+    ['a stray continuation byte', [0x80]],
   ])('refuses text that is %s', (_, bytes) => {
     expect(decodeWith(Uint8Array.from([bytes.length, ...bytes]), readText)).toBeUndefined();
   });

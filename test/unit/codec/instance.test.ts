@@ -115,10 +115,10 @@ describe('an instance', () => {
   });
 
   it.each([
-    ['a link and its zone, as Java names IPv6 addresses', { address: 'fe80::1%eth0' }],
+    ['a link-local IPv6 address with a zone, as Java formats it', { address: 'fe80::1%eth0' }],
     ['an address in brackets', { address: '[::1]' }],
     ['a URL', { address: 'http://a' }],
-    ['every address', { address: '0.0.0.0' }],
+    ['a wildcard address', { address: '0.0.0.0' }],
     ['port 0', { port: 0 }],
     ['no protocol', { protocol: '' }],
   ])('that others wrote with %s is DOWN: nobody can call it', (_, wrong) => {
@@ -139,13 +139,13 @@ describe('an instance', () => {
 
   it.each([
     ['not JSON', '{'],
-    ['no object', '[]'],
+    ['not an object', '[]'],
     ['null', 'null'],
-    ['nothing', ''],
-    ['no address', { port: 1 }],
-    ['no port', { address: 'a' }],
-    ['port out of range', { address: 'a', port: 70_000 }],
-    ['port as text', { address: 'a', port: '80' }],
+    ['empty', ''],
+    ['missing the address', { port: 1 }],
+    ['missing the port', { address: 'a' }],
+    ['an object with a port out of range', { address: 'a', port: 70_000 }],
+    ['an object with a string as the port', { address: 'a', port: '80' }],
   ])('is none when its data is %s', (_, json) => {
     expect(decodeInstance(nodeOf(json))).toBeUndefined();
   });

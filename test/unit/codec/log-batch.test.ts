@@ -74,13 +74,13 @@ describe('a run as bytes', () => {
   });
 
   it.each([
-    ['no term', { term: asTerm(0) }],
-    ['no index', { first: asIndex(0) }],
+    ['term 0', { term: asTerm(0) }],
+    ['first index 0', { first: asIndex(0) }],
     ['no entries', { count: 0, offsets: Uint32Array.of(0), bytes: new Uint8Array() }],
-    ['an index past the last', { first: asIndex(Number.MAX_SAFE_INTEGER) }],
-    ['two no-ops in one', { kind: 'noop' as const }],
+    ['indexes beyond the safe integer range', { first: asIndex(Number.MAX_SAFE_INTEGER) }],
+    ['two no-op entries', { kind: 'noop' as const }],
     ['a no-op with a payload', { kind: 'noop' as const, ...batch(['x']) }],
-    ['a configuration that is none', { kind: 'configuration' as const, ...batch(['x']) }],
+    ['an invalid configuration entry', { kind: 'configuration' as const, ...batch(['x']) }],
   ])('is refused with %s', (_, broken) => {
     expect(
       decodeLogBatch(new ByteReader(bytesOf({ ...run(['a', 'b']), ...broken }))),

@@ -71,7 +71,7 @@ describe('peer messages', () => {
     ['a forward that claims more entries than it has bytes', [1, 1, 1, 200, 1]],
     ['an entry longer than the payload', [1, 1, 1, 1, 50, 0]],
     ['a report that claims a million attachments', [3, 1, 0xc0, 0x84, 0x3d]],
-    ['a reply that is neither accepting nor not', [2, 1, 1, 2]],
+    ['a reply with an invalid accepted flag', [2, 1, 1, 2]],
     ['a request number past the safe integers', [1, 1, ...Array(7).fill(0xff), 0x0f, 1, 0]],
   ])('refuses %s', (_reason, bytes) => {
     expect(decodePeerMessages(Uint8Array.from(bytes))).toBeUndefined();

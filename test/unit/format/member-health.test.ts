@@ -58,19 +58,19 @@ const picture = (standing: object, members: readonly MemberView[]) =>
   ({ reference: { ...STANDING, ...standing }, members }) as ClusterStatus;
 
 it.each<[string, MemberView, 'healthy' | 'following' | 'not following']>([
-  ['follows', row({}), 'healthy'],
-  ['follows and is refilled', row({ role: 'quarantined' }), 'following'],
-  ['stands for ever', row({ role: 'candidate' }, { leader: undefined }), 'not following'],
+  ['follows the leader', row({}), 'healthy'],
+  ['is quarantined and being resynced', row({ role: 'quarantined' }), 'following'],
+  ['is stuck as a candidate', row({ role: 'candidate' }, { leader: undefined }), 'not following'],
   ['follows another leader', row({}, { leader: 'r2' }), 'not following'],
   [
-    'is of another cluster',
+    'belongs to another cluster',
     mute({ ...SILENT, address: 'there:1' }, { stranger: 'c2' }),
     'not following',
   ],
   ['lost its leader', row({}, { hasQuorum: false }), 'not following'],
-  ['has moved', row({ configuredAddress: 'old:1' }, { leader: undefined }), 'not following'],
+  ['has changed its peer address', row({ configuredAddress: 'old:1' }, { leader: undefined }), 'not following'],
   ['is dead', mute(SILENT), 'not following'],
-  ['is too old', mute({ ...SILENT, maxSupportedVersion: 2 }), 'not following'],
+  ['runs an outdated build', mute({ ...SILENT, maxSupportedVersion: 2 }), 'not following'],
 ])('one that %s', (_what, member, state) => {
   const trouble = describeIssue(member, STANDING);
   expect(trouble === undefined).toBe(state === 'healthy');
@@ -108,7 +108,7 @@ it('the word of a member without a quorum costs nobody a disk or a process eithe
   const alone = { ...cutOff, leader: undefined };
   const own = row({ name: 'r1', voter: true }, { hasQuorum: false });
   const { message, hint } = createNoQuorumError(picture(alone, [own, silent, silent]));
-  expect(message, 'the other two may have one').toMatchInlineSnapshot(
+  expect(message, 'the other two members may have a quorum').toMatchInlineSnapshot(
     `"r1 has no quorum, so writes and consistent reads are unavailable through it"`,
   );
   expect(hint).toMatchInlineSnapshot(
@@ -152,13 +152,13 @@ it('says who keeps the cluster version from rising, and whether its operator is 
 });
 
 it.each<[string, object | undefined, object, boolean]>([
-  ['follows with all that was committed', { appliedIndex: 90 }, {}, true],
+  ['has applied all committed entries', { appliedIndex: 90 }, {}, true],
   ['has yet to catch up', { appliedIndex: 89 }, {}, false],
   ['is not responding', undefined, SILENT, false],
-  ['says nothing, and is heard to have caught up', undefined, { appliedIndex: 90 }, true],
-  ['says nothing, and is heard to lag', undefined, { appliedIndex: 89 }, false],
-  ['does not follow', { hasQuorum: false }, {}, false],
-  ['is refilled', { appliedIndex: 90 }, { role: 'quarantined' }, false],
+  ['sends no status but is reported as caught up', undefined, { appliedIndex: 90 }, true],
+  ['sends no status and is reported as lagging', undefined, { appliedIndex: 89 }, false],
+  ['has no quorum', { hasQuorum: false }, {}, false],
+  ['is quarantined', { appliedIndex: 90 }, { role: 'quarantined' }, false],
   ['has a disk that stalls', { appliedIndex: 90, disk: 'stalled' }, {}, false],
 ])('while one %s the next may be stopped, or may not', (_what, view, member, mayStop) => {
   const well = { disk: 'ok', appliedIndex: 100, commitIndex: 100 };

@@ -8,16 +8,16 @@ import { editDistance, findSimilarNames, formatDidYouMean } from '../../../src/l
 
 describe('near names', () => {
   it.each([
-    ['wbe', ['web', 'api', 'db'], ['web'], 'two neighbours swapped'],
-    ['wb', ['web'], ['web'], 'one left out'],
-    ['weeb', ['web'], ['web'], 'one too many'],
-    ['wen', ['web', 'worker'], ['web'], 'another one'],
-    ['WEB', ['web'], ['web'], 'capitals'],
-    ['pay', ['payments', 'pax'], ['pax', 'payments'], 'a beginning, after what is nearer'],
-    ['payment-gatway', ['payment-gateway'], ['payment-gateway'], 'a long one'],
-    ['database', ['api'], [], 'nothing alike'],
-    ['x', ['a', 'b'], [], 'of one character every other is near'],
-    ['web', ['web'], [], 'the name itself is no help'],
+    ['wbe', ['web', 'api', 'db'], ['web'], 'two adjacent letters swapped'],
+    ['wb', ['web'], ['web'], 'one letter missing'],
+    ['weeb', ['web'], ['web'], 'one extra letter'],
+    ['wen', ['web', 'worker'], ['web'], 'one wrong letter'],
+    ['WEB', ['web'], ['web'], 'different case'],
+    ['pay', ['payments', 'pax'], ['pax', 'payments'], 'a prefix match ranks after a closer name'],
+    ['payment-gatway', ['payment-gateway'], ['payment-gateway'], 'a long name'],
+    ['database', ['api'], [], 'no similar name'],
+    ['x', ['a', 'b'], [], 'no suggestions for a single character'],
+    ['web', ['web'], [], 'an exact match is not suggested'],
   ])('of %s among %j are %j (%s)', (wanted, names, near) => {
     expect(findSimilarNames(wanted, names)).toEqual(near);
   });

@@ -61,16 +61,16 @@ const GOOD: CallTimesRow = {
 test.each<[string, Partial<CallTimesRow>]>([
   ['no calls', { steps: [] }],
   ['a histogram step has no count', { steps: [18] }],
-  ['a count of none', { steps: [18, 0] }],
-  ['a step that there is not', { steps: [LAST_STEP + 1, 1] }],
-  ['a step twice', { steps: [18, 1, 18, 1] }],
-  ['steps that fall', { steps: [18, 1, 14, 1] }],
-  ['more than anybody makes', { steps: [18, 1_001] }],
+  ['a bucket count of zero', { steps: [18, 0] }],
+  ['a bucket index out of range', { steps: [LAST_STEP + 1, 1] }],
+  ['a duplicate bucket', { steps: [18, 1, 18, 1] }],
+  ['buckets in descending order', { steps: [18, 1, 14, 1] }],
+  ['more calls than the limit', { steps: [18, 1_001] }],
   ['more failures than calls', { failures: 3 }],
   ['more failures and client errors than calls', { clientErrors: 2 }],
-  ['a sum below the longest', { sumUs: 1_999 }],
-  ['a sum above what the longest allows', { sumUs: 4_001 }],
-  ['a longest that is in no step', { maxUs: 3_000 }],
+  ['a sum below the maximum', { sumUs: 1_999 }],
+  ['a sum above the maximum times the count', { sumUs: 4_001 }],
+  ['a maximum outside the highest bucket', { maxUs: 3_000 }],
 ])('%s is nonsense', (_, odd) => {
   expect(validateCallTimes(GOOD, 1_000)).toBeUndefined();
   expect(validateCallTimes({ ...GOOD, ...odd }, 1_000)).toBeDefined();

@@ -6,13 +6,13 @@ const SHOWN = '•••';
 const secret = new Secret('swordfish');
 
 test.each<[string, () => string]>([
-  ['in a template', () => `${secret}`],
-  ['joined to a text', () => `it is ${['', secret].join('')}`],
+  ['in a template literal', () => `${secret}`],
+  ['when joined into a string', () => `it is ${['', secret].join('')}`],
   ['as JSON', () => JSON.stringify({ token: secret, deep: [secret] })],
-  ['inspected, hidden fields too', () => inspect({ secret }, { showHidden: true, depth: 9 })],
+  ['when inspected with hidden fields', () => inspect({ secret }, { showHidden: true, depth: 9 })],
   ['as the cause of an error', () => inspect(new Error('failed', { cause: { secret } }))],
   ['as a property of an error', () => inspect(Object.assign(new Error('failed'), { secret }))],
-  ['copied field by field', () => `${inspect({ ...secret })}${SHOWN}`],
+  ['when copied with object spread', () => `${inspect({ ...secret })}${SHOWN}`],
   ['as a key of an object', () => inspect({ [String(secret)]: 1 })],
 ])('a secret shows nothing of itself %s', (_, shown) => {
   expect(shown()).toContain(SHOWN);

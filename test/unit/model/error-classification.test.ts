@@ -18,22 +18,22 @@ const metadata = {};
 
 describe('of the instance an error says', () => {
   test.each([
-    ['a connection that broke', { code: 'ECONNRESET' }, 'error'],
-    ['anything that is thrown', new Error('no'), 'error'],
-    ['text', 'no', 'error'],
-    ['nothing', undefined, 'error'],
+    ['a connection reset', { code: 'ECONNRESET' }, 'error'],
+    ['a generic Error', new Error('no'), 'error'],
+    ['a thrown string', 'no', 'error'],
+    ['a thrown undefined', undefined, 'error'],
 
-    ['no descriptors left', emfile, 'cancelled'],
-    ['no descriptors left, by fetch', { message: 'fetch failed', cause: emfile }, 'cancelled'],
-    ['no descriptors left, at both addresses', { errors: [emfile, emfile] }, 'cancelled'],
-    ['no ports left', { code: 'EADDRNOTAVAIL' }, 'cancelled'],
+    ['EMFILE', emfile, 'cancelled'],
+    ['EMFILE wrapped by fetch', { message: 'fetch failed', cause: emfile }, 'cancelled'],
+    ['EMFILE on both addresses of a host', { errors: [emfile, emfile] }, 'cancelled'],
+    ['exhausted local ports', { code: 'EADDRNOTAVAIL' }, 'cancelled'],
     [
-      'no IPv6 here, and refused by IPv4',
+      'no local IPv6 and a refusal over IPv4',
       { errors: [{ code: 'EADDRNOTAVAIL' }, { code: 'ECONNREFUSED' }] },
       'error',
     ],
     [
-      'no descriptors left, by grpc-js',
+      'EMFILE wrapped by grpc-js',
       {
         code: 14,
         details: 'No connection established. Last error: Error: connect EMFILE 127.0.0.1:9',
@@ -41,7 +41,7 @@ describe('of the instance an error says', () => {
       },
       'cancelled',
     ],
-    ['no descriptors left at the server', { code: 13, details: 'open EMFILE', metadata }, 'error'],
+    ['EMFILE on the server', { code: 13, details: 'open EMFILE', metadata }, 'error'],
 
     [
       '404 of axios',
@@ -59,7 +59,7 @@ describe('of the instance an error says', () => {
     ['304 of axios', { code: 'ERR_BAD_RESPONSE', response: { status: 304 } }, 'ok'],
     ['429', { status: 429 }, 'client_error'],
     ['503', { response: { status: 503 } }, 'error'],
-    ['an answer that broke off', { code: 'ECONNRESET', response: { statusCode: 200 } }, 'error'],
+    ['a response that was cut off', { code: 'ECONNRESET', response: { statusCode: 200 } }, 'error'],
     ['NOT_FOUND', { code: 5, details: 'no order', metadata }, 'client_error'],
     ['UNAVAILABLE', { code: 14, details: 'Connection dropped', metadata }, 'error'],
     ['DEADLINE_EXCEEDED', { code: 4, details: 'Deadline exceeded', metadata }, 'error'],
@@ -68,9 +68,9 @@ describe('of the instance an error says', () => {
     ['an abort of node:http', { name: 'AbortError', code: 'ABORT_ERR' }, 'cancelled'],
     ['an abort of axios', { name: 'CanceledError', code: 'ERR_CANCELED' }, 'cancelled'],
     ['CANCELLED', { code: 1, details: 'Cancelled on client', metadata }, 'cancelled'],
-    ['a time that was up', late, 'error'],
-    ['a time that was up, of node:http', { name: 'AbortError', cause: late }, 'error'],
-    ['a time that was up, of axios', { name: 'AxiosError', code: 'ECONNABORTED' }, 'error'],
+    ['a timeout', late, 'error'],
+    ['a timeout from node:http', { name: 'AbortError', cause: late }, 'error'],
+    ['a timeout from axios', { name: 'AxiosError', code: 'ECONNABORTED' }, 'error'],
   ])('%s', (_, error, expected) => {
     expect(classifyError(error)).toBe(expected);
   });
@@ -151,15 +151,15 @@ describe('a limit of the caller', () => {
 
 describe('a refusal', () => {
   test.each([
-    ['a code', { code: 'ECONNREFUSED' }, true],
-    ['a cause', { cause: { cause: { code: 'EHOSTUNREACH' } } }, true],
-    ['all addresses', { errors: [{ code: 'ECONNREFUSED' }, { code: 'ENETUNREACH' }] }, true],
-    ['one address of two', { errors: [{ code: 'ECONNREFUSED' }, { code: 'ECONNRESET' }] }, false],
-    ['a reset', { code: 'ECONNRESET' }, false],
-    ['a call of grpc-js', { code: 14, details: 'No connection established. Last error: …' }, true],
-    ['a call of grpc-js that was under way', { code: 14, details: 'Connection dropped' }, false],
-    ['text', 'ECONNREFUSED', false],
-    ['nothing', undefined, false],
+    ['an ECONNREFUSED code', { code: 'ECONNREFUSED' }, true],
+    ['a nested EHOSTUNREACH cause', { cause: { cause: { code: 'EHOSTUNREACH' } } }, true],
+    ['failures to connect to all addresses', { errors: [{ code: 'ECONNREFUSED' }, { code: 'ENETUNREACH' }] }, true],
+    ['a refusal on only one of two addresses', { errors: [{ code: 'ECONNREFUSED' }, { code: 'ECONNRESET' }] }, false],
+    ['a connection reset', { code: 'ECONNRESET' }, false],
+    ['a grpc-js call that never connected', { code: 14, details: 'No connection established. Last error: …' }, true],
+    ['a grpc-js call that was dropped in flight', { code: 14, details: 'Connection dropped' }, false],
+    ['a plain string', 'ECONNREFUSED', false],
+    ['undefined', undefined, false],
   ])('by %s', (_, error, expected) => {
     expect(wasConnectFailure(error)).toBe(expected);
   });

@@ -19,8 +19,8 @@ describe('a path', () => {
     ['/...', 'three dots are a name'],
     ['/.a', 'a leading dot is a name'],
     ['/ a', 'spaces are names'],
-    ['/\uf900', 'just behind the private area'],
-    ['/\uffef', 'just before the specials'],
+    ['/\uf900', 'first character after the private use area'],
+    ['/\uffef', 'last character before the specials block'],
     [`/${'a'.repeat(4095)}`, 'exactly 4 KiB'],
   ])('may be %j: %s', (path) => {
     expect(validatePath(path)).toBeUndefined();
@@ -38,7 +38,7 @@ describe('a path', () => {
     ['/a\u0000', 'null'],
     ['/a\u001f', 'control'],
     ['/a\u007f', 'delete'],
-    ['/a\u009f', 'control of the second block'],
+    ['/a\u009f', 'C1 control character'],
     ['/\ud83d\ude00', 'a surrogate pair'],
     ['/\ud800', 'a lone surrogate'],
     ['/\ue000', 'private use'],

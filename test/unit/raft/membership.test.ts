@@ -6,19 +6,19 @@ import { createConfiguration, toMemberId } from '../../support/raft/entries.js';
 
 describe('a change of membership', () => {
   it.each([
-    ['a voter more', 'a b c', 'a b c d', 'd'],
-    ['a voter less', 'a b c', 'a b', 'c'],
-    ['a learner more', 'a b c', 'a b c +d', 'd'],
-    ['a learner less', 'a b +c', 'a b', 'c'],
-    ['a promotion', 'a b +c', 'a b c', 'c'],
-    ['a demotion', 'a b c', 'a b +c', 'c'],
-    ['nothing', 'a b c', 'a b c', undefined],
-    ['two joining', 'a b c', 'a b c d e', undefined],
-    ['one joining, one leaving', 'a b c', 'a b d', undefined],
-    ['a promotion and a demotion', 'a b +c', 'a c +b', undefined],
-    ['nobody left to vote', 'a', '+a', undefined],
+    ['one voter is added', 'a b c', 'a b c d', 'd'],
+    ['one voter is removed', 'a b c', 'a b', 'c'],
+    ['one learner is added', 'a b c', 'a b c +d', 'd'],
+    ['one learner is removed', 'a b +c', 'a b', 'c'],
+    ['a learner is promoted', 'a b +c', 'a b c', 'c'],
+    ['a voter is demoted', 'a b c', 'a b +c', 'c'],
+    ['nothing changes (invalid)', 'a b c', 'a b c', undefined],
+    ['two members join (invalid)', 'a b c', 'a b c d e', undefined],
+    ['one member joins and another leaves (invalid)', 'a b c', 'a b d', undefined],
+    ['one member is promoted and another demoted (invalid)', 'a b +c', 'a c +b', undefined],
+    ['no voter remains (invalid)', 'a', '+a', undefined],
     ['a duplicate member id', 'a b', 'a b b', undefined],
-    ['a member in both lists', 'a b +c', 'a b c +c', undefined],
+    ['a member is both voter and learner (invalid)', 'a b +c', 'a b c +c', undefined],
   ])('that is %s', (_, before, after, changed) => {
     const result = findChangedMember(
       createConfiguration(before.split(' ')),

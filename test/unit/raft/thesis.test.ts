@@ -172,11 +172,11 @@ describe('thesis 3.5: log replication', () => {
 
 describe('thesis 3.6: safety', () => {
   it.each([
-    ['a higher last term, though shorter', '1@3', true],
+    ['a shorter log with a higher last term', '1@3', true],
     ['the same log', '3@2', true],
-    ['the same last term, longer', '4@2', true],
-    ['the same last term, shorter', '2@2', false],
-    ['a lower last term, though longer', '9@1', false],
+    ['a longer log with the same last term', '4@2', true],
+    ['a shorter log with the same last term', '2@2', false],
+    ['a longer log with a lower last term', '9@1', false],
   ])('3.6.1: asked by %s, the vote is given only to logs as up to date', (_, last, granted) => {
     const cluster = new Cluster(['a', 'b', 'c']);
     send(cluster, 'a→b append term=2 prev=0@0 commit=0 1@1:x 2@2:y,z');

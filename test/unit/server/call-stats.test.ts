@@ -163,17 +163,17 @@ test('an instance that has just left the roll is told apart, one that never was 
 });
 
 test.each<[string, readonly ServiceReport[]]>([
-  ['a service that is not there', [report('none/a', 1)]],
-  ['a name that is none', [report('../a', 1)]],
-  ['no times', [{ service: 'web', instances: [{ id: 'a' }] }]],
+  ['an unknown service', [report('none/a', 1)]],
+  ['an invalid service name', [report('../a', 1)]],
+  ['no latency histogram', [{ service: 'web', instances: [{ id: 'a' }] }]],
   [
-    'more failures than calls, beside something true',
+    'more failures than calls in one of its rows',
     [
       report('web/a', 1),
       { service: 'web', instances: [{ id: 'a', times: { ...timesOf(1), failures: 2 } }] },
     ],
   ],
-  ['too much', Array.from({ length: CALL_REPORT_ROWS_MAX + 1 }, () => report('web/a', 1))],
+  ['too many rows', Array.from({ length: CALL_REPORT_ROWS_MAX + 1 }, () => report('web/a', 1))],
 ])('%s is passed over', (_, services) => {
   const setting = new Setting('web/a');
   setting.caller()(...services);

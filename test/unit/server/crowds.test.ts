@@ -85,7 +85,7 @@ class Crowd {
 
 test.for([
   ['a thousand connections', 1_000, 1],
-  ['many watches of few connections', 10, WATCHES_NOTIFIED_AT_ONCE_MAX / 2],
+  ['a few connections with many watches', 10, WATCHES_NOTIFIED_AT_ONCE_MAX / 2],
 ] as const)(
   'changes that %s hear of are told in short turns, in order',
   ([, connections, each]) => {

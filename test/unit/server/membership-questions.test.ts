@@ -25,12 +25,12 @@ const join = (changed: object): MembershipRequest => ({
 });
 
 test.each<[string, MembershipRequest, boolean]>([
-  ['a newcomer', join({}), true],
-  ['a newcomer with a long name', join({ name: long }), false],
-  ['a newcomer with a long id', join({ id: long }), false],
-  ['a newcomer with a long address', join({ peerAddress: `${long}:1` }), false],
-  ['an act', { action: 'remove', name: 'r4', isDryRun: false, by }, true],
-  ['an act on a long name', { action: 'remove', name: long, isDryRun: false, by }, false],
+  ['a valid join', join({}), true],
+  ['a join with an overlong name', join({ name: long }), false],
+  ['a join with an overlong ID', join({ id: long }), false],
+  ['a join with an overlong address', join({ peerAddress: `${long}:1` }), false],
+  ['a valid removal', { action: 'remove', name: 'r4', isDryRun: false, by }, true],
+  ['a removal with an overlong name', { action: 'remove', name: long, isDryRun: false, by }, false],
 ])('%s reaches the leader: only if it can read it', (_what, request, isSent) => {
   const sent: unknown[] = [];
   const codes: (string | undefined)[] = [];

@@ -7,8 +7,8 @@ import { create } from '../../support/state/driver.js';
 import { Solo, shortly } from './support.js';
 
 it.each([
-  ['at once', 0],
-  ['when its reader takes again', ATTACHMENT_UNSENT_BYTES_MAX + 1],
+  ['immediately', 0],
+  ['once backpressure ends', ATTACHMENT_UNSENT_BYTES_MAX + 1],
 ])('a watch between two changes is told of the second, %s', (_, unsent) => {
   const solo = Solo.led();
   const client = solo.connect();

@@ -76,14 +76,14 @@ describe('a session whose member is cut off before it can report', () => {
   /** Each function sends a request and returns the response that the client should receive. */
   const requests: readonly [what: string, ask: (client: TestClient, other: SessionId) => string][] =
     [
-      ['a change', (client) => `${client.write(create('/late'), 2)} created`],
+      ['a write', (client) => `${client.write(create('/late'), 2)} created`],
       [
-        'the end of another session',
+        'a revocation of another session',
         (client, session) =>
           `${client.write({ kind: 'revokeSession', session, actor: 'ann', reason: 'x' }, 2)} removed`,
       ],
       [
-        'what no member can read',
+        'an undecodable command',
         (client) => {
           const body = Uint8Array.of(255);
           client.submit({ type: 'write', id: 99, timeoutMs: 0, kind: 'set', seq: 2, body });

@@ -21,7 +21,7 @@ test('a leader that leaves hands over to the follower that does not hang', async
     await cluster.pass(400);
     const leftAtMs = cluster.world.nowMs();
     void leader.member!.leave(1_000);
-    await cluster.until('another leads', () => cluster.leader === followers[1 - which]);
+    await cluster.until('the other follower is the leader', () => cluster.leader === followers[1 - which]);
     expect(cluster.world.nowMs() - leftAtMs).toBeLessThan(HANDED_OVER_WITHIN_MS);
   }
 });

@@ -22,9 +22,9 @@ async function answerOf(
   cluster: DamagedCluster,
   request: MembershipRequest,
 ): Promise<MembershipResponse> {
-  await cluster.until('somebody leads', () => cluster.leader?.member?.core.raft.isReady === true);
+  await cluster.until('a leader is ready', () => cluster.leader?.member?.core.raft.isReady === true);
   const asked = ask(cluster.leader!, request);
-  await cluster.until('it is answered', () => asked.told !== undefined);
+  await cluster.until('the request has a response', () => asked.told !== undefined);
   return asked.told!;
 }
 
@@ -68,9 +68,9 @@ test('H2: of two that believe to lead, only the one with a majority changes the 
   }
   const inVain = ask(old, act('remove', one.name));
   const leads = () => [one, other].find(({ member }) => member?.core.raft.isReady);
-  await cluster.until('the others have a leader', () => leads() !== undefined);
+  await cluster.until('the majority has elected a leader', () => leads() !== undefined);
   const done = ask(leads()!, act('remove', old.name));
-  await cluster.until('it is answered', () => done.told !== undefined);
+  await cluster.until('the request has a response', () => done.told !== undefined);
   expect(done.told!.code).toBeUndefined();
   // The outcome of the old leader's request is still unknown. It must not be reported as a success.
   expect(inVain.told === undefined || inVain.told.code !== undefined).toBe(true);
@@ -78,7 +78,7 @@ test('H2: of two that believe to lead, only the one with a majority changes the 
     network.heal(old.id, id);
     network.heal(id, old.id);
   }
-  await cluster.until('it hears that it is removed', () => old.failure !== undefined);
+  await cluster.until('the old leader learns that it was removed', () => old.failure !== undefined);
   expect(old.failure).toMatchObject({ code: 'REMOVED' });
   expect([one, other].map(votersAt)).toEqual(Array(2).fill(`${one.name},${other.name}`));
   expect([cluster.problems, world.nowMs() > WAIT_MS]).toEqual([[], true]);
@@ -102,13 +102,13 @@ test.each(MOMENTS_MS)(
     await cluster.pass(WAIT_MS);
     leader.start();
     const staying = cluster.members.filter((sim) => sim !== gone);
-    await cluster.until('somebody leads', () => cluster.leader?.member?.core.raft.isReady === true);
+    await cluster.until('a leader is ready', () => cluster.leader?.member?.core.raft.isReady === true);
     await cluster.pass(WAIT_MS);
     expect(new Set(staying.map(votersAt)).size).toBe(1);
     // Repeating the request completes the removal if the first attempt did not.
     const again = await answerOf(cluster, act('remove', gone.name));
     expect([undefined, 'INVALID_ARGUMENT']).toContain(again.code);
-    await cluster.until('it hears of it', () => gone.failure !== undefined);
+    await cluster.until('the member learns that it was removed', () => gone.failure !== undefined);
     expect(new Set(staying.map(votersAt))).toEqual(
       new Set([staying.map(({ name }) => name).join()]),
     );

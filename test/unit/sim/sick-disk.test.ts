@@ -37,7 +37,7 @@ test('a leader whose disk stalls hands over, and does not stand before it is wel
   leader.stallDisk(8_000);
   const stalledAtMs = cluster.world.nowMs();
   void cluster.write(5);
-  await cluster.until('another leads', () => (cluster.leader ?? leader) !== leader);
+  await cluster.until('a new leader is elected', () => (cluster.leader ?? leader) !== leader);
   expect(cluster.world.nowMs() - stalledAtMs).toBeLessThan(GIVEN_UP_WITHIN_MS);
   expect(diskOf(leader)).toBe('stalled');
   await serves(cluster, cluster.leader!);
@@ -47,10 +47,10 @@ test('a leader whose disk stalls hands over, and does not stand before it is wel
   const [fit] = others(cluster, leader).filter((one) => one !== cluster.leader) as [SimMember];
   await cluster.until('the stall is over', () => cluster.world.nowMs() > stalledAtMs + 8_100);
   cluster.leader!.stop('kill');
-  await cluster.until('somebody leads', () => cluster.leader !== undefined);
+  await cluster.until('a leader is elected', () => cluster.leader !== undefined);
   expect([cluster.leader!.name, diskOf(leader)]).toEqual([fit.name, 'stalled']);
 
-  await cluster.until('its disk is well', () => diskOf(leader) === 'ok');
+  await cluster.until('the stalled disk is healthy again', () => diskOf(leader) === 'ok');
   expect(cluster.world.nowMs() - stalledAtMs - 8_000).toBeGreaterThan(WELL_AFTER_MS);
   for (const sim of cluster.members) sim.start();
   await cluster.untilEqual();
@@ -84,8 +84,8 @@ test('with the disks of all three stalled they go on as soon as these are well',
   const { cluster } = await founded(2);
   for (const sim of cluster.members) sim.stallDisk(3_000);
   await cluster.write(250);
-  await cluster.until('all are well', () => cluster.members.every((sim) => diskOf(sim) === 'ok'));
-  await cluster.until('somebody leads', () => cluster.leader !== undefined);
+  await cluster.until('all disks are healthy', () => cluster.members.every((sim) => diskOf(sim) === 'ok'));
+  await cluster.until('a leader is elected', () => cluster.leader !== undefined);
   await serves(cluster, cluster.leader!);
   await cluster.untilEqual();
   expect(cluster.problems).toEqual([]);

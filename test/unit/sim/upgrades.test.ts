@@ -22,7 +22,7 @@ async function exchange(cluster: DamagedCluster, sim: SimMember, known: number):
   sim.maxSupportedVersion = known;
   sim.failure = undefined;
   sim.start();
-  await cluster.until('it is back', () => cluster.leader !== undefined && sim.isUp);
+  await cluster.until('the member is up again and there is a leader', () => cluster.leader !== undefined && sim.isUp);
   await cluster.write(20);
   await cluster.untilEqual();
   // Wait long enough for the leader to raise the version, if it were going to.

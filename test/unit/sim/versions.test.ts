@@ -49,9 +49,9 @@ async function left(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
       core?.peers.statuses.get(old.id)?.status.maxSupportedVersion === NEXT
     );
   };
-  await cluster.until('it has said what it knows', said);
+  await cluster.until('the member has reported its supported version', said);
   old.stop('kill');
-  await cluster.until('the version is raised without it', () => versions(cluster).includes(NEXT));
+  await cluster.until('the version is raised while the member is down', () => versions(cluster).includes(NEXT));
   expect(old.isUp).toBe(false);
   await cluster.write(60);
   return [cluster, old];
@@ -64,7 +64,7 @@ const VERSIONS = {
 };
 
 async function untilRefused(cluster: DamagedCluster, old: SimMember): Promise<string> {
-  await cluster.until('it has stopped', () => old.failure !== undefined);
+  await cluster.until('the old member has stopped', () => old.failure !== undefined);
   expect(old.failure).toMatchObject({ code: 'NEWER_VERSION' });
   const { message } = old.failure!;
   old.stop('kill');
@@ -90,7 +90,7 @@ test('the version stays while one member does not know the next, and rises soon 
   expect(versions(cluster)).toEqual([NOW, NOW, NOW]);
   restart(old, NEXT);
   await cluster.until(
-    'all are raised',
+    'all members are at the next version',
     () => versions(cluster).every((one) => one === NEXT),
     5_000,
   );

@@ -55,11 +55,11 @@ class Store {
     const rows = this.rows();
     for (let i = 0; i < rows.length; i += 4) loader.add(rows.slice(i, i + 4));
     const tree = loader.finish();
-    if (tree === undefined) throw new Error('rows do not make a state');
+    if (tree === undefined) throw new Error('the stored rows do not form a valid state');
     tree.checkTree();
     const digest = new StoredDigest();
     for (const { key, value } of rows) digest.add(key, value);
-    if (digest.toHex() !== tree.digest()) throw new Error('stored rows add up to something else');
+    if (digest.toHex() !== tree.digest()) throw new Error("the digest of the stored rows differs from the loaded tree's digest");
     return tree;
   }
 }

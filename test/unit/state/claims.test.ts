@@ -77,18 +77,18 @@ describe('an id that is held', () => {
   const nothing = () => {};
   const elsewhere = { address: '10.9.9.9', port: 9 };
   const rows: [string, (h: Holder) => void, 'holder' | 'other', Partial<Register>, string][] = [
-    ['from elsewhere', nothing, 'other', elsewhere, 'ID_IN_USE'],
-    ['from the same address, another port', nothing, 'other', { port: 81 }, 'ID_IN_USE'],
+    ['from another address', nothing, 'other', elsewhere, 'ID_IN_USE'],
+    ['from the same address but another port', nothing, 'other', { port: 81 }, 'ID_IN_USE'],
     ['from the same address and port', nothing, 'other', {}, 'registered'],
-    ['by its own session', nothing, 'holder', elsewhere, 'registered'],
+    ['from the session that owns it', nothing, 'holder', elsewhere, 'registered'],
     [
-      'from elsewhere when its holder lost the connection',
+      "from another address after its owner's connection was lost",
       detach,
       'other',
       elsewhere,
       'registered',
     ],
-    ['from elsewhere by force', nothing, 'other', { ...elsewhere, takeover: true }, 'registered'],
+    ['from another address with takeover', nothing, 'other', { ...elsewhere, takeover: true }, 'registered'],
   ];
   it.each(rows)('claimed %s, and told so beforehand', (_, prepare, who, options, answer) => {
     const held = withHolder();
@@ -168,13 +168,13 @@ describe('an id that is held', () => {
 describe('a change or end of a claim', () => {
   type Who = 'holder' | 'other' | 'operator';
   const rows: [Who, 'current' | 'old' | 'any', string, string, string][] = [
-    ['holder', 'current', 'set', 'deleted', 'it is its own'],
-    ['holder', 'old', 'REPLACED', 'REPLACED', 'another claim stands'],
-    ['holder', 'any', 'REPLACED', 'deleted', 'whatever stands is its own'],
-    ['other', 'current', 'DENIED', 'DENIED', 'knowing the number is not owning'],
-    ['other', 'any', 'REPLACED', 'DENIED', 'not its own'],
-    ['operator', 'current', 'set', 'deleted', 'an operator may'],
-    ['operator', 'any', 'REPLACED', 'deleted', 'an operator may end any claim'],
+    ['holder', 'current', 'set', 'deleted', 'it owns the instance'],
+    ['holder', 'old', 'REPLACED', 'REPLACED', 'a newer registration exists'],
+    ['holder', 'any', 'REPLACED', 'deleted', 'it owns the current registration'],
+    ['other', 'current', 'DENIED', 'DENIED', 'knowing the incarnation does not grant ownership'],
+    ['other', 'any', 'REPLACED', 'DENIED', 'it does not own the instance'],
+    ['operator', 'current', 'set', 'deleted', 'an operator may do both'],
+    ['operator', 'any', 'REPLACED', 'deleted', 'an operator may deregister any incarnation'],
   ];
   it.each(rows)('by the %s with the %s incarnation: %s, %s (%s)', (who, which, updated, ended) => {
     const { driver, holder, other, stat } = withHolder();

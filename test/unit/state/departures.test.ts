@@ -51,34 +51,34 @@ describe('a departure', () => {
   } as const;
   type Row = [string, readonly CommandBody[], Partial<Departure>, boolean?];
   const rows: Row[] = [
-    ['deleted by a client', [remove(PATH)], { reason: 'deregistered', actor: '' }],
+    ['a client deletes it', [remove(PATH)], { reason: 'deregistered', actor: '' }],
     [
-      'deleted with its service',
+      'it is deleted with its service',
       [{ kind: 'deleteTree', path: '/services/web' }],
       { reason: 'deregistered' },
     ],
     [
-      'deleted in a transaction',
+      'a transaction deletes it',
       [{ kind: 'transact', guards: [], operations: [remove(PATH)] }],
       { reason: 'deregistered' },
     ],
-    ['deregistered by its own session', [deregister], { reason: 'closed' }, true],
-    ['deregistered by nobody in particular', [deregister], { reason: 'deregistered', actor: '' }],
+    ['its own session deregisters it', [deregister], { reason: 'closed' }, true],
+    ['an anonymous client deregisters it', [deregister], { reason: 'deregistered', actor: '' }],
     [
-      'deregistered by an operator',
+      'an operator deregisters it',
       [{ ...deregister, actor: 'ann', reason: 'old' }],
       { reason: 'deregistered', actor: 'ann', actorReason: 'old' },
     ],
     [
-      'taken off by an operator',
+      "an operator's override blocks it",
       [{ ...override, action: 'deregister', actor: 'ann' }],
       { reason: 'deregistered', actor: 'ann', actorReason: 'disk' },
     ],
-    ['its session closed', [{ kind: 'closeSession' }], { reason: 'closed' }, true],
-    ['its session expired', [{ ...end, cause: 'expiry' }], { reason: 'expired' }],
-    ['its connection was lost', [detach, { ...end, cause: 'grace' }], { reason: 'disconnected' }],
+    ['its session is closed', [{ kind: 'closeSession' }], { reason: 'closed' }, true],
+    ['its session expires', [{ ...end, cause: 'expiry' }], { reason: 'expired' }],
+    ['its connection is lost', [detach, { ...end, cause: 'grace' }], { reason: 'disconnected' }],
     [
-      'its session revoked',
+      'its session is revoked',
       [{ kind: 'revokeSession', session: sid(1), actor: 'ann', reason: 'rogue' }],
       { reason: 'revoked', actor: 'ann', actorReason: 'rogue' },
     ],
@@ -244,8 +244,8 @@ describe('departures', () => {
   });
 
   it.each([
-    ['an address longer than any', { address: 'x'.repeat(1025), port: 1 }],
-    ['more than any instance', { address: 'x', port: 1, more: 'y'.repeat(64 * 1024) }],
+    ['an address over the length limit', { address: 'x'.repeat(1025), port: 1 }],
+    ['more data than an instance may have', { address: 'x', port: 1, more: 'y'.repeat(64 * 1024) }],
   ])('remembers no address of what holds %s', (_, json) => {
     const driver = new Driver();
     const data = bytes(JSON.stringify(json));

@@ -20,17 +20,17 @@ describe('requests of an origin', () => {
     askings.map((asking, i) => driver.apply(create(`/n${i}`), asking).applied !== undefined);
 
   const rows: [string, EnvelopeOptions[], boolean[]][] = [
-    ['apply in order', [{ number: 1 }, { number: 2 }, { number: 3 }], [true, true, true]],
-    ['apply once', [{ number: 1 }, { number: 1 }, { number: 2 }], [true, false, true]],
-    ['never skip ahead', [{ number: 1 }, { number: 3 }, { number: 2 }], [true, false, true]],
-    ['start at 1', [{ number: 2 }, { number: 1 }], [false, true]],
+    ['are applied in order', [{ number: 1 }, { number: 2 }, { number: 3 }], [true, true, true]],
+    ['are applied only once', [{ number: 1 }, { number: 1 }, { number: 2 }], [true, false, true]],
+    ['are skipped after a gap in their numbers', [{ number: 1 }, { number: 3 }, { number: 2 }], [true, false, true]],
+    ['are numbered starting at 1', [{ number: 2 }, { number: 1 }], [false, true]],
     [
-      'start again at 1 with a new boot',
+      'are numbered from 1 again after the member restarts',
       [{ number: 1 }, { number: 2, boot: 2 }, { number: 1, boot: 2 }, { number: 2, boot: 2 }],
       [true, false, true, true],
     ],
     [
-      'of an older boot are too late',
+      'are skipped if they come from an older boot',
       [
         { number: 1, boot: 2 },
         { number: 1, boot: 1 },
@@ -39,11 +39,11 @@ describe('requests of an origin', () => {
       [true, false, false],
     ],
     [
-      'are counted for each member',
+      'are numbered separately for each member',
       [{ number: 1 }, { number: 1, member: '00000000000000bb' }, { number: 2 }],
       [true, true, true],
     ],
-    ['of the leader itself are not counted', [{ number: 0 }, { number: 0 }], [true, true]],
+    ["with number 0 (the leader's own) are not deduplicated", [{ number: 0 }, { number: 0 }], [true, true]],
   ];
   it.each(rows)('%s', (_, askings, expected) => {
     expect(steps(new Driver(), askings)).toEqual(expected);

@@ -19,21 +19,21 @@ function planted() {
 
 describe('refusals', () => {
   const rows: [CommandBody, string, string][] = [
-    [create('/x/y'), 'NO_PARENT', 'parents are not made on the way'],
-    [create('/a'), 'NODE_EXISTS', 'a path is one node'],
-    [create('/'), 'NODE_EXISTS', 'the root is always there'],
-    [create('/e/x'), 'NO_CHILDREN_FOR_EPHEMERALS', 'an ephemeral may go at any time'],
+    [create('/x/y'), 'NO_PARENT', 'missing parents are not created'],
+    [create('/a'), 'NODE_EXISTS', 'paths are unique'],
+    [create('/'), 'NODE_EXISTS', 'the root always exists'],
+    [create('/e/x'), 'NO_CHILDREN_FOR_EPHEMERALS', 'an ephemeral node can vanish at any time'],
     [
       create('/n', { nodeKind: 'ephemeral' }),
       'NO_SESSION',
-      'an ephemeral needs somebody to die with',
+      'an ephemeral node needs a session',
     ],
     [set('/x'), 'NO_NODE', 'set does not create'],
     [set('/a', '', 1), 'BAD_VERSION', 'the version is 0 after creation'],
     [remove('/x'), 'NO_NODE', 'nothing to delete'],
-    [remove('/a'), 'NOT_EMPTY', 'children first'],
-    [remove('/a', 5), 'BAD_VERSION', 'the version is looked at before the children'],
-    [remove('/'), 'INVALID_ARGUMENT', 'the root stays'],
+    [remove('/a'), 'NOT_EMPTY', 'children must be deleted first'],
+    [remove('/a', 5), 'BAD_VERSION', 'the version is checked before the children'],
+    [remove('/'), 'INVALID_ARGUMENT', 'the root cannot be deleted'],
   ];
   it.each(rows)('%j is answered %s: %s', (body, code) => {
     const { driver } = planted();
@@ -46,13 +46,13 @@ describe('refusals', () => {
 describe('what is done', () => {
   const rows: [CommandBody, string, string][] = [
     [create('/n'), 'created', 'below the root'],
-    [create('/a/c', { nodeKind: 'container' }), 'created', 'any kind'],
+    [create('/a/c', { nodeKind: 'container' }), 'created', 'a container node'],
     [create('/t', { nodeKind: 'ttl', ttlMs: 5 }), 'created', 'with a time to live'],
     [set('/', 'x'), 'set', 'the root holds data too'],
-    [set('/a', 'x', 0), 'set', 'the expected version'],
-    [set('/e', 'x'), 'set', 'anybody’s ephemeral'],
-    [remove('/a/b', 0), 'deleted', 'the expected version'],
-    [remove('/e'), 'deleted', 'anybody’s ephemeral'],
+    [set('/a', 'x', 0), 'set', 'the expected version matches'],
+    [set('/e', 'x'), 'set', 'any client may update an ephemeral node'],
+    [remove('/a/b', 0), 'deleted', 'the expected version matches'],
+    [remove('/e'), 'deleted', 'any client may delete an ephemeral node'],
   ];
   it.each(rows)('%j is %s: %s', (body, type) => {
     const { driver } = planted();
@@ -152,9 +152,9 @@ describe('data', () => {
 describe('access lists', () => {
   const onlyAnn = [{ scheme: 'user', id: 'ann', permissions: 31 }];
   const rows: [CommandBody, string][] = [
-    [create('/a/x'), 'create below'],
-    [set('/a'), 'set'],
-    [remove('/a/kept'), 'delete below'],
+    [create('/a/x'), 'create children'],
+    [set('/a'), 'set data'],
+    [remove('/a/kept'), 'delete children'],
   ];
   it.each(rows)('%j needs the permission to %s', (body) => {
     const driver = new Driver();

@@ -100,12 +100,12 @@ describe('a grant', () => {
 
 describe('somebody has the roles', () => {
   const rows: [string, string][] = [
-    ['of everybody', 'anonymous'],
-    ['of his address', 'ip:10.0.0.9'],
-    ['of his network', 'ip:10.0.0.0/8'],
-    ['that he has proven to be', 'digest:ann:hash'],
-    ['of all whose names begin like his', 'cert:an*'],
-    ['of all of his kind', 'cert:*'],
+    ['anonymous clients', 'anonymous'],
+    ['its IP address', 'ip:10.0.0.9'],
+    ['its network range', 'ip:10.0.0.0/8'],
+    ['its authenticated identity', 'digest:ann:hash'],
+    ['a prefix of its certificate name', 'cert:an*'],
+    ['all certificates', 'cert:*'],
   ];
   it.each(rows)('%s', (_, name) => {
     const driver = createEnforcingDriver({ [name]: roleBinding('operator') });
@@ -242,20 +242,20 @@ describe('whoever may register', () => {
   const STATIC = { service: 'web-b', id: 'static', incarnation: rev(0) };
   const takenOver = { takeover: true, port: 81 };
   const refusals: [string, CommandBody][] = [
-    ['closes a service by its list', create('/services/web-a', { acl })],
-    ['sets a service up', create('/services/web-a', { data: bytes('{}') })],
-    ['makes services by numbers', create('/services/web-', { sequential: true })],
-    ['leaves a node', create('/services/web-b/left', { data: bytes('{}') })],
-    ['leaves a node below one', ephemeral('/services/web-b/static/below')],
-    ['leaves an empty one there', create('/services/web-b/static/below')],
-    ['makes anything elsewhere', create('/elsewhere')],
-    ['leaves an instance', register('web-b', 'left', { isStatic: true })],
-    ['removes a static instance', { kind: 'deregister', ...STATIC, actor: '', reason: '' }],
-    ['changes a static instance', { kind: 'updateInstance', ...STATIC, data: bytes('{}') }],
-    ['takes a static instance over', register('web-b', 'static', takenOver)],
-    ['takes one over from its own place', register('web-b', 'static')],
-    ['removes a node of others', remove('/services/web-b/others')],
-    ['registers elsewhere', register('db', 'a')],
+    ['creating a service with a restrictive ACL', create('/services/web-a', { acl })],
+    ['creating a service with settings', create('/services/web-a', { data: bytes('{}') })],
+    ['creating a sequential service node', create('/services/web-', { sequential: true })],
+    ['creating a persistent node in a service', create('/services/web-b/left', { data: bytes('{}') })],
+    ['creating an ephemeral node below an instance', ephemeral('/services/web-b/static/below')],
+    ['creating an empty node below an instance', create('/services/web-b/static/below')],
+    ['creating a node outside /services', create('/elsewhere')],
+    ['registering a static instance', register('web-b', 'left', { isStatic: true })],
+    ['deregistering a static instance', { kind: 'deregister', ...STATIC, actor: '', reason: '' }],
+    ['updating a static instance', { kind: 'updateInstance', ...STATIC, data: bytes('{}') }],
+    ['taking over a static instance by force', register('web-b', 'static', takenOver)],
+    ['taking over a static instance from the same address', register('web-b', 'static')],
+    ["deleting another session's node", remove('/services/web-b/others')],
+    ['registering in a service outside the grant', register('db', 'a')],
   ];
   it.each(refusals)('never %s', (_, body) => {
     const { driver, own } = registrant();

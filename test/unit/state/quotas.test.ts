@@ -41,24 +41,24 @@ describe('a quota', () => {
   });
 
   const rows: [string, { nodes?: number; bytes?: number }, CommandBody, string][] = [
-    ['one more node than it allows', { nodes: 3 }, create('/q/c'), 'QUOTA_EXCEEDED'],
-    ['the last node that it allows', { nodes: 4 }, create('/q/c'), 'created'],
-    ['a node elsewhere', { nodes: 3 }, create('/r'), 'created'],
-    ['a name that begins like its own', { nodes: 3 }, create('/qq'), 'created'],
-    ['a byte more in a set', { bytes: 5 }, set('/q/a', '1234'), 'QUOTA_EXCEEDED'],
-    ['a byte more at its root', { bytes: 5 }, set('/q', '123'), 'QUOTA_EXCEEDED'],
-    ['the last byte that it allows', { bytes: 6 }, set('/q/a', '1234'), 'set'],
-    ['as many bytes as before', { bytes: 5 }, set('/q/a', 'abc'), 'set'],
-    ['fewer bytes while it is over', { bytes: 1 }, set('/q/a', 'ab'), 'set'],
-    ['more bytes while it is over', { bytes: 1 }, set('/q/b', 'a'), 'QUOTA_EXCEEDED'],
-    ['an empty node while bytes are over', { bytes: 1 }, create('/q/c'), 'created'],
+    ['rejects one node over the limit', { nodes: 3 }, create('/q/c'), 'QUOTA_EXCEEDED'],
+    ['accepts the last node within the limit', { nodes: 4 }, create('/q/c'), 'created'],
+    ['ignores a node outside its subtree', { nodes: 3 }, create('/r'), 'created'],
+    ['ignores a sibling whose name starts with its path', { nodes: 3 }, create('/qq'), 'created'],
+    ['rejects a set that exceeds the byte limit', { bytes: 5 }, set('/q/a', '1234'), 'QUOTA_EXCEEDED'],
+    ['rejects a set on its root that exceeds the byte limit', { bytes: 5 }, set('/q', '123'), 'QUOTA_EXCEEDED'],
+    ['accepts the last byte within the limit', { bytes: 6 }, set('/q/a', '1234'), 'set'],
+    ['accepts a set of the same size at the limit', { bytes: 5 }, set('/q/a', 'abc'), 'set'],
+    ['that is exceeded accepts a set that shrinks a node', { bytes: 1 }, set('/q/a', 'ab'), 'set'],
+    ['that is exceeded rejects a set that grows a node', { bytes: 1 }, set('/q/b', 'a'), 'QUOTA_EXCEEDED'],
+    ['with its byte limit exceeded accepts an empty node', { bytes: 1 }, create('/q/c'), 'created'],
     [
-      'a node with bytes while bytes are over',
+      'with its byte limit exceeded rejects a node with data',
       { bytes: 1 },
       create('/q/c', { data: bytes('1') }),
       'QUOTA_EXCEEDED',
     ],
-    ['a delete while it is over', { nodes: 1 }, remove('/q/a'), 'deleted'],
+    ['that is exceeded accepts a delete', { nodes: 1 }, remove('/q/a'), 'deleted'],
   ];
   it.each(rows)('and %s', (_, limits, body, answer) => {
     const driver = withQuota(limits);

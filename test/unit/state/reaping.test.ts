@@ -67,14 +67,14 @@ describe('what may go by itself', () => {
 
   const meanwhile: [string, CommandBody[]][] = [
     ['it has a child again', [create('/c/y')]],
-    ['a child came and went', [create('/c/y'), remove('/c/y')]],
+    ['a child was created and deleted', [create('/c/y'), remove('/c/y')]],
     ['its data changed', [set('/c', 'x')]],
     ['it was deleted', [remove('/c')]],
     [
-      'it was deleted and another stands there',
+      'it was deleted and recreated',
       [remove('/c'), create('/c', { nodeKind: 'container' }), create('/c/y'), remove('/c/y')],
     ],
-    ['it is of a kind that stays', [remove('/c'), create('/c')]],
+    ['it was replaced by a persistent node', [remove('/c'), create('/c')]],
   ];
   it.each(meanwhile)('stays when, since the leader looked, %s', (_, bodies) => {
     const driver = emptied('/c');
@@ -135,20 +135,20 @@ describe('deleting a subtree', () => {
 
 describe('a guard', () => {
   const rows: [string, Omit<Guard, 'path'>, boolean, boolean][] = [
-    ['exists', { exists: true }, true, false],
-    ['does not exist', { exists: false }, false, true],
-    ['says nothing', {}, true, true],
-    ['version', { version: 1 }, true, false],
+    ['existence', { exists: true }, true, false],
+    ['non-existence', { exists: false }, false, true],
+    ['no condition', {}, true, true],
+    ['the current version', { version: 1 }, true, false],
     ['another version', { version: 0 }, false, false],
-    ['list of children', { childrenRevision: rev(3) }, true, false],
-    ['another list of children', { childrenRevision: rev(2) }, false, false],
-    ['data', { data: bytes('xy') }, true, false],
+    ['the current children revision', { childrenRevision: rev(3) }, true, false],
+    ['another children revision', { childrenRevision: rev(2) }, false, false],
+    ['the current data', { data: bytes('xy') }, true, false],
     ['other data', { data: bytes('xz') }, false, false],
-    ['more data', { data: bytes('xyz') }, false, false],
-    ['no data', { data: bytes('') }, false, false],
+    ['longer data', { data: bytes('xyz') }, false, false],
+    ['empty data', { data: bytes('') }, false, false],
     ['revisions', { createRevision: rev(1), modifyRevision: rev(2) }, true, false],
     ['owner', { owner: sid(0) }, true, false],
-    ['all but one', { version: 1, data: bytes('xy'), childrenRevision: rev(1) }, false, false],
+    ['several conditions, one of them false,', { version: 1, data: bytes('xy'), childrenRevision: rev(1) }, false, false],
   ];
   it.each(rows)('on %s', (_, guard, holds, holdsOfNothing) => {
     const driver = new Driver();

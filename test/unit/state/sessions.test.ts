@@ -81,10 +81,10 @@ describe('a report of a closed connection', () => {
   });
 
   it.each([
-    ['of an older attachment', 0, 1, 1000],
-    ['of a later attachment', 2, 1, 1000],
-    ['by a leader of another term', 1, 2, 1000],
-    ['of a session without grace', 1, 1, 0],
+    ['for an older attachment', 0, 1, 1000],
+    ['for a later attachment', 2, 1, 1000],
+    ['from the leader of another term', 1, 2, 1000],
+    ['for a session without a grace period', 1, 1, 0],
   ])('%s means nothing', (_, epoch, term, graceMs) => {
     const { driver, session } = withSession(graceMs);
     const before = driver.tree.digest();
@@ -113,10 +113,10 @@ describe('expiry', () => {
   });
 
   it.each([
-    ['decided in another term', { term: asTerm(2) }],
-    ['decided about an older attachment', { epoch: 0 }],
-    ['decided before its last request', { lastRevision: asRevision(0) }],
-    ['by grace while it is connected', { cause: 'grace' as const }],
+    ['that was decided in another term', { term: asTerm(2) }],
+    ['for an older attachment', { epoch: 0 }],
+    ['that was decided before the last request', { lastRevision: asRevision(0) }],
+    ['with the cause "grace" while the client is connected', { cause: 'grace' as const }],
   ])('%s is a no-op', (_, options) => {
     const { driver, session } = withSession();
     const before = driver.tree.digest();

@@ -269,9 +269,9 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
   const override = { kind: 'setOverride', service: 'web', id: 'a', actor: 'ann' } as const;
 
   it.each<[string, CommandBody]>([
-    ['its id registers elsewhere', register('web', 'a', { port: 2, isStatic: true })],
+    ['its id is registered at another port', register('web', 'a', { port: 2, isStatic: true })],
     ['another service takes its port', register('billing', 'b', { port: 1, isStatic: true })],
-    ['a raw create takes its port', create(`${WEB}/b`, { data })],
+    ['a plain node create takes its port', create(`${WEB}/b`, { data })],
     ['an operator deregisters it', { ...override, action: 'deregister', reason: '', until: 0 }],
     ['an operator drops the suspects', DROP],
     ['its service is deleted', { kind: 'deleteTree', path: WEB }],
@@ -380,7 +380,7 @@ describe('an instance that was registered with a token', () => {
     ],
     ['has expired', (driver) => (driver.time += LIFETIME_MS)],
     [
-      'may not register',
+      'lost the register permission',
       (driver) => driver.execute(setRule('web', { kind: 'role', grants: ['read /'] })),
     ],
   ])('that %s', (_, invalidate) => {

@@ -83,15 +83,15 @@ describe('a transaction', () => {
 describe('a check', () => {
   const check = (path: string, version = -1): Check => ({ kind: 'check', path, version });
   const rows: [string, TransactOperation[], string][] = [
-    ['of a node that is there', [check('/a')], 'transacted'],
-    ['of the version that it has', [check('/a', 0)], 'transacted'],
-    ['of the version that it gets before', [set('/a'), check('/a', 1)], 'transacted'],
-    ['of the version that it had before', [set('/a'), check('/a', 0)], 'BAD_VERSION'],
-    ['of the version that it gets later', [check('/a', 1), set('/a')], 'BAD_VERSION'],
-    ['of a node that is made before', [create('/b'), check('/b', 0)], 'transacted'],
-    ['of a node that is made later', [check('/b'), create('/b')], 'NO_NODE'],
-    ['of a node that is deleted before', [remove('/a'), check('/a')], 'NO_NODE'],
-    ['of the root', [check('/', 0)], 'transacted'],
+    ['an existing node', [check('/a')], 'transacted'],
+    ['the current version', [check('/a', 0)], 'transacted'],
+    ['the version after an earlier set', [set('/a'), check('/a', 1)], 'transacted'],
+    ['the version before an earlier set', [set('/a'), check('/a', 0)], 'BAD_VERSION'],
+    ['the version after a later set', [check('/a', 1), set('/a')], 'BAD_VERSION'],
+    ['a node created earlier', [create('/b'), check('/b', 0)], 'transacted'],
+    ['a node created later', [check('/b'), create('/b')], 'NO_NODE'],
+    ['a node deleted earlier', [remove('/a'), check('/a')], 'NO_NODE'],
+    ['the root', [check('/', 0)], 'transacted'],
   ];
   it.each(rows)('%s: %j is %s', (_, operations, answer) => {
     const driver = new Driver();
@@ -118,24 +118,24 @@ describe('a check', () => {
 
 describe('a guard', () => {
   const rows: [Guard, boolean, string][] = [
-    [{ path: '/a' }, true, 'states nothing'],
-    [{ path: '/no' }, true, 'states nothing of a node that is not there'],
-    [{ path: '/a', exists: true }, true, 'it is there'],
-    [{ path: '/a', exists: false }, false, 'it is there'],
-    [{ path: '/no', exists: false }, true, 'it is not there'],
-    [{ path: '/no', exists: true }, false, 'it is not there'],
-    [{ path: '/no', version: 0 }, false, 'a version needs a node'],
-    [{ path: '/no', exists: false, version: 0 }, false, 'no node has no version'],
-    [{ path: '/a', version: 1 }, true, 'set once'],
-    [{ path: '/a', version: 0 }, false, 'set once'],
-    [{ path: '/a', createRevision: rev(2) }, true, 'created second'],
-    [{ path: '/a', createRevision: rev(3) }, false, 'created second'],
-    [{ path: '/a', modifyRevision: rev(3) }, true, 'changed third'],
-    [{ path: '/a', modifyRevision: rev(2) }, false, 'changed third'],
-    [{ path: '/a', owner: sid(0) }, true, 'nobody’s'],
-    [{ path: '/e', owner: sid(1) }, true, 'the session’s'],
-    [{ path: '/e', owner: sid(0) }, false, 'the session’s'],
-    [{ path: '/a', exists: true, version: 1, modifyRevision: rev(9) }, false, 'one of them fails'],
+    [{ path: '/a' }, true, 'no condition'],
+    [{ path: '/no' }, true, 'no condition on a missing node'],
+    [{ path: '/a', exists: true }, true, 'the node exists'],
+    [{ path: '/a', exists: false }, false, 'the node exists'],
+    [{ path: '/no', exists: false }, true, 'the node is missing'],
+    [{ path: '/no', exists: true }, false, 'the node is missing'],
+    [{ path: '/no', version: 0 }, false, 'a version condition requires the node to exist'],
+    [{ path: '/no', exists: false, version: 0 }, false, 'a missing node has no version'],
+    [{ path: '/a', version: 1 }, true, 'the node is at version 1'],
+    [{ path: '/a', version: 0 }, false, 'the node is at version 1'],
+    [{ path: '/a', createRevision: rev(2) }, true, 'created at revision 2'],
+    [{ path: '/a', createRevision: rev(3) }, false, 'created at revision 2'],
+    [{ path: '/a', modifyRevision: rev(3) }, true, 'modified at revision 3'],
+    [{ path: '/a', modifyRevision: rev(2) }, false, 'modified at revision 3'],
+    [{ path: '/a', owner: sid(0) }, true, 'the node has no owner'],
+    [{ path: '/e', owner: sid(1) }, true, 'owned by session 1'],
+    [{ path: '/e', owner: sid(0) }, false, 'owned by session 1'],
+    [{ path: '/a', exists: true, version: 1, modifyRevision: rev(9) }, false, 'one of the conditions fails'],
   ];
   it.each(rows)('%j holds: %s (%s)', (guard, isHeld) => {
     const driver = new Driver();

@@ -24,7 +24,7 @@ describeStateDatabases('LevelDB', async () => {
   };
 });
 
-describeStateDatabases('the memory state', async () => ({
+describeStateDatabases('the in-memory state database', async () => ({
   databases: new MemoryStateDatabases(),
   dispose: async () => {},
 }));

@@ -142,7 +142,7 @@ describe('network in memory', () => {
     a.transport.send(B, [forward(1)]);
     time.run(200);
     const [one, two] = b.recorder.received.map(({ message }) => message);
-    if (one?.type !== 'forward' || two?.type !== 'forward') expect.fail('two forwards');
+    if (one?.type !== 'forward' || two?.type !== 'forward') expect.fail('expected two forward messages');
     one.batch.bytes.fill(99);
     expect(two.batch.bytes[0]).toBe(1);
   });

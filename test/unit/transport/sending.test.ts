@@ -74,7 +74,7 @@ class SlowSink {
 
 const SILENT: LinkReaderHandler = {
   hello: () => undefined,
-  messages: () => expect.fail('delivered'),
+  messages: () => expect.fail('no message should have been delivered'),
   ping: () => {},
   pong: () => {},
   onAck: () => {},

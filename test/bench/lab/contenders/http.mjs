@@ -31,5 +31,5 @@ export function countSent(places, attempt) {
 export async function placeOf({ statusCode, headers, body }) {
   await body.dump();
   if (statusCode === 200) return Number(headers['x-place']);
-  throw new Error(`answered ${statusCode}`);
+  throw new Error(`the server responded with status ${statusCode}`);
 }

@@ -25,6 +25,6 @@ const OTHERS = {
  * `reporter.note(text)` records any other event.
  */
 export async function open(config, told) {
-  if (!NAMES.includes(config.contender)) throw new Error(`no contender ${config.contender}`);
+  if (!NAMES.includes(config.contender)) throw new Error(`unknown contender ${config.contender}`);
   return (OTHERS[config.contender] ?? openPolicy)(config, told);
 }

@@ -100,7 +100,7 @@ export class Janitor {
 
   async #ask(ask: ZkRequest): Promise<Answered> {
     await this.#connection.ask([ask], () => 0n);
-    if (this.#answer === undefined) throw new Error(`no answer to ${JSON.stringify(ask)}`);
+    if (this.#answer === undefined) throw new Error(`no response to ${JSON.stringify(ask)}`);
     return this.#answer;
   }
 }

@@ -76,11 +76,11 @@ const proof = ask({ op: 'auth', scheme: 'digest', credential: credentialOf('alic
 
 export const NULLS: readonly { readonly where: string; readonly steps: readonly Step[] }[] = [
   { where: 'a request', steps: each(ALONE) },
-  { where: 'a request of somebody known', steps: [proof, ...each(ALONE)] },
+  { where: 'a request of an authenticated client', steps: [proof, ...each(ALONE)] },
   { where: 'a transaction', steps: each(TOGETHER) },
-  { where: 'a transaction of somebody known', steps: [proof, ...each(TOGETHER)] },
+  { where: 'a transaction of an authenticated client', steps: [proof, ...each(TOGETHER)] },
   {
-    where: 'a proof',
+    where: 'an auth request',
     steps: each([
       { op: 'auth', scheme: 'ip', credential: null },
       { op: 'auth', scheme: 'digest', credential: null },

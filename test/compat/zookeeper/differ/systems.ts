@@ -35,7 +35,7 @@ async function startRollcall(onEnd: OnEnd): Promise<number> {
   const [port] = (await freePorts(1)) as [number];
   const flags = ['--zookeeper', '--zookeeper-port', String(port)];
   await TestCluster.start({ members: 1, flags, onEnd });
-  await until(() => Janitor.isWelcome(port), 'the door lets clients in');
-  await until(() => Janitor.keepsNull(port), 'the cluster writes what this build can');
+  await until(() => Janitor.isWelcome(port), 'the ZooKeeper adapter accepts sessions');
+  await until(() => Janitor.keepsNull(port), 'the cluster version has been raised');
   return port;
 }

@@ -52,7 +52,7 @@ async function answers(httpAddress: string): Promise<boolean> {
 async function until(condition: () => Promise<boolean> | boolean, what: string): Promise<void> {
   const deadline = performance.now() + 15_000;
   while (!(await condition())) {
-    if (performance.now() > deadline) throw new Error(`never: ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out waiting until ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 30));
   }
 }
@@ -119,7 +119,7 @@ test('members do not outlive a supervisor that is killed', async () => {
   await dev.until(readyLine);
   expect(await answers(`127.0.0.1:${base + 2}`)).toBe(true);
   dev.kill('SIGKILL');
-  await until(async () => !(await answers(`127.0.0.1:${base + 2}`)), 'the member ends');
+  await until(async () => !(await answers(`127.0.0.1:${base + 2}`)), 'the member exits');
 });
 
 test('a named folder is kept, and the cluster comes back from it', async () => {
@@ -151,7 +151,7 @@ test('dev grows from one member to three in the same folder, and says that it do
   const last = connect(`127.0.0.1:${base + 20}`);
   onTestFinished(() => last.close());
   expect(await last.get('/kept')).toBeDefined();
-  await until(async () => (await last.members()).every(({ voter }) => voter), 'three votes');
+  await until(async () => (await last.members()).every(({ voter }) => voter), 'all three members are voters');
   grown.kill('SIGTERM');
   await grown.ended;
 
@@ -241,6 +241,6 @@ test('serve refuses flags that cannot work, saying each problem', async () => {
 test('a member ends well on SIGTERM, even while it waits for the other founders', async () => {
   const cluster = await TestCluster.create({ members: 3 });
   cluster.start('r1');
-  await until(() => existsSync(cluster.member('r1').dataDir), 'r1 writes');
+  await until(() => existsSync(cluster.member('r1').dataDir), 'r1 creates its data directory');
   expect(await cluster.stop('r1')).toEqual({ code: 0, signal: null });
 });

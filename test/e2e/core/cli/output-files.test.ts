@@ -19,7 +19,7 @@ test('a pipe is written into and stays a pipe, also behind a link', async () => 
 });
 
 test('root leaves a file to whom it belongs', async (context) => {
-  skipIfMissing(context, process.getuid?.() === 0 ? undefined : 'only root can give files away');
+  skipIfMissing(context, process.getuid?.() === 0 ? undefined : 'only root can change the owner of a file');
   const { pathTo, write } = setUpWrites();
   writeFileSync(pathTo('file'), 'old');
   execFileSync('chown', ['1234:2345', pathTo('file')]);

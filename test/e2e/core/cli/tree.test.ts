@@ -117,7 +117,7 @@ describe('nodes', () => {
       '-c',
       script,
     );
-    await until(async () => (await tree('get', '/e')).out === 'x', 'it is there');
+    await until(async () => (await tree('get', '/e')).out === 'x', 'the node exists');
     const stat = await lines('get', '/e', '--stat');
     expect(stat.find((line) => line.startsWith('owner'))).toMatch(/session 0x/);
     writeFileSync(over, '');
@@ -156,7 +156,7 @@ describe('nodes', () => {
 
   it('that are lost while their command runs end it', async () => {
     const holder = processes.start('tree', 'create', '/held', '--ephemeral', '--', 'sleep', '60');
-    await until(async () => (await tree('get', '/held')).code === 0, 'it is there');
+    await until(async () => (await tree('get', '/held')).code === 0, 'the node exists');
     const { out } = await tree('get', '/held', '-o', 'json');
     const { owner } = (JSON.parse(out) as { stat: { owner: number } }).stat;
     await processes.run('sessions', 'revoke', String(owner), '--reason', 'drill');

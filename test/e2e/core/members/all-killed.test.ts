@@ -49,7 +49,7 @@ test('all members killed under load and started in another order: all of it goes
     sessionTimeoutMs: SESSION_MS,
     onEnd: onTestFinished,
   });
-  await until(() => roll.size === 5, 'the watcher sees everyone');
+  await until(() => roll.size === 5, 'the watcher sees all instances');
   const load = await WriteLoad.start(client, { timeoutMs: 40_000 });
   const mirror = TreeMirror.start({ endpoints, path: '/load', onEnd: onTestFinished });
   const gaps: number[] = [];
@@ -75,7 +75,7 @@ test('all members killed under load and started in another order: all of it goes
   expect(found?.stat.owner).toBe(session.id);
   expect(found?.stat.createRevision).toBe(held.stat.createRevision);
   await session.set('/held', 'still mine');
-  await until(() => roll.registered === 5, 'everyone is registered');
+  await until(() => roll.registered === 5, 'all instances are registered');
   expect(roll.leaves).toEqual([]);
   expect(roll.disruptions).toEqual([]);
 

@@ -35,7 +35,7 @@ beforeAll(async () => {
   client = connect(endpoints);
   onEnd(() => client.close());
   roll = await LiveInstances.start({ endpoints, clients: 3, onEnd });
-  await until(() => roll.size === 3, 'the watcher sees everyone');
+  await until(() => roll.size === 3, 'the watcher sees all instances');
   pids = cluster.members.map(({ pid }) => pid);
 });
 

@@ -72,7 +72,7 @@ test('a check tells all problems at once and ends with 1; serve refuses with 2',
 
 test.each([
   ['below a file', () => join(file('file', []), 'data')],
-  ['in a folder that nobody can write to', () => '/proc/rollcall'],
+  ['in an unwritable directory', () => '/proc/rollcall'],
 ])('data %s: serve ends with 1, and says so', async (_where, place) => {
   const path = file('place.yaml', ['name: r1', `data-dir: ${place()}`, ...MEMBERS]);
   const { code, err } = await start(['serve', '--config', path]).ended;

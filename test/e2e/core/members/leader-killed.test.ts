@@ -42,7 +42,7 @@ beforeAll(async () => {
   client = connect(endpoints);
   onEnd(() => client.close());
   roll = await LiveInstances.start({ endpoints, clients: REGISTRARS, onEnd });
-  await until(() => roll.size === REGISTRARS, 'the watcher sees everyone');
+  await until(() => roll.size === REGISTRARS, 'the watcher sees all instances');
 });
 
 afterAll(async () => {
@@ -160,7 +160,7 @@ test('a leader told to go hands over, ends with code 0, and no write fails', asy
       expect(await cluster.stop(leader)).toEqual({ code: 0, signal: null });
     });
     gaps.push(gapMs);
-    printProgress(`${leader} told to go: ${formatSeconds(gapMs)} without an acknowledgement`);
+    printProgress(`${leader} received SIGTERM: ${formatSeconds(gapMs)} without an acknowledgement`);
     cluster.start(leader);
     await cluster.untilReady(leader);
     await sleep(REST_MS);

@@ -32,7 +32,7 @@ function roomOfSystem(): number {
 }
 
 test('a thousand clients are connected while the member is busy with something else', async (context) => {
-  if (roomOfSystem() < CLIENTS) return context.skip('this system lets fewer connections wait');
+  if (roomOfSystem() < CLIENTS) return context.skip('net.core.somaxconn is too low on this system');
   const listening = await listenForClients(createFakeMemberContext({}), {
     name: 'client',
     onConnection: ({ socket }) => void socket.on('error', () => undefined).destroy(),

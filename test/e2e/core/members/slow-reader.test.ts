@@ -143,7 +143,7 @@ test('slow readers while changes pass: marked, bounded, and nobody else is late'
   // event history is already full when the baseline is measured.
   const first = scaled(300, CHANGES);
   await change(writer, first);
-  await until(() => lags.length === first, 'every change is told');
+  await until(() => lags.length === first, 'every change is delivered');
   const before = lags.splice(0);
   const memoryBeforeMb = residentMb(member);
   printProgress(`before: ${lagText(before)}, member ${memoryBeforeMb.toFixed(0)} MB`);
@@ -158,7 +158,7 @@ test('slow readers while changes pass: marked, bounded, and nobody else is late'
   for (const stream of [watch, subscription]) stream.stop();
   const largestMb = followMemory(member);
   await change(writer, CHANGES);
-  await until(() => lags.length === CHANGES, 'every change is told to who reads');
+  await until(() => lags.length === CHANGES, 'every change is delivered to the active watcher');
   const memoryMb = largestMb();
   printProgress(`during: ${lagText(lags)}, member ${memoryMb.toFixed(0)} MB`);
 
@@ -193,8 +193,8 @@ test('slow readers while changes pass: marked, bounded, and nobody else is late'
     `changes of ${BYTES} bytes past a watch and a subscription that read nothing`,
     CHANGES,
   );
-  recordMeasurement('  told to who reads, before', lagText(before));
-  recordMeasurement('  told to who reads, during', lagText(lags));
+  recordMeasurement('  latency for the active watcher, before', lagText(before));
+  recordMeasurement('  latency for the active watcher, during', lagText(lags));
   recordMeasurement('  member, before', `${memoryBeforeMb.toFixed(0)} MB`);
   recordMeasurement('  member, largest during', `${memoryMb.toFixed(0)} MB`);
   recordMeasurement('  messages that the slow subscription had in the end', messages);

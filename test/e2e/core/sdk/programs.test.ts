@@ -61,7 +61,7 @@ test('a program that closes its client ends', async () => {
 
 test.each([
   ['gets SIGTERM', 'SIGTERM'],
-  ['is closed by its author', 'SIGUSR2'],
+  ['is closed by application code', 'SIGUSR2'],
 ] as const)(
   'a server that %s drains, closes, leaves the roll and ends by itself',
   async (_, signal) => {

@@ -22,8 +22,8 @@ test('requests under way when the demonstration ends are answered, not counted a
   const discovery = await client.discover('web').ready();
   const caller = new DemoCaller(discovery);
   caller.start();
-  await until(() => caller.ok >= 3, 'the caller calls');
+  await until(() => caller.ok >= 3, 'the caller to complete three calls');
   await caller.stop();
-  await until(() => caller.ok + caller.failed >= asked, 'every request has come to its end');
+  await until(() => caller.ok + caller.failed >= asked, 'all requests to complete');
   expect([caller.ok, caller.failed]).toEqual([asked, 0]);
 });

@@ -51,11 +51,11 @@ function ofTls(): Server {
 
 const metrics = createHttp((_, response) => response.end('# HELP rollcall_term The term.\n'));
 const STRANGERS: readonly (readonly [string, () => Server])[] = [
-  ['a port for members', strangeGrpc],
-  ['a port for metrics', () => metrics],
+  ['a peer port', strangeGrpc],
+  ['a metrics port', () => metrics],
   ['an HTTP server', () => createHttp((_, response) => response.end('hi'))],
   ['a TLS server', ofTls],
-  ['one that hangs up', () => createTcp((socket) => void socket.destroy())],
+  ['a server that closes the connection', () => createTcp((socket) => void socket.destroy())],
 ];
 
 test.each(STRANGERS)('names %s', async (_what, create) => {

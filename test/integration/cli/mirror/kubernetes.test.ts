@@ -74,13 +74,13 @@ test('a pod has its own id, also one of a StatefulSet that was started again', (
 
 test.each<[string, object | null, string]>([
   ['is ready', UP, 'UP'],
-  ['starts', { ready: false, serving: false, terminating: false }, 'STARTING'],
-  ['ends, and serves still', { ready: false, serving: true, terminating: true }, 'DRAINING'],
-  ['ends', { ready: false, serving: false, terminating: true }, 'DRAINING'],
-  ['starts, and is published', { ready: true, serving: false, terminating: false }, 'STARTING'],
-  ['ends, and is published', { ready: true, serving: true, terminating: true }, 'DRAINING'],
-  ['says only that it is ready', { ready: true }, 'UP'],
-  ['says nothing', {}, 'UP'],
+  ['is starting', { ready: false, serving: false, terminating: false }, 'STARTING'],
+  ['is terminating but still serving', { ready: false, serving: true, terminating: true }, 'DRAINING'],
+  ['is terminating', { ready: false, serving: false, terminating: true }, 'DRAINING'],
+  ['is starting with publishNotReadyAddresses', { ready: true, serving: false, terminating: false }, 'STARTING'],
+  ['is terminating with publishNotReadyAddresses', { ready: true, serving: true, terminating: true }, 'DRAINING'],
+  ['has only the ready condition', { ready: true }, 'UP'],
+  ['has empty conditions', {}, 'UP'],
   ['has no conditions', null, 'UP'],
 ])('a pod that %s', (_, conditions, state) => {
   expect(seen(slice('web-x', [pod('web-0', '10.0.0.1', conditions)]))).toBe(
@@ -116,7 +116,7 @@ test('a pod with addresses of both families counts once; one with IPv6 alone cou
 test.each<[string, NonNullable<EndpointSlice['ports']>, object]>([
   ['one unnamed', [{ name: '', port: 80 }], { port: 80, protocol: 'http', ports: {} }],
   [
-    'several in any order',
+    'several ports in any order',
     [
       { name: 'metrics', port: 9100 },
       { name: 'grpc-api', port: 50051 },
@@ -125,7 +125,7 @@ test.each<[string, NonNullable<EndpointSlice['ports']>, object]>([
     { port: 50051, protocol: 'grpc', ports: { metrics: 9100, 'grpc-api': 50051 } },
   ],
   [
-    'a protocol that is said',
+    'an explicit appProtocol',
     [{ name: 'web', port: 443, appProtocol: 'https' }],
     { protocol: 'https' },
   ],
@@ -241,9 +241,9 @@ test('a list without items is an empty one, and a line of a watch that never end
 });
 
 test.each<[string, (response: ServerResponse) => void]>([
-  ['an answer', writeForever],
+  ['an endless response body', writeForever],
   [
-    'pages',
+    'endless pages',
     (response) => response.end(JSON.stringify({ metadata: { continue: 'more' }, items: [] })),
   ],
 ])('a list that never ends is given up: %s', async (_, write) => {

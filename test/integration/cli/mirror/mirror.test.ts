@@ -62,7 +62,7 @@ async function ids(client: Client, service = 'web'): Promise<string> {
 }
 
 const shows = (client: Client, wanted: string, service?: string): Promise<unknown> =>
-  until(async () => (await ids(client, service)) === wanted, `${wanted || 'nobody'} on the roll`);
+  until(async () => (await ids(client, service)) === wanted, `${wanted || 'no instance'} in the catalog`);
 
 test.each<[string, (at: TestCluster) => MirrorSource]>([
   ['a watch', sourceOf],
@@ -139,7 +139,7 @@ test('while a registry is out of reach its instances stay, and so they do for a 
   const { stop } = mirror(target, sourceOf(there));
   await shows(target, 'old-one');
   await there.kill('r1');
-  await until(() => said.includes('its instances stay on the roll'), 'the loss is said');
+  await until(() => said.includes('its instances stay on the roll'), 'the outage to be logged');
   await stop();
   const [before] = (await target.instances('web')).instances;
   mirror(here.connect(), sourceOf(there));
@@ -147,7 +147,7 @@ test('while a registry is out of reach its instances stay, and so they do for a 
     const [now] = (await target.instances('web')).instances;
     return now!.incarnation > before!.incarnation && now!.createRevision === before!.createRevision;
   };
-  await until(isTaken, 'the next mirror has it, in its place');
+  await until(isTaken, 'the new mirror to take over the instance in place');
   await there.restart('r1');
   await there.connect().register('web', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
   await shows(target, 'old-one,old-two');
@@ -162,7 +162,7 @@ function told(
 }
 
 const listOf = (specs: readonly InstanceSpec[]) => () => ({ instances: specs, unusable: [] });
-const ended = (signal: AbortSignal) => until(() => signal.aborted, 'its end', 60_000);
+const ended = (signal: AbortSignal) => until(() => signal.aborted, 'the signal to abort', 60_000);
 const serverAt = (id: string, address: unknown) =>
   applySpecDefaults({ service: 'web', id, port: 8001, address: address as string });
 
@@ -178,14 +178,14 @@ test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
     if (before === 0) {
       await shows(target, 'old-one');
       yield listOf([{ ...two, ...nonsense } as InstanceSpec]);
-      await until(() => said.includes('told:// cannot be followed: '), 'what is wrong');
+      await until(() => said.includes('told:// cannot be followed: '), 'the error to be logged');
     }
     await ended(signal);
   });
   mirror(target, source);
   // Assert here, because the mirror would treat a failed assertion inside the fake source as a
   // source error.
-  await until(() => said.includes('old: 2 instances of told://'), 'both are on the roll');
+  await until(() => said.includes('old: 2 instances of told://'), 'both instances to be registered');
   expect(await target.admin.departures('web')).toEqual([]);
 });
 
@@ -199,7 +199,7 @@ test('a registry that answers one question and fails at the next is said to be i
     await ended(signal);
   });
   mirror(target, source);
-  await until(() => said.includes('told:// answers again'), 'that it is well');
+  await until(() => said.includes('told:// answers again'), 'the recovery to be logged');
   expect(said.split('no watch')).toHaveLength(2);
   expect(said.split('answers again')).toHaveLength(2);
   expect(atMs).toHaveLength(3);
@@ -226,7 +226,7 @@ test('a thousand come along at once, and what nobody could call is left out', as
     const services = await target.services();
     return services.reduce((sum, { instances }) => sum + instances, 0) === SERVICES * PER_SERVICE;
   };
-  await until(isWhole, 'all of them', 60_000);
+  await until(isWhole, 'all instances to be mirrored', 60_000);
   expect(said.split('\n').find((line) => line.includes('bad/one'))).toMatchInlineSnapshot(
     `"rollcall: skipped: bad/one: the node contains no server address"`,
   );
@@ -238,13 +238,13 @@ test('servers of Dubbo come along from their URLs', async () => {
   const url = 'tri://10.0.0.1:50051/org.Greeter?application=greeters&group=a&weight=20';
   const service = '/dubbo/org.Greeter';
   mirror(target, zooKeeperOf(there, '/dubbo'));
-  await until(() => said.includes('it has no node /dubbo: check the path'), 'what is missing');
+  await until(() => said.includes('it has no node /dubbo: check the path'), 'the missing path to be logged');
   await source.transact((t) => {
     for (const path of ['/dubbo', service, `${service}/consumers`, '/dubbo/metadata'])
       t.create(path);
     t.create('/dubbo/metadata/org.Greeter', 'greeters');
   });
-  await until(() => said.includes('0 instances of zk:'), 'that nobody is there');
+  await until(() => said.includes('0 instances of zk:'), 'the empty list to be logged');
   const provider = `${service}/providers/${encodeURIComponent(url)}`;
   await source.create(provider, '10.0.0.1', { parents: true });
   await shows(target, 'old-10.0.0.1-50051-a', 'org.Greeter');

@@ -20,8 +20,8 @@ const PAUSE_MS = 250;
 
 describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   test.each([
-    ['its calls', {}],
-    ['the watch of its health', { health: true }],
+    ['calls', {}],
+    ['the health watch', { health: true }],
   ])('%s', async (_what, options) => {
     const cluster = await startTestCluster({ members: 1 });
     onTestFinished(() => cluster.close());
@@ -40,13 +40,13 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     const spread = async () => Object.keys(await caller.countByServer(6).catch(() => ({}))).join();
     const { server, registration } = await serve('a');
     await serve('b');
-    await until(async () => (await spread()).length === 3, 'both are called');
+    await until(async () => (await spread()).length === 3, 'both servers receive calls');
     server.crash();
-    await until(async () => (await spread()) === 'b', 'one is gone');
+    await until(async () => (await spread()) === 'b', 'only server b receives calls');
     // Wait until both the channel and the health watch have tried and failed to reconnect.
     await sleep(2 * PAUSE_MS);
     await registration.close();
-    await until(() => client.describe().discoveries[0]!.instances.length === 1, 'it has left');
+    await until(() => client.describe().discoveries[0]!.instances.length === 1, 'the instance is deregistered');
 
     const next = createServer().listen(server.port, '127.0.0.1');
     onTestFinished(() => void next.close());

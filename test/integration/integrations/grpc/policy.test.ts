@@ -64,7 +64,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     callers.push(caller);
     await until(
       async () => Object.keys(await caller.countByServer(6)).length === count,
-      'all are called',
+      'all servers receive calls',
     );
     return caller;
   }
@@ -82,7 +82,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await until(async () => {
       await ask();
       return view().instances.some(({ ejectedForMs }) => ejectedForMs > 0);
-    }, 'it is ejected');
+    }, 'the hanging server is ejected');
     expect(await caller.countByServer(10)).toEqual({ a: 10 });
     expect(failures).toHaveLength(5);
     hung.releaseResponses();
@@ -101,7 +101,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await split(0);
     await until(
       async () => (await caller.countByServer(10)).old === 10,
-      'nobody meets the new one',
+      'no call reaches the new version',
     );
     const keyed = await call(1, { pick });
     await split(50);
@@ -111,13 +111,13 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
       for (user of users) names.push(await keyed.fetchServerName());
       return names;
     };
-    await until(async () => new Set(await met()).size === 2, 'both are met');
+    await until(async () => new Set(await met()).size === 2, 'calls reach both versions');
     expect(await met()).toEqual(await met());
     const alone = await call(1, {}, { loadBalancingConfig: [{ pick_first: {} }] });
     await split(0);
     await until(
       async () => (await alone.fetchServerName()) === 'old',
-      'it is told without a change of the roll',
+      'the channel applies the split without a change of the instance list',
     );
   });
 
@@ -193,7 +193,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     };
     const caller = await call(1, { isFailure });
     expect(await caller.countByServer(5)).toEqual({ a: 5 });
-    await until(() => view().instances[0]!.active === 0, 'all are over');
+    await until(() => view().instances[0]!.active === 0, 'no call is active');
     expect(new Set(thrown)).toEqual(new Set([bad]));
   });
 
@@ -205,7 +205,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     const caller = await call(1, { onView });
     server.fail(INVALID);
     await expect(caller.fetchServerName()).rejects.toMatchObject({ code: INVALID });
-    await until(() => results.includes('client_error'), 'it is reported');
+    await until(() => results.includes('client_error'), 'the client error is reported');
     expect(results).not.toContain('error');
   });
 
@@ -215,7 +215,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     const onView: ResolverOptions['onView'] = (made) =>
       made.watchCalls(({ id, result, attempt }) => results.push(`${id} ${result} ${attempt}`));
     const caller = await call(1, { onView });
-    await until(() => results.length === 6, 'all have ended');
+    await until(() => results.length === 6, 'all calls have completed');
     expect(new Set(results)).toEqual(new Set(['a ok 1']));
     installResolver(client, {
       grpc,
@@ -236,7 +236,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     const caller = await call(1, { balancing: { limits: { maxRequests: 2 } } });
     server.holdResponses();
     const held = [caller.fetchServerName(), caller.fetchServerName()];
-    await until(() => server.heldCount === 2, 'both are under way');
+    await until(() => server.heldCount === 2, 'both calls are in flight');
     expect(view().instances[0]!.active).toBe(2);
     const failure = await caller
       .fetchServerName({ waitForReady: true })
@@ -253,11 +253,11 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await serve('b');
     const caller = await call(2);
     server.crash();
-    await until(async () => Object.keys(await caller.countByServer(6)).length === 1, 'it is gone');
+    await until(async () => Object.keys(await caller.countByServer(6)).length === 1, 'the stopped server receives no calls');
     await serve('a', { port: server.port });
     await until(
       async () => Object.keys(await caller.countByServer(6)).length === 2,
-      'it is called again',
+      'the restarted server receives calls',
     );
   });
 });

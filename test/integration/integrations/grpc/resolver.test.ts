@@ -56,7 +56,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
 
   /** Sends batches of calls until the set of servers that respond satisfies the predicate. */
   async function settled(caller: Caller, fits: (names: readonly string[]) => boolean) {
-    await until(async () => fits(Object.keys(await caller.countByServer(6))), 'the spread fits');
+    await until(async () => fits(Object.keys(await caller.countByServer(6))), 'calls reach the expected servers');
   }
 
   test('calls are answered by every instance in turn', async () => {
@@ -164,7 +164,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     const caller = call();
     await settled(caller, (names) => names.length === 2);
     await cluster.kill('r1');
-    await until(() => client.state === 'DEGRADED', 'the client has noticed');
+    await until(() => client.state === 'DEGRADED', 'the client detects the outage');
     expect(await caller.countByServer(20)).toEqual({ a: 10, b: 10 });
   });
 
@@ -247,14 +247,14 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     callers[0]![Symbol.dispose]();
     expect(discoveries()).toBe(1);
     callers[1]![Symbol.dispose]();
-    await until(() => discoveries() === 0, 'the view was closed');
+    await until(() => discoveries() === 0, 'the discovery is closed');
   });
 
   test('a channel that was idle gives up its view, and takes it up again', async () => {
     await serve('a');
     const caller = call('rollcall:///web', { 'grpc.client_idle_timeout_ms': 1_000 });
     expect(await caller.fetchServerName()).toBe('a');
-    await until(() => client.describe().discoveries.length === 0, 'it is idle');
+    await until(() => client.describe().discoveries.length === 0, 'the channel is idle');
     expect(await caller.fetchServerName()).toBe('a');
   });
 
@@ -270,7 +270,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     });
     for (let round = 0; round < 8; round++) {
       const { server, registration } = await serve(`r${round}`, { weight: 100 + 10 * round });
-      await until(() => server.responseCount > 0, 'it is called');
+      await until(() => server.responseCount > 0, 'the new instance receives a call');
       await registration.set({ weight: 50 });
       await registration.setState('DRAINING');
       await registration.close();

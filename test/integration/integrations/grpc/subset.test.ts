@@ -115,7 +115,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     const own = () => (view!.subset ?? view!.instances).map(({ id }) => id).sort();
     const answering = async () => Object.keys(await caller.countByServer(8)).sort();
     const isSettled = async () => `${await answering()}` === `${own()}`;
-    await until(isSettled, 'all of the subset answer');
+    await until(isSettled, 'all servers in the subset respond');
     return { own, answering, caller, isSettled };
   }
 
@@ -133,20 +133,20 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     serverOf(dead!).close();
     await registrations.get(dead!)!.close();
     for (const { caller } of callers) for (let i = 0; i < 20; i++) await caller.fetchServerName();
-    await until(first!.isSettled, 'another has its place');
+    await until(first!.isSettled, 'another server replaces the dead one');
     expect(first!.own()).toHaveLength(2);
     expect(first!.own()).toContain(other);
-    await until(() => connections() === 6, 'nobody has more connections than before');
+    await until(() => connections() === 6, 'the total number of connections is unchanged');
   });
 
   test('who is on the roll and cannot be reached has no place until he can', async () => {
     const { own, caller, isSettled } = await call(1, 'one');
     const [dead] = own();
     serverOf(dead!).close();
-    await until(async () => own()[0] !== dead && (await isSettled()), 'another has its place');
+    await until(async () => own()[0] !== dead && (await isSettled()), 'another server replaces the unreachable one');
     for (let i = 0; i < 20; i++) await caller.fetchServerName();
     await serverOf(dead!).open();
-    await until(async () => own()[0] === dead && (await isSettled()), 'it has its place again');
+    await until(async () => own()[0] === dead && (await isSettled()), 'the original server is back in the subset');
     await until(() => connections() === 1, 'the other connection is closed');
   });
 
@@ -154,11 +154,11 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     const { own, isSettled } = await call(1, 'one', { health: true });
     const [first] = own();
     serverOf(first!).server.setHealth('NOT_SERVING');
-    await until(async () => own()[0] !== first && (await isSettled()), 'another has its place');
+    await until(async () => own()[0] !== first && (await isSettled()), 'another server replaces the unhealthy one');
     serverOf(first!).server.setHealth('SERVING');
-    await until(async () => own()[0] === first && (await isSettled()), 'it has its place again');
+    await until(async () => own()[0] === first && (await isSettled()), 'the original server is back in the subset');
     // One connection for calls and one for the health watch.
-    await until(() => connections() === 2, 'nobody else is connected to');
+    await until(() => connections() === 2, 'no other server is connected');
   });
 
   test('calls beyond the limit are refused, not sent uncounted', async () => {
@@ -168,7 +168,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     const { server } = serverOf(own()[0]!);
     server.holdResponses();
     const held = [caller.fetchServerName(), caller.fetchServerName()];
-    await until(() => server.heldCount === 2, 'both are under way');
+    await until(() => server.heldCount === 2, 'both calls are in flight');
     const failure = await caller.fetchServerName().catch((error: unknown) => error);
     expect(failure).toMatchObject({ code: 14 });
     expect((failure as ServiceError).details).toMatchSnapshot();
@@ -182,18 +182,18 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     const set = (fields: Readonly<Record<string, string>>) =>
       cluster.connect().admin.setService('web', { fields });
     await set({ subset: '2' });
-    await until(async () => (await answering()).length === 2 && connections() === 2, 'two serve');
+    await until(async () => (await answering()).length === 2 && connections() === 2, 'two servers receive calls');
     const [dead] = await answering();
     serverOf(dead!).close();
     const others = async () => {
       const names = await answering();
       return names.length === 2 && !names.includes(dead!);
     };
-    await until(others, 'another has its place');
+    await until(others, 'another server replaces the dead one');
     await set({});
-    await until(async () => (await answering()).length === 5, 'all others serve');
+    await until(async () => (await answering()).length === 5, 'all remaining servers receive calls');
     await serverOf(dead!).open();
-    await until(async () => (await answering()).length === 6, 'all serve');
+    await until(async () => (await answering()).length === 6, 'all servers receive calls');
     expect(await caller.fetchServerName()).toBeDefined();
   });
 

@@ -97,7 +97,7 @@ describe('reporting', () => {
     await ask(agent);
     status = 404;
     await ask(agent);
-    await until(() => reports.length === 3, 'all are reported');
+    await until(() => reports.length === 3, 'all requests are reported');
     expect(reports.map(({ result }) => result)).toEqual(['ok', 'error', 'client_error']);
     expect(reports[0]!.latencyMs).toBeGreaterThan(0);
   });
@@ -111,7 +111,7 @@ describe('reporting', () => {
       throw bad;
     };
     expect(await ask(agentOf({ isFailure }))).toBe('a');
-    await until(() => countInFlight() === 0, 'it is over');
+    await until(() => countInFlight() === 0, 'no request is active');
     expect([reports.map(({ result }) => result), thrown]).toEqual([['cancelled'], [bad]]);
   });
 
@@ -169,7 +169,7 @@ describe('reporting', () => {
     const agent = agentOf();
     for (let i = 1; i <= 3; i++) {
       request('http://web/', { agent }).end();
-      await until(() => reports.length === i, 'it is reported');
+      await until(() => reports.length === i, 'the request is reported');
     }
     expect(server.accepted).toBe(1);
   });
@@ -186,7 +186,7 @@ describe('sockets', () => {
     await a.registration.set({ tags: { role: 'replica' } });
     await b.registration.setState('DRAINING');
     await c.registration.close();
-    await until(() => [a, b, c].every(({ server }) => server.sockets === 0), 'all are closed');
+    await until(() => [a, b, c].every(({ server }) => server.sockets === 0), 'all sockets are closed');
     expect(await spread(agent, 4)).toEqual({ a: 4 });
   });
 
@@ -197,20 +197,20 @@ describe('sockets', () => {
     };
     const { server, registration } = await world.serve('a', { handler: answer as never });
     const asked = ask(agentOf());
-    await until(() => finish !== undefined, 'it is under way');
+    await until(() => finish !== undefined, 'the request is in flight');
     await registration.setState('DRAINING');
-    await until(() => world.discovery.instances[0]?.state === 'DRAINING', 'it is seen');
+    await until(() => world.discovery.instances[0]?.state === 'DRAINING', 'the client sees the new state');
     expect(server.sockets).toBe(1);
     finish!();
     expect(await asked).toBe('done');
-    await until(() => server.sockets === 0, 'it is closed');
+    await until(() => server.sockets === 0, 'the socket is closed');
   });
 
   test('they go with the view', async () => {
     const { server } = await world.serve('a');
     await ask(agentOf());
     await world.discovery.close();
-    await until(() => server.sockets === 0, 'they are closed');
+    await until(() => server.sockets === 0, 'the sockets are closed');
   });
 });
 
@@ -225,6 +225,6 @@ test('an upgrade is passed through', async () => {
   const headers = { connection: 'upgrade', upgrade: 'echo' };
   const [, socket] = await once(get('http://web/', { agent: agentOf(), headers }), 'upgrade');
   socket.destroy();
-  await until(() => reports.length === 1, 'it is reported');
+  await until(() => reports.length === 1, 'the request is reported');
   expect(reports).toMatchObject([{ result: 'ok' }]);
 });

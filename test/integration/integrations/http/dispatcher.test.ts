@@ -94,7 +94,7 @@ describe('picking', () => {
       expect(await fetchServerName(dispatcher)).toBe('a');
     }
     // The extra discovery is the one that the test itself opened.
-    await until(() => views() === DISPATCHER_SERVICES_MAX + 1, 'unused views are closed');
+    await until(() => views() === DISPATCHER_SERVICES_MAX + 1, 'unused discoveries are closed');
     await expect(missing(0)).rejects.toMatchObject({ code: 'NO_INSTANCE' });
   });
 
@@ -270,7 +270,7 @@ describe('reporting', () => {
       const aborter = new AbortController();
       const asked = fetchServerName(dispatcher, { signal: aborter.signal });
       const before = asks;
-      await until(() => asks > before, 'it is under way');
+      await until(() => asks > before, 'the request is in flight');
       setTimeout(() => aborter.abort(), 20);
       await expect(asked).rejects.toThrow(/abort/i);
     }
@@ -315,7 +315,7 @@ test('an abort while a connection is opened ends the request at once, and is rep
   };
   const aborter = new AbortController();
   const asked = fetchServerName(dispatcherOf({ pool }), { signal: aborter.signal });
-  await until(() => connect !== undefined, 'it connects');
+  await until(() => connect !== undefined, 'the dispatcher starts connecting');
   aborter.abort();
   await expect(asked).rejects.toThrow(/abort/i);
   connect!();
@@ -362,7 +362,7 @@ describe('pools', () => {
     const request = { origin: 'http://web.rollcall', path: '/', method: 'GET' as const };
     const { body } = await dispatcher.request(request);
     await registration.close();
-    await until(() => discovery.instances.length === 0, 'it has left');
+    await until(() => discovery.instances.length === 0, 'the instance is deregistered');
     expect(server.sockets).toBe(1);
     finish();
     expect(await body.text()).toBe('one two');
@@ -377,7 +377,7 @@ describe('pools', () => {
     await world.serve('a', { handler: answer as never });
     const dispatcher = dispatcherOf();
     const asked = fetchServerName(dispatcher);
-    await until(() => finish !== undefined, 'it was asked');
+    await until(() => finish !== undefined, 'the server receives the request');
     const closed = dispatcher.close();
     await expect(fetchServerName(dispatcher)).rejects.toMatchObject({ code: 'UND_ERR_CLOSED' });
     setTimeout(() => finish?.(), 50);

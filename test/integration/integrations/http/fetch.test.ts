@@ -78,10 +78,10 @@ test('an aborted fetch says nothing of the instance', async () => {
   const { reports } = spyOnPicks(world.discovery);
   const aborter = new AbortController();
   const answer = createFetch(world.discovery)('/', { signal: aborter.signal });
-  await until(() => asked > 0, 'it is under way');
+  await until(() => asked > 0, 'the request is in flight');
   aborter.abort();
   await expect(answer).rejects.toMatchObject({ name: 'AbortError' });
-  await until(() => reports.length > 0, 'it was reported');
+  await until(() => reports.length > 0, 'the request is reported');
   expect(reports.map(({ result }) => result)).toEqual(['cancelled']);
 });
 
@@ -101,8 +101,8 @@ test('a body that is given up ends the request', async () => {
   const reader = body!.getReader();
   await reader.read();
   await reader.cancel();
-  await until(() => reports.length === 1, 'it is reported');
-  await until(() => isGivenUp, 'its server has noticed');
+  await until(() => reports.length === 1, 'the request is reported');
+  await until(() => isGivenUp, 'the server sees the response close');
   expect(reports[0]!.result).toBe('cancelled');
 });
 

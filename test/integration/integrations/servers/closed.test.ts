@@ -234,7 +234,7 @@ test('a cluster out of reach does not keep a server from closing', async () => {
   const { server } = await listening(hello());
   await client.register('alone', server);
   await cluster.kill('r1');
-  await until(() => client.state !== 'READY', 'it knows');
+  await until(() => client.state !== 'READY', 'the client detects the outage');
   const startMs = performance.now();
   await new Promise((resolve) => server.close(resolve));
   expect(performance.now() - startMs).toBeLessThan(5_000);

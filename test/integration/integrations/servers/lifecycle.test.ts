@@ -96,7 +96,7 @@ describe('a cluster out of reach', () => {
     cluster.resume('r1');
     await until(
       async () => (await client.instances('web')).instances[0]?.state === 'DOWN',
-      'DOWN on the roll',
+      'the instance is DOWN in the catalog',
     );
   });
 });
@@ -145,9 +145,9 @@ describe('stopping', () => {
     expect(told()).toBe(1);
     process.emit(SIGNAL);
     process.emit(SIGNAL);
-    await until(() => client.state === 'CLOSED', 'the client let go of');
+    await until(() => client.state === 'CLOSED', 'the client is closed');
     expect(all.map(({ registration }) => registration?.state)).toEqual(['CLOSED', 'CLOSED']);
-    await until(() => told() === 0, 'nobody listens for the signal');
+    await until(() => told() === 0, 'the signal listener is removed');
   });
 
   test('an application that handles the signal itself keeps its client', async () => {
@@ -159,7 +159,7 @@ describe('stopping', () => {
     });
     process.emit(SIGNAL);
     await served.stop();
-    await until(() => told() === 1, 'only its own handler is left');
+    await until(() => told() === 1, 'only the handler of the application is left');
     expect(client.state).toBe('READY');
   });
 
@@ -167,11 +167,11 @@ describe('stopping', () => {
     const client = stage.cluster.connect();
     const server = hello();
     const serving = serve(client, 'early', server, { ...TEST_SERVE_OPTIONS, signals: [SIGNAL] });
-    await until(() => told() === 1, 'the signal is listened for');
+    await until(() => told() === 1, 'the signal listener is installed');
     process.emit(SIGNAL);
     const served = await serving;
     await served.stop();
-    await until(() => client.state === 'CLOSED', 'the client let go of');
+    await until(() => client.state === 'CLOSED', 'the client is closed');
     expect(server.listening).toBe(false);
     expect(await hasInstances(stage.client, 'early')).toBe(false);
   });
@@ -250,7 +250,7 @@ test('a server that listens everywhere is registered at an address that callers 
 
 test('a server on IPv6 is found there', async (context) => {
   const all = Object.values(networkInterfaces()).flat();
-  if (!all.some((each) => each?.address === '::1')) context.skip('no IPv6 here');
+  if (!all.some((each) => each?.address === '::1')) context.skip('IPv6 is not available');
   const server = hello();
   const served = await stage.serve('six', server, { host: '::1' });
   expect((server.address() as AddressInfo).family).toBe('IPv6');

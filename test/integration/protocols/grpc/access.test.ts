@@ -67,10 +67,10 @@ test('a stranger learns nothing: not the members, and not whether a node is ther
 });
 
 test.each([
-  ['that was never made', formatToken('nobody', SECRET)],
-  ['with another secret', formatToken('root', 't'.repeat(43))],
-  ['that has ended', formatToken('old', SECRET)],
-  ['of another kind', 'eyJhbGciOi'],
+  ['that does not exist', formatToken('nobody', SECRET)],
+  ['with a wrong secret', formatToken('root', 't'.repeat(43))],
+  ['that has expired', formatToken('old', SECRET)],
+  ['of an unknown format', 'eyJhbGciOi'],
 ])('a token %s is refused, and why', async (_, token) => {
   const call = harness.call(services.Cluster.Status, {}, bearing(token));
   const failure = await call.catch((error) => error);

@@ -34,18 +34,18 @@ describe('bytes that are no request', () => {
   it('F1: bytes that are no message of their type are PROTOCOL errors', async () => {
     const create = Tree.Create.requestSerialize({ path: '/f1', data: Buffer.alloc(50) });
     await expectErrorCodes([
-      ['cut in a text', raw(Tree.Create, field(1, utf8('/f1')).subarray(0, 3)), 'PROTOCOL'],
-      ['cut in the data', raw(Tree.Create, create.subarray(0, 20)), 'PROTOCOL'],
-      ['a number for a text', raw(Tree.Get, number(1, 3), utf8('/ab')), 'PROTOCOL'],
-      ['a text for a number', raw(Tree.Get, field(1, utf8('/')), field(3, utf8('7'))), 'PROTOCOL'],
-      ['a text for a message', raw(Tree.Transact, field(2, utf8('create'))), 'PROTOCOL'],
-      ['a number for a message', raw(Tree.Transact, number(1, 1)), 'PROTOCOL'],
+      ['truncated string', raw(Tree.Create, field(1, utf8('/f1')).subarray(0, 3)), 'PROTOCOL'],
+      ['truncated data', raw(Tree.Create, create.subarray(0, 20)), 'PROTOCOL'],
+      ['a number instead of a string', raw(Tree.Get, number(1, 3), utf8('/ab')), 'PROTOCOL'],
+      ['a string instead of a number', raw(Tree.Get, field(1, utf8('/')), field(3, utf8('7'))), 'PROTOCOL'],
+      ['a string instead of a message', raw(Tree.Transact, field(2, utf8('create'))), 'PROTOCOL'],
+      ['a number instead of a message', raw(Tree.Transact, number(1, 1)), 'PROTOCOL'],
       ['field 0', raw(Tree.Get, number(0, 1)), 'PROTOCOL'],
       ['wire type 7', raw(Tree.Get, Buffer.from([0x0f, 1])), 'PROTOCOL'],
-      ['an endless number', raw(Tree.Get, Buffer.alloc(50, 0x80)), 'PROTOCOL'],
-      ['nothing at all', raw(Tree.Get), 'INVALID_ARGUMENT'],
+      ['an unterminated varint', raw(Tree.Get, Buffer.alloc(50, 0x80)), 'PROTOCOL'],
+      ['an empty message', raw(Tree.Get), 'INVALID_ARGUMENT'],
       [
-        'another message',
+        'a message of another type',
         raw(Tree.Create, Catalog.Register.requestSerialize({ address: 'b' })),
         'PROTOCOL',
       ],
@@ -91,10 +91,10 @@ describe('bytes that are no request', () => {
     await expectErrorCodes([
       ['gzip', claiming('gzip', gzipSync(field(1, utf8('/kept')))), 'UNIMPLEMENTED'],
       ['deflate', claiming('deflate', bomb), 'UNIMPLEMENTED'],
-      ['a bomb', claiming('gzip', bomb), 'UNIMPLEMENTED'],
-      ['a broken one', claiming('gzip', randomBytes(500)), 'UNIMPLEMENTED'],
-      ['of no kind known', claiming('zstd', bomb), 'UNIMPLEMENTED'],
-      ['flagged, and named plain', claiming('identity', bomb), 'INVALID_ARGUMENT'],
+      ['a gzip bomb', claiming('gzip', bomb), 'UNIMPLEMENTED'],
+      ['corrupt gzip', claiming('gzip', randomBytes(500)), 'UNIMPLEMENTED'],
+      ['an unknown encoding', claiming('zstd', bomb), 'UNIMPLEMENTED'],
+      ['compressed flag with identity encoding', claiming('identity', bomb), 'INVALID_ARGUMENT'],
     ]);
     session.destroy();
   });
@@ -158,7 +158,7 @@ describe('bytes that are no request', () => {
     ];
     await expectErrorCodes([
       ['a lone byte', raw(Tree.Create, path(0xc3, 0x28)), 'PROTOCOL'],
-      ['a cut sequence', raw(Tree.Create, path(0xe2, 0x82)), 'PROTOCOL'],
+      ['a truncated sequence', raw(Tree.Create, path(0xe2, 0x82)), 'PROTOCOL'],
       ['overlong', raw(Tree.Create, path(0xc0, 0xaf)), 'PROTOCOL'],
       ['overlong NUL', raw(Tree.Create, path(0xc0, 0x80)), 'PROTOCOL'],
       ['a lone surrogate', raw(Tree.Create, path(0xed, 0xa0, 0x80)), 'PROTOCOL'],

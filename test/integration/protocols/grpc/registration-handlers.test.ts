@@ -41,7 +41,7 @@ test('a hold that began without a quorum has one session when there is one again
   // Wait longer than a member's default request timeout.
   await new Promise((resolve) => setTimeout(resolve, 7_000));
   for (const name of [second!, third!]) cluster.resume(name);
-  await until(async () => (await client.instances('held')).instances.length === 3, 'all are held');
+  await until(async () => (await client.instances('held')).instances.length === 3, 'all instances are registered');
   expect(await held()).toBe(3);
   for (const { call } of holds) call.cancel();
 });
@@ -51,7 +51,7 @@ test('a held instance stays registered through a loss of the quorum that outlast
   const timeoutMs = 3_000;
   const { call } = hold('a', 1, 2_000, timeoutMs);
   const list = async () => (await client.instances('held')).instances;
-  const { incarnation } = await until(async () => (await list())[0], 'it is held');
+  const { incarnation } = await until(async () => (await list())[0], 'the instance is registered');
   const others = cluster.members.slice(1).map(({ name }) => name);
   for (const name of others) cluster.pause(name);
   await sleep(2 * timeoutMs);
@@ -66,9 +66,9 @@ test('a held instance stays registered through a loss of the quorum that outlast
 test('holds that are refused leave no session', async () => {
   const { client, hold, held } = await setUp(1);
   const { call } = hold('x', 1);
-  await until(async () => (await client.instances('held')).instances.length === 1, 'it is held');
+  await until(async () => (await client.instances('held')).instances.length === 1, 'the instance is registered');
   for (let port = 2; port < 7; port++) await hold('x', port, 0).ended;
-  await until(async () => (await held()) === 1, 'only that of the holder is left');
+  await until(async () => (await held()) === 1, 'only the session of the first registration is left');
   const departures = await client.admin.departures('held');
   expect(departures).toEqual([]);
   call.cancel();
@@ -99,13 +99,13 @@ test('whoever may only register holds his place, and hears who takes it', async 
     return { call, said, ended };
   };
   const first = hold({ id: 'a', port: 1 });
-  await until(() => first.said.length > 0, 'it is held');
+  await until(() => first.said.length > 0, 'the instance is registered');
   await admin.admin.drain('web-pay', 'a');
-  await until(() => first.said.length > 1, 'it hears that it is to drain');
+  await until(() => first.said.length > 1, 'the stream reports the drain');
   const second = hold({ id: 'a', port: 2, takeover: true });
   await until(
     () => first.said.at(-1)!.status === RegistrationStatus.REPLACED,
-    'it hears that it was replaced',
+    'the stream reports the replacement',
   );
   expect(first.said.at(-1)).toMatchObject({ instance: { address: '10.0.0.1', port: 2 } });
   await admin.deregister('web-pay', 'a');

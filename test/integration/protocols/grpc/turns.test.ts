@@ -61,15 +61,15 @@ test('who has one watch is told before most of those of somebody who has thousan
   const ofAnn = { begun: 0, told: 0 };
   let before = 0;
   for (let i = 0; i < MANY; i++) watch(greedy, '/seen', ofGreedy);
-  await until(async () => ofGreedy.begun === MANY, 'all watches of the greedy one have begun');
+  await until(async () => ofGreedy.begun === MANY, 'all watches of the greedy client have started');
   watch(ann, '/seen', ofAnn, () => {
     before = ofGreedy.told;
   });
-  await until(async () => ofAnn.begun === 1, 'that of the other has begun');
+  await until(async () => ofAnn.begun === 1, 'the watch of the other client has started');
   await client.set('/seen', 'x');
-  await until(async () => ofAnn.told === 1, 'he is told');
+  await until(async () => ofAnn.told === 1, 'the other client is notified');
   expect(before).toBeLessThan(MANY / 2);
-  await until(async () => ofGreedy.told === MANY, 'all are told');
+  await until(async () => ofGreedy.told === MANY, 'all watches are notified');
 });
 
 test('calls of a new connection keep their order while it is found out whose it is', async () => {
@@ -97,6 +97,6 @@ test('calls of a new connection keep their order while it is found out whose it 
     for (const { node } of event.changes) seen.push(Number(node.data));
   });
   await Promise.all(Array.from({ length: 1_000 }, (_, i) => set(i)));
-  await until(async () => seen.includes(999), 'all are told');
+  await until(async () => seen.includes(999), 'all writes are observed');
   expect(seen).toEqual([...seen].sort((a, b) => a - b));
 });

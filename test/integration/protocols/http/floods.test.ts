@@ -50,7 +50,7 @@ test('requests that a connection sends at once are done one after the other', as
   const names = Array.from({ length: 20 }, (_, i) => `n${i}`);
   const writes = names.map((name) => asked('PUT', '/nodes/turns', name));
   socket.write([...writes, asked('GET', '/nodes/turns')].join(''));
-  await until(() => text.endsWith('n19'), 'the last answer');
+  await until(() => text.endsWith('n19'), 'the last response');
   expect(text.match(/HTTP\/1.1 200/g)).toHaveLength(21);
   expect(text.match(/"version":(\d+)/g)).toEqual(names.map((_, i) => `"version":${i}`));
 });
@@ -83,7 +83,7 @@ test('what a client does not read is counted as that of all others, and too much
   await http.put('/nodes/large', 'x'.repeat(1024 * 1024));
   const socket = open().pause();
   socket.write(asked('GET', '/nodes/large').repeat(20));
-  await until(() => sendBufferBudget.used > 0, 'bytes that nobody reads');
+  await until(() => sendBufferBudget.used > 0, 'unread bytes are counted');
   sendBufferBudget.used += sendBufferBudget.limit;
   expect(await http.request('/nodes/large')).toMatchObject({
     status: 503,
@@ -92,7 +92,7 @@ test('what a client does not read is counted as that of all others, and too much
   expect((await http.request('/services')).status).toBe(200);
   sendBufferBudget.used -= sendBufferBudget.limit;
   socket.destroy();
-  await until(() => sendBufferBudget.used === 0, 'room');
+  await until(() => sendBufferBudget.used === 0, 'the send budget is released');
   expect((await http.request('/nodes/large')).status).toBe(200);
 });
 

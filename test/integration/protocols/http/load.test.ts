@@ -32,7 +32,7 @@ test('readers that never read hold nobody up, and are let go when they leave', a
   expect(connections.sendBufferBudget.used).toBeGreaterThan(0);
   expect(connections.sendBufferBudget.used).toBeLessThan(20 * 2_000_000);
   for (const socket of sockets) socket.destroy();
-  await until(() => connections.sendBufferBudget.used === 0, 'nothing is owed any more');
+  await until(() => connections.sendBufferBudget.used === 0, 'the send buffers are released');
 });
 
 test('more services than one page names are all there', async () => {

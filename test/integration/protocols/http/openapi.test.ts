@@ -35,7 +35,7 @@ interface Described {
 }
 
 let http: HttpHarness;
-// biome-ignore lint/suspicious/noExplicitAny: the document as it came.
+// biome-ignore lint/suspicious/noExplicitAny: the raw OpenAPI document is untyped.
 let document: any;
 beforeAll(async () => {
   http = await HttpHarness.start();

@@ -35,10 +35,10 @@ const int = (value: number): Buffer => {
 };
 
 it.each([
-  ['a browser', Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n')],
-  ['TLS', Buffer.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00])],
+  ['an HTTP request', Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n')],
+  ['a TLS handshake', Buffer.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00])],
   ['a negative length', int(-1)],
-  ['a length beyond the bound', int(1024 * 1024 + 1)],
+  ['a length above the limit', int(1024 * 1024 + 1)],
   ['an empty frame', int(0)],
   ['a frame that is too short to connect', Buffer.concat([int(4), int(0)])],
 ])('%s is sent away', async (_, bytes) => {
@@ -49,7 +49,7 @@ it.each([
 
 it.each([
   ['a negative length', int(-5)],
-  ['a length beyond the bound', int(2 ** 30)],
+  ['a length above the limit', int(2 ** 30)],
   ['a frame without a header', Buffer.concat([int(4), int(1)])],
 ])('who has a session and sends %s loses its connection, not its session', async (_, bytes) => {
   const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);

@@ -34,7 +34,7 @@ async function comeAndGo(prefix: string, many: number): Promise<void> {
   const ids = Array.from({ length: many }, (_, i) => `${prefix}${i}`);
   await Promise.all(ids.map((id) => server.register('web', { port: 80, zone: 'b' }, { id })));
   await server.close();
-  await until(async () => (await client.instances('web')).instances.length === 0, 'all leave');
+  await until(async () => (await client.instances('web')).instances.length === 0, 'all instances are deregistered');
 }
 
 const why = (id: string): Promise<InstanceDetails> =>

@@ -115,9 +115,9 @@ test('behind TLS the cookie goes over nothing else', async () => {
 });
 
 test.each([
-  ['that was never made', formatToken('bo', SECRET), 'UNAUTHENTICATED'],
-  ['that has ended', OLD, 'UNAUTHENTICATED'],
-  ['that would end the cookie', 'x; Path=/', 'INVALID_ARGUMENT'],
+  ['that does not exist', formatToken('bo', SECRET), 'UNAUTHENTICATED'],
+  ['that has expired', OLD, 'UNAUTHENTICATED'],
+  ['that would inject cookie attributes', 'x; Path=/', 'INVALID_ARGUMENT'],
 ])('a token %s signs nobody in, and he hears why', async (_, token, code) => {
   const { status, cookie, body } = await signIn(token);
   expect(status).toBeGreaterThanOrEqual(400);

@@ -46,7 +46,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await until(async () => {
       const spread = await caller.countByServer(6).catch(() => ({}));
       return Object.keys(spread).sort().join() === names.join();
-    }, `answers come from ${names.join()}`);
+    }, `responses come from ${names.join()}`);
   }
 
   test('who says NOT_SERVING is not called until it says SERVING', async () => {
@@ -70,7 +70,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await until(async () => {
       const error = await caller.fetchServerName().catch((found: unknown) => found);
       return /\bweb\b.*\bSERVING\b/.test(String(error));
-    }, 'calls are refused');
+    }, 'calls are rejected');
   });
 
   test('a server that comes back is asked again', async () => {

@@ -40,9 +40,9 @@ test('of too many that are still busy the oldest is cut off', async () => {
     const pool = pools.poolFor(instance(`i${i}`));
     await pool.request({ path: '/', method: 'GET' }).catch(() => ended.push(i));
   });
-  await until(() => asked === requests.length, 'all are under way');
+  await until(() => asked === requests.length, 'all requests are in flight');
   pools.retainOnly([]);
-  await until(() => ended.length === 2, 'two are cut off');
+  await until(() => ended.length === 2, 'two requests are aborted');
   expect(ended.sort()).toEqual([0, 1]);
   await pools.destroy(null);
   await Promise.all(requests);

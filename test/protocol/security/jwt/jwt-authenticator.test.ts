@@ -76,8 +76,8 @@ describe('a JWT names its bearer', () => {
   });
 
   test.each([
-    ['in the rule', () => JSON.stringify(issuer.keys)],
-    ['at a URL of their own', () => `${issuer.url}/keys`],
+    ['inline in the issuer rule', () => JSON.stringify(issuer.keys)],
+    ['at a configured URL', () => `${issuer.url}/keys`],
   ])('with keys %s', async (_, keys) => {
     const token = await issuer.sign();
     issuers = new Map([['corp', ruleWith({ keys: keys() })]]);
@@ -108,13 +108,13 @@ const reasonOf = (failure: unknown) => String((failure as Error).cause ?? failur
 
 describe('a JWT is worth nothing', () => {
   const claims: [string, Claims, string][] = [
-    ['of another issuer', { iss: 'https://elsewhere.example' }, 'https://elsewhere.example'],
+    ['from another issuer', { iss: 'https://elsewhere.example' }, 'https://elsewhere.example'],
     ['check another identity', { aud: 'billing' }, 'billing'],
-    ['that has ended', { exp: secondsFromNow(-60) }, '"exp" claim timestamp check failed'],
-    ['that is not good yet', { nbf: secondsFromNow(60) }, '"nbf" claim timestamp check failed'],
-    ['without an end', { exp: undefined }, 'missing required "exp" claim'],
-    ['of nobody', { sub: undefined }, 'missing required "sub" claim'],
-    ['of two at once', { sub: 'web\ncert:ann' }, '(sub)'],
+    ['that has expired', { exp: secondsFromNow(-60) }, '"exp" claim timestamp check failed'],
+    ['that is not valid yet', { nbf: secondsFromNow(60) }, '"nbf" claim timestamp check failed'],
+    ['without an expiry', { exp: undefined }, 'missing required "exp" claim'],
+    ['without a subject', { sub: undefined }, 'missing required "sub" claim'],
+    ['whose subject injects a second identity', { sub: 'web\ncert:ann' }, '(sub)'],
   ];
   test.each(claims)('%s', async (_, some, why) => {
     const failure = await bearers.identify(await issuer.sign(some));
@@ -125,11 +125,11 @@ describe('a JWT is worth nothing', () => {
   const named = () => ({ iss: issuer.url, aud: AUDIENCE, sub: 'web', exp: secondsFromNow(60) });
   const forged: [string, () => Promise<string>, string?][] = [
     ['without a signature', async () => new UnsecuredJWT(named()).encode(), '"alg" (Algorithm)'],
-    ['whose secret is the public key', signedWithPublicKey, '"alg" (Algorithm)'],
+    ['that uses the public key as an HMAC secret', signedWithPublicKey, '"alg" (Algorithm)'],
     ['with an unknown key', () => issuer.sign({}, { kid: 'other' })],
     ['with a key of another issuer', signedElsewhere, 'signature verification failed'],
-    ['that is none', async () => 'eyJhbGciOi'],
-    ['but half a token of Rollcall', async () => 'rct_web.x'],
+    ['that is malformed', async () => 'eyJhbGciOi'],
+    ['that is a truncated Rollcall token', async () => 'rct_web.x'],
   ];
   test('and whoever wrote it himself hears what it says, and nothing of whom the cluster trusts', async () => {
     const made = [
@@ -226,7 +226,7 @@ test('a JWT that names no key is good with the next key of its issuer too', asyn
 
 test.each([
   ['that is not responding to as it should', () => `${issuer.url}/internal?key=secret`],
-  ['that names a user', () => issuer.url.replace('//', '//ann:secret@')],
+  ['that contains credentials', () => issuer.url.replace('//', '//ann:secret@')],
 ])('whoever writes a JWT himself is not told the URL of keys %s', async (_, keys) => {
   issuers = new Map([['corp', ruleWith({ keys: keys() })]]);
   const failure = await bearers.identify(await issuer.sign());
@@ -274,13 +274,13 @@ test('an issuer that says nothing is not waited for', async () => {
 });
 
 test.each([
-  ['says that it is another', { issuer: 'https://elsewhere.example' }, 'https://elsewhere.example'],
+  ['names a different issuer', { issuer: 'https://elsewhere.example' }, 'https://elsewhere.example'],
   [
-    'sends us to a place without TLS',
+    'points to a plaintext JWKS URL',
     { jwks_uri: 'http://192.0.2.1/keys' },
     'http://192.0.2.1/keys',
   ],
-  ['says too much', { padding: 'x'.repeat(70_000) }, `${JWKS_BYTES_MAX}`],
+  ['is too large', { padding: 'x'.repeat(70_000) }, `${JWKS_BYTES_MAX}`],
 ])('an issuer that %s gives no keys', async (_, some, why) => {
   const page = '/.well-known/openid-configuration';
   issuer.responsesByPath[page] = { ...(issuer.responsesByPath[page] as object), ...some };

@@ -204,9 +204,9 @@ export class Inside implements StepCheck {
     // A snapshot may replace the log on disk shortly before the Raft core is notified.
     const isReplaced = raft.trimmedIndex < log.durable.base;
     if (term !== undefined && !isReplaced && !log.hasHad(durableIndex, term))
-      this.#cluster.problem(`I6: ${sim.name} takes ${durableIndex} for durable, and it is not`);
+      this.#cluster.problem(`I6: ${sim.name} considers index ${durableIndex} durable, but it is not`);
     if (revision > durableIndex)
-      this.#cluster.problem(`I6: ${sim.name} has applied ${revision}, durable is ${durableIndex}`);
+      this.#cluster.problem(`I6: ${sim.name} has applied index ${revision}, but its durable index is ${durableIndex}`);
   }
 
   #replay(lives: readonly Life[]): void {

@@ -101,7 +101,7 @@ class MannersOfOne implements MemberTap, MemberEars {
     this.#transfersSinceMs ??= nowMs;
     const { electionTicksMin, raftTickMs } = this.#sim.tuning;
     if (nowMs - this.#transfersSinceMs <= (electionTicksMin + TICKS_SPARE) * raftTickMs) return;
-    this.#problem(`R17: ${this.#sim.name} still hands on the lead of term ${term}`);
+    this.#problem(`R17: ${this.#sim.name} has not aborted its overdue leadership transfer in term ${term}`);
     this.#transfersSinceMs = undefined;
   }
 
@@ -112,13 +112,13 @@ class MannersOfOne implements MemberTap, MemberEars {
   #votes(message: RaftMessage): void {
     if (message.type !== 'voteResponse' || !message.granted) return;
     if (this.#sim.member?.core.parts.quarantine.isOn !== true) return;
-    this.#problem(`P5: ${this.#sim.name} votes in quarantine, in term ${message.term}`);
+    this.#problem(`P5: ${this.#sim.name} voted in term ${message.term} while quarantined`);
   }
 
   opened({ damage }: RecoveredLog): void {
     const { name, mayBeDamaged } = this.#sim;
     if (damage === undefined || mayBeDamaged) return;
-    this.#problem(`P5: ${name} is in quarantine, and nobody has damaged its disk: ${damage}`);
+    this.#problem(`P5: ${name} is quarantined although no disk fault was injected: ${damage}`);
   }
 
   writing({ runs }: Parameters<MemberTap['writing']>[0]): () => void {

@@ -129,7 +129,7 @@ export class MemberLog {
     const { written } = this;
     for (const run of runs) {
       if (run.first !== written.last + 1)
-        this.#problem(`I2: wrote ${run.first} behind ${written.last}, which leaves a gap`);
+        this.#problem(`I2: wrote index ${run.first} after index ${written.last}, leaving a gap`);
       this.#host.entries.add(run, written.at(run.first - 1));
       written.apply({ runs: [run] });
     }

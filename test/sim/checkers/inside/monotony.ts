@@ -33,7 +33,7 @@ export class Monotony {
       this.#trimmed = this.#next('trim point', this.#trimmed, trimmedIndex);
     if (revision !== this.#revision) this.#revision = this.#next('state', this.#revision, revision);
     if (compactRevision !== this.#floor)
-      this.#floor = this.#next('history floor', this.#floor, compactRevision);
+      this.#floor = this.#next('compact revision', this.#floor, compactRevision);
     if (revision > commitIndex)
       this.#problem(`I5: ${this.#name} has applied ${revision}, and committed is ${commitIndex}`);
   }

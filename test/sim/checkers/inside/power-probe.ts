@@ -47,7 +47,7 @@ export class PowerProbe {
     const { world, problem } = this.#cluster;
     const promised = log.promised();
     const atMs = world.nowMs();
-    const say: Problem = (text) => problem(`${sim.name}, had its power gone at ${atMs}: ${text}`);
+    const say: Problem = (text) => problem(`${sim.name}, after a simulated power loss at ${atMs}: ${text}`);
     const disk = sim.machine.disk.afterPowerLoss(this.#random);
     const options = { clusterId: sim.clusterId, memberId: sim.id, founders: NOBODY };
     world.count('power probes');

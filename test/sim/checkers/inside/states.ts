@@ -29,9 +29,9 @@ export class States {
     this.#seen.set(tree, revision);
     const expected = this.#truth.digestAt(revision);
     if (expected === undefined)
-      this.#problem(`I4: ${name} has applied ${revision}, which nobody has committed`);
+      this.#problem(`I4: ${name} has applied index ${revision}, which is not committed`);
     else if (tree.digest() !== expected)
-      this.#problem(`I8: the state of ${name} at ${revision} is not that of the log`);
+      this.#problem(`I8: the state of ${name} at revision ${revision} differs from the replayed log`);
     if (++this.#changes % WALK_CHANGES === 0) this.walk(name, tree);
   }
 

@@ -84,12 +84,12 @@ export function batchDifference(
 ): string | undefined {
   for (const [i, event] of expected.entries()) {
     const other = seen[i];
-    if (other === undefined) return `nothing of ${event.path} ${event.type}`;
+    if (other === undefined) return `missing event: ${event.path} ${event.type}`;
     const difference = eventDifference(other, event);
     if (difference !== undefined) return difference;
   }
   const more = seen[expected.length];
-  return more && `${more.path} ${more.type}, which was not asked for`;
+  return more && `unexpected event: ${more.path} ${more.type}`;
 }
 
 /**
@@ -111,7 +111,7 @@ export function outcomeDifference(seen: Outcome, expected: Outcome): string | un
 type Transacted = Outcome & { readonly type: 'transacted' };
 
 function resultsDifference(seen: Transacted, expected: Transacted): string | undefined {
-  if (seen.results.length !== expected.results.length) return 'another number of results';
+  if (seen.results.length !== expected.results.length) return 'a different number of results';
   for (const [i, result] of seen.results.entries()) {
     const difference = outcomeDifference(result, expected.results[i]!);
     if (difference !== undefined) return `operation ${i}: ${difference}`;

@@ -202,7 +202,7 @@ export class Model {
     const known = versions.get(path);
     const parent = parentPath(path);
     if ((known === undefined) !== (type === 'created'))
-      return `${path} ${type} at ${revision}, and it was ${known === undefined ? 'not ' : ''}there`;
+      return `${path} was ${type} at revision ${revision}, but it ${known === undefined ? 'did not exist' : 'already existed'}`;
     if (override !== undefined) overrides.set(path, override);
     else overrides.delete(path);
     if (known !== undefined) ephemerals.get(known.stat.owner)?.delete(path);
@@ -267,7 +267,7 @@ function differenceOf(event: TreeEvent, known: TreeNode | undefined): string | u
   const { path, type, revision, stat, data } = event;
   if (known === undefined) {
     const isNew = stat.createRevision === revision && stat.version === 0 && stat.childCount === 0;
-    return isNew ? undefined : `${path} was created at ${revision} and is not new`;
+    return isNew ? undefined : `${path} was created at revision ${revision}, but its stat is not that of a new node`;
   }
   // ACL changes produce no events, so take the ACL version from the event as is.
   const { aclVersion } = stat;

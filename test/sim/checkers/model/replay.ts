@@ -109,7 +109,7 @@ class Replayer {
     let last = from;
     for (const batch of batches) {
       if (batch.revision <= last || batch.revision > to)
-        this.#problem(`batch at ${batch.revision}`);
+        this.#problem(`event batch at revision ${batch.revision} is out of order or out of range`);
       last = batch.revision;
       this.#batchAt.set(batch.revision, batch);
     }
@@ -138,7 +138,7 @@ class Replayer {
     this.#stamp(batch?.events ?? [], revision);
     if (batch !== undefined && !this.#hasSessions) this.#noteEnds(batch);
     if (request === undefined) {
-      if (this.#hasSessions) this.#problem(`changes at ${revision}, and no entry`);
+      if (this.#hasSessions) this.#problem(`revision ${revision} has events but no log entry`);
       return this.#follow(batch);
     }
     const decided = this.#decide(request);
@@ -202,7 +202,7 @@ class Replayer {
   #stamp(events: readonly TreeEvent[], revision: number): void {
     const written = events.find(({ type }) => type === 'created' || type === 'changed');
     const time = written?.stat.modifyTime ?? this.#time;
-    if (time < this.#time) this.#problem(`the stamp of ${revision} is older than those before it`);
+    if (time < this.#time) this.#problem(`the timestamp of revision ${revision} is older than that of an earlier revision`);
     this.#time = time;
   }
 

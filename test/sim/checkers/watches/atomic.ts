@@ -8,7 +8,7 @@ export const atomic = watchChecker('atomic', 'I16 atomic', ({ item }, { channel,
   if (item.type !== 'events' || item.batch.revision <= history.truth.from) return undefined;
   const { revision, events } = item.batch;
   const other = events.find((event) => event.revision !== revision);
-  if (other !== undefined) return `was told of ${other.revision} together with ${revision}`;
+  if (other !== undefined) return `received revision ${other.revision} in the batch of revision ${revision}`;
   const all = channel.at(revision)?.events.length ?? 0;
-  return events.length < all ? `was told of ${events.length} of ${all} at ${revision}` : undefined;
+  return events.length < all ? `received only ${events.length} of ${all} events at revision ${revision}` : undefined;
 });

@@ -10,9 +10,9 @@ export const bookmarkable = watchChecker(
   ({ item, position }, { channel, history }) => {
     if (item.type !== 'bookmark') return undefined;
     if (item.revision > history.truth.to)
-      return `has a bookmark at ${item.revision}, after the end`;
+      return `received a bookmark at ${item.revision}, beyond the last revision`;
     if (position === undefined) return undefined;
     const missed = channel.between(position, item.revision + 1);
-    return missed && `has a bookmark at ${item.revision}, and was not told of ${missed.revision}`;
+    return missed && `received a bookmark at ${item.revision}, but missed revision ${missed.revision}`;
   },
 );

@@ -12,7 +12,7 @@ export const createFlag = watchChecker('createFlag', 'I16 create flag', ({ item 
   for (const { path, type, revision } of item.batch.events) {
     const wasThere = seen.get(path) ?? versions.at(path, revision - 1) !== undefined;
     if ((type === 'created') === wasThere)
-      return `was told that ${path} was ${type} at ${revision}, and it was ${wasThere ? '' : 'not '}there`;
+      return `received a ${type} event for ${path} at ${revision}, but the node ${wasThere ? 'already existed' : 'did not exist'}`;
     seen.set(path, type !== 'deleted');
   }
   return undefined;

@@ -21,4 +21,4 @@ const REASONS: ReadonlySet<WatchRecord['end']> = new Set([
 export const watchEnds: Checker = ({ watches }) =>
   watches
     .filter(({ end }) => end !== undefined && !REASONS.has(end))
-    .map((watch) => ({ rule: 'I17 end', text: `${nameOf(watch)} was ended: ${watch.end}` }));
+    .map((watch) => ({ rule: 'I17 end', text: `${nameOf(watch)} ended unexpectedly: ${watch.end}` }));

@@ -6,5 +6,5 @@ export const filter = watchChecker('filter', 'I16 filter', ({ item }, { watch })
   const shown =
     item.type === 'events' ? item.batch.events : item.type === 'snapshot' ? item.nodes : [];
   const stranger = shown.find(({ path }) => !isMeant(watch, path));
-  return stranger && `was told of ${stranger.path}`;
+  return stranger && `received ${stranger.path}, which is out of its scope`;
 });

@@ -17,7 +17,7 @@ export const futureRevision = watchChecker(
     const isOld = item.type === 'events' ? revision <= start : revision < start;
     if (!isOld || (after === undefined && newestWhenBegun(watch, history) < start))
       return undefined;
-    return `asked for what comes after ${start} and was shown ${revision}`;
+    return `started after revision ${start}, but received revision ${revision}`;
   },
 );
 

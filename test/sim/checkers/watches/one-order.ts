@@ -40,7 +40,7 @@ function shownTo({ operations, watches }: History): ReadonlyMap<string, readonly
   };
   for (const operation of operations)
     if (isInOrder(operation)) {
-      const what = `the answer of operation ${operation.id}`;
+      const what = `the response to operation ${operation.id}`;
       const { clientOrder } = operation;
       add(keyOf(operation), {
         place: clientOrder,
@@ -55,7 +55,7 @@ function shownTo({ operations, watches }: History): ReadonlyMap<string, readonly
         // Watches receive the same revision one after another, so only earlier revisions must be
         // complete.
         const through = revisionOfItem(item) - 1;
-        const what = `what ${nameOf(watch)} was shown`;
+        const what = `a delivery to ${nameOf(watch)}`;
         add(keyOf(watch), {
           place: item.clientOrder,
           through,
@@ -104,7 +104,7 @@ function problemsOf(watch: WatchRecord, shown: readonly Shown[]): Violation[] {
     if (item.type !== 'events' || newest === undefined) continue;
     const { revision } = item.batch;
     if (revision > newest.through) continue;
-    const text = `${nameOf(watch)} was told of ${revision} after ${newest.what}`;
+    const text = `${nameOf(watch)} received revision ${revision} after ${newest.what}`;
     found.push({ rule: 'W10 one order', text: `${text}, at ${newest.through} or later` });
   }
   return found;

@@ -9,13 +9,13 @@ export const ordered = watchChecker('ordered', 'I16 ordered', (step, { watch }) 
   const { item, position = 0 } = step;
   if (item.type === 'events') {
     const { revision, events } = item.batch;
-    if (revision < position) return `was told of ${revision} after ${position}`;
+    if (revision < position) return `received revision ${revision} after ${position}`;
     const later = events.find((event, i) => event.ordinal <= (events[i - 1]?.ordinal ?? -1));
-    return later && `was told of ${later.path} at ${revision} out of order`;
+    return later && `received the event for ${later.path} at ${revision} out of order`;
   }
   if (item.type !== 'snapshot') return undefined;
   const newest = watch.session === 0 ? position : newestBefore(step, watch.items);
-  return item.revision < newest ? `was shown ${item.revision} after ${newest}` : undefined;
+  return item.revision < newest ? `received a snapshot at revision ${item.revision} after ${newest}` : undefined;
 });
 
 /**

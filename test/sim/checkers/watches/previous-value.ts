@@ -12,7 +12,7 @@ export const previousValue = watchChecker(
     const replay = replayOf(history);
     for (const event of item.batch.events) {
       const problem = event.type === 'deleted' ? problemOf(event, replay) : undefined;
-      if (problem !== undefined) return `was told at ${event.revision} of the end of ${problem}`;
+      if (problem !== undefined) return `received a wrong delete event at ${event.revision}: ${problem}`;
     }
     return undefined;
   },
@@ -26,7 +26,7 @@ function problemOf(event: TreeEvent, { versions, batchAt }: Replay): string | un
   if (events.some((other) => other.type !== 'deleted' || other.path.startsWith(`${path}/`)))
     return undefined;
   const last = versions.at(path, revision - 1);
-  if (last === undefined) return `${path}, which was not there`;
+  if (last === undefined) return `${path} did not exist`;
   // Use the event's own override, because an override may have caused the deletion.
   const { override: _, ...bare } = last;
   const expected = override === undefined ? bare : { ...bare, override };

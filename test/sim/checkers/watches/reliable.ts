@@ -26,13 +26,13 @@ function eventsProblem(
   { channel, history }: { readonly channel: Channel; readonly history: History },
 ): string | undefined {
   const { revision, events } = batch;
-  if (isFresh) return `was told of ${revision} before it was shown the state`;
+  if (isFresh) return `received revision ${revision} before its initial snapshot`;
   if (revision <= history.truth.from) return undefined;
-  if (revision > history.truth.to) return `was told of ${revision}, after the end`;
+  if (revision > history.truth.to) return `received revision ${revision}, beyond the last revision`;
   const missed = position === undefined ? undefined : channel.between(position, revision);
-  if (missed !== undefined) return `was told of ${revision}, and not of ${missed.revision}`;
+  if (missed !== undefined) return `received revision ${revision}, but missed ${missed.revision}`;
   const difference = batchDifference(events, channel.at(revision)?.events ?? []);
-  return difference && `was told at ${revision} of ${difference}`;
+  return difference && `received wrong events at revision ${revision}: ${difference}`;
 }
 
 function snapshotProblem(
@@ -41,12 +41,12 @@ function snapshotProblem(
 ): string | undefined {
   if (item.type !== 'snapshot') return undefined;
   const { revision, nodes, resync } = item;
-  if (!isFresh && !resync) return `was shown ${revision} without a word about what it missed`;
+  if (!isFresh && !resync) return `received an unrequested snapshot at ${revision} that is not marked as a resync`;
   if (revision < history.truth.from) return undefined;
-  if (revision > history.truth.to) return `was shown ${revision}, after the end`;
+  if (revision > history.truth.to) return `received a snapshot at ${revision}, beyond the last revision`;
   const { versions } = replayOf(history);
   const expected = versions.scopeAt(watch, revision).sort((a, b) => comparePaths(a.path, b.path));
   const shown = [...nodes].sort((a, b) => comparePaths(a.path, b.path));
   const difference = listDifference(shown, expected);
-  return difference && `was shown ${revision} with ${difference}`;
+  return difference && `received a wrong snapshot at ${revision}: ${difference}`;
 }

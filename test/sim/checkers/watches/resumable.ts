@@ -14,11 +14,11 @@ export const resumable = watchChecker(
       if (position === undefined || isFresh) return undefined;
       const next = firstShown(watch.items, item);
       if (next === undefined || next.type === 'snapshot') return undefined;
-      return `asked for a snapshot and was told of ${revisionOfItem(next)}`;
+      return `requested a snapshot, but received revision ${revisionOfItem(next)}`;
     }
     if (position === undefined) return undefined;
     const missed = channel.between(position, item.revision + 1);
-    return missed && `went on from ${item.revision}, and was not told of ${missed.revision}`;
+    return missed && `resumed after ${item.revision}, but missed revision ${missed.revision}`;
   },
 );
 

@@ -25,7 +25,7 @@ export const toldAtLast: Checker = (history) => {
     if (missed !== undefined)
       found.push({
         rule: 'I21 told at last',
-        text: `${nameOf(watch)} is at ${shown}, and was never told of ${missed.revision}`,
+        text: `${nameOf(watch)} is at revision ${shown}, and never received revision ${missed.revision}`,
       });
   }
   return found;

@@ -4,7 +4,7 @@ import { watchChecker } from './steps.js';
 export const unique = watchChecker('unique', 'I16 unique', ({ item, position }) => {
   if (item.type !== 'events') return undefined;
   const { revision, events } = item.batch;
-  if (revision === position) return `was told of ${revision} again`;
+  if (revision === position) return `received revision ${revision} again`;
   const places = new Set(events.map(({ ordinal }) => ordinal));
-  return places.size < events.length ? `was told twice of something at ${revision}` : undefined;
+  return places.size < events.length ? `received a duplicate event at revision ${revision}` : undefined;
 });

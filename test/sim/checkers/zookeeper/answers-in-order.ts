@@ -11,7 +11,7 @@ export const answersInOrder: Rule = ({ lines }) => {
     else if (line.type === 'asked') open.push(line.xid);
     else if (line.type === 'answered') {
       const first = open.shift();
-      if (first !== line.xid) found.push(`was answered ${line.xid} where ${first} was due`);
+      if (first !== line.xid) found.push(`received the response for xid ${line.xid} while xid ${first} was expected`);
     }
   }
   return found;

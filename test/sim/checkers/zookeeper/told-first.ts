@@ -20,12 +20,12 @@ export const toldFirst: Rule = (log, known) => {
       const of = { told, upTo: line.zxid, isReturning: isReturn(table, line.xid) };
       const missed = missedBy(table, known, of);
       if (missed !== undefined)
-        found.push(`was answered ${line.xid} at ${line.zxid}, and not told: ${missed}`);
+        found.push(`received response ${line.xid} at zxid ${line.zxid} before the notification: ${missed}`);
     }
   }
   if (!log.isListening || last === undefined) return found;
   const missed = missedBy(last, known, { told, upTo: known.settled, isReturning: false });
-  return missed === undefined ? found : [...found, `was never told: ${missed}`];
+  return missed === undefined ? found : [...found, `was never notified of: ${missed}`];
 };
 
 interface Heard {
@@ -42,7 +42,7 @@ function missedBy(table: WatchTable, { notices }: Known, heard: Heard): string |
   for (const [list, path, since] of table.watches()) {
     const meant = [...notices.meantFor(list, path, [since, heard.upTo])];
     const missed = isLasting(list) ? firstUntold(meant, heard) : owedTo(list, meant, heard);
-    if (missed !== undefined) return `${nameOf(missed)}, which concerns ${list} of ${path}`;
+    if (missed !== undefined) return `${nameOf(missed)}, which matches the ${list} watch on ${path}`;
   }
   return undefined;
 }

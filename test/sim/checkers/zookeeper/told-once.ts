@@ -20,7 +20,7 @@ export const toldOnce: Rule = (log, known) => {
     else if (line.type === 'answered' && isReturn(table, line.xid)) judge = whileHere(known);
     else if (line.type === 'told') {
       const problem = judge(line, table);
-      if (problem !== undefined) found.push(`was told ${nameOf(line)}, ${problem}`);
+      if (problem !== undefined) found.push(`was notified of ${nameOf(line)}, ${problem}`);
     }
   }
   return found;
@@ -44,7 +44,7 @@ function whileHere({ notices }: Known): Judge {
     const happened = [...notices.between(line.zxid - 1, line.zxid)].filter((one) =>
       isSame(one, line),
     );
-    return times <= happened.length ? undefined : `for the ${times}. time of ${happened.length}`;
+    return times <= happened.length ? undefined : `${times} times, although it occurred ${happened.length} times`;
   };
 }
 
@@ -63,6 +63,6 @@ function whileReturning(table: WatchTable): Judge {
     if (lasting.some(([list, top]) => concerns(list, top, line))) return undefined;
     const watches = left.get(line.path) ?? 0;
     left.set(line.path, watches - 1);
-    return watches > 0 ? undefined : 'and has no watch left there';
+    return watches > 0 ? undefined : 'but has no watch left on that path';
   };
 }

@@ -16,7 +16,7 @@ export const watchesKnown: Rule = (log) => {
     const lists = table.listsAt(ask.path!, ask.kind);
     const isWrong = lists.length === 0 ? line.code !== NO_WATCHER : line.code !== 0;
     if (isWrong)
-      found.push(`has ${lists.join() || 'nothing'} at ${ask.path}, and found ${line.code}`);
+      found.push(`has watches [${lists.join() || 'none'}] on ${ask.path}, but the member returned code ${line.code}`);
   }
   return found;
 };

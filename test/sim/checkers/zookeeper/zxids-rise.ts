@@ -9,7 +9,7 @@ export const zxidsRise: Rule = ({ lines }) => {
   for (const line of lines) {
     if (line.type !== 'answered' && line.type !== 'told') continue;
     if (line.type === 'answered' && line.zxid < newest)
-      found.push(`was answered ${line.xid} at ${line.zxid} after ${newest}`);
+      found.push(`received response ${line.xid} at zxid ${line.zxid} after seeing zxid ${newest}`);
     newest = Math.max(newest, line.zxid);
   }
   return found;

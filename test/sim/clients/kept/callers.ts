@@ -49,7 +49,7 @@ export class Callers {
         const said = described(sumOf(rows));
         if (said === described(told)) continue;
         this.#cluster.problem(
-          `T1: ${name} says ${said} by its ${what}; it was told ${described(told)}, after ${before}`,
+          `T1: ${name} returns ${said} summed over ${what}, but ${described(told)} were reported (previously ${before})`,
         );
       }
     });

@@ -42,7 +42,7 @@ export class Polls {
       for (const shown of this.#shown.filter((each) => each.clusterEpoch === history))
         if (shown.roll !== roll.at(shown.revision))
           problem(
-            `K4: ${shown.member} showed [${shown.roll}] at ${shown.revision}, and there was [${roll.at(shown.revision)}]`,
+            `K4: ${shown.member} returned [${shown.roll}] at revision ${shown.revision}, but the instances were [${roll.at(shown.revision)}]`,
           );
     }
   }

@@ -186,5 +186,5 @@ export class KeptServer implements SimProgram {
 }
 
 function noStream(): StreamTap {
-  throw new Error('it opens no stream');
+  throw new Error('a server with a TTL registration never opens a stream');
 }

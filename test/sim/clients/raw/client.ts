@@ -149,7 +149,7 @@ export class RawClient implements SimProgram {
     const { name } = this;
     const found = differencesOf(this.options.cluster, this.#session, this.#watches.whole);
     const open = this.#writes.open.length;
-    if (open > 0) found.push(`I21: ${open} changes have no answer`);
+    if (open > 0) found.push(`I21: ${open} writes received no response`);
     return found.map((text) => `${name}: ${text}`);
   }
 
@@ -372,7 +372,7 @@ export class RawClient implements SimProgram {
     if (reply.type !== 'outcome' || reply.outcome.type === 'refused') return;
     const { problem } = this.options.cluster;
     problem(
-      `S11: ${this.name} was answered ${reply.outcome.type} on a connection that it had left`,
+      `S11: ${this.name} received the outcome ${reply.outcome.type} on a connection that it had abandoned`,
     );
   }
 

@@ -14,7 +14,7 @@ export function differencesOf(
   const tree = standing.find(({ member }) => member !== undefined)?.member?.core.tree;
   if (tree === undefined) return [];
   if (session === undefined || tree.session(session) === undefined)
-    return ['I21: it has no session, and was not told'];
+    return ['I21: the client has no session, but was not notified that it ended'];
   const found: string[] = [];
   for (const { place, nodes } of watches) {
     if (place.scope !== 'children') continue;
@@ -24,8 +24,8 @@ export function differencesOf(
       ({ path, stat }) => nodes.get(path)?.stat.modifyRevision !== stat.modifyRevision,
     );
     if (missed !== undefined)
-      found.push(`I21: it was never told of ${missed.path} at ${missed.stat.modifyRevision}`);
-    if (nodes.size > there.length) found.push(`I21: it was not told who left ${place.path}`);
+      found.push(`I21: the client was never notified of ${missed.path} at revision ${missed.stat.modifyRevision}`);
+    if (nodes.size > there.length) found.push(`I21: the client was not notified of a child deleted under ${place.path}`);
   }
   return found;
 }

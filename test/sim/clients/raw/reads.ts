@@ -74,7 +74,7 @@ export class Reads {
     const base = { type: 'read', timeoutMs: TIMEOUT_MS, query, consistency: 'session' } as const;
     const waiting = (reply: Reply | undefined) => {
       if (reply?.type === 'answer' && reply.revision < minRevision)
-        problem(`C4: was shown ${reply.revision}, and had seen ${minRevision}`);
+        problem(`C4: received revision ${reply.revision} after having seen revision ${minRevision}`);
     };
     return [{ ...base, minRevision }, waiting];
   }

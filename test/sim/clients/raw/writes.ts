@@ -161,7 +161,7 @@ export class Writes {
       if (written.seq > 0 && isTurnedAway(written.body, outcome))
         return link.isLeft ? undefined : this.#host.turnedAway(outcome.code);
       if (NEVER.has(outcome.code))
-        this.#host.problem(`${written.body.kind} ${written.seq} was refused: ${outcome.code}`);
+        this.#host.problem(`${written.body.kind} with seq ${written.seq} was rejected: ${outcome.code}`);
     }
     if (written.outcome !== undefined) return this.#again(written, outcome, revision);
     written.outcome = outcome;
@@ -176,7 +176,7 @@ export class Writes {
   #again(written: Written, outcome: Outcome, revision: number): void {
     const { seq } = written;
     if (revision !== written.revision || outcome.type !== written.outcome!.type)
-      this.#host.problem(`${seq} was answered twice: at ${written.revision} and at ${revision}`);
+      this.#host.problem(`seq ${seq} got two different responses: at revisions ${written.revision} and ${revision}`);
   }
 
   #tell(written: Written, seen: RecordedResult): void {

@@ -64,7 +64,7 @@ export class ClientStream implements ChannelStream {
         if (this.#isClosed) return;
         const frame = responseDeserialize(bytes);
         if (history !== '' && frame.clusterEpoch !== '' && frame.clusterEpoch !== history)
-          problem(`H2: a stream that was meant for ${history} is served by ${frame.clusterEpoch}`);
+          problem(`H2: a stream that expected cluster epoch ${clusterEpoch} is served by ${frame.clusterEpoch}`);
         tap.received(frame);
         told.record(frame.clusterEpoch);
         handler.onFrame(frame);

@@ -57,7 +57,7 @@ export class Fence {
       this.refused++;
       return false;
     }
-    if (signal.aborted) this.#problem(`I19 ${machine.name} uses ${path} after it was told not to`);
+    if (signal.aborted) this.#problem(`I19 ${machine.name} uses ${path} after its lock signal was aborted`);
     this.#highest.set(place, token);
     return true;
   }

@@ -66,8 +66,8 @@ export class IdUser implements Work {
     try {
       const id = BigInt(ids.next());
       const key = `${this.#machine.history} ${id}`;
-      if (this.#made.has(key)) this.#machine.problem(`made the id ${id} a second time`);
-      if (id <= this.#last) this.#machine.problem(`made the id ${id} after ${this.#last}`);
+      if (this.#made.has(key)) this.#machine.problem(`generated the duplicate id ${id}`);
+      if (id <= this.#last) this.#machine.problem(`generated the id ${id} after the higher id ${this.#last}`);
       this.#made.add(key);
       this.#last = id;
     } catch (error) {

@@ -50,8 +50,8 @@ export class LockUser implements Work {
 
   problems(): readonly string[] {
     const found: string[] = [];
-    if (this.#isAsking) found.push('still waits for a lock in the end');
-    if (this.#leaving > 0) found.push('is still giving a lock back in the end');
+    if (this.#isAsking) found.push('is still waiting for a lock at the end of the run');
+    if (this.#leaving > 0) found.push('is still releasing a lock at the end of the run');
     return found;
   }
 
@@ -124,7 +124,7 @@ export class LockUser implements Work {
         history = machine.history;
         const token = leader?.fencingToken ?? newest;
         machine.note(`sees ${token} lead`);
-        if (token < newest) machine.problem(`I19 saw ${token} lead after ${newest}`);
+        if (token < newest) machine.problem(`I19 observed a leader with token ${token} after one with token ${newest}`);
         newest = Math.max(newest, token);
       }
     };

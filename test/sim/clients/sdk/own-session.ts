@@ -70,7 +70,7 @@ export class ProgramSession {
     const ageMs = this.#machine.ageMs(tapped.vouchedAtMs);
     const limitMs = timeoutMs * (1 - RATE_ERROR) + LOOK_MS;
     if (ageMs <= limitMs) return;
-    const text = `acts for session ${id}, ${state}, ${ageMs.toFixed(0)} ms after its last sign of life`;
-    this.#machine.problem(`S13: ${text}, whose timeout is ${timeoutMs}`);
+    const text = `acts for session ${id}, ${state}, ${ageMs.toFixed(0)} ms after its last acknowledged heartbeat`;
+    this.#machine.problem(`S13: ${text}; the session timeout is ${timeoutMs} ms`);
   }
 }

@@ -27,7 +27,7 @@ export class Holders {
     const others = this.#held.filter((one) => one.history === history && isCertain(one));
     if (others.length >= LIMIT)
       machine.problem(
-        `I19 got a place at ${PATH} beside ${others.map((one) => one.machine.name).join(', ')}`,
+        `I19 acquired a permit for ${PATH} while it was full, held by ${others.map((one) => one.machine.name).join(', ')}`,
       );
     const stoodStillMs = machine.pausedForMs;
     this.#held = [...others, { machine, history, permit, stoodStillMs }];
@@ -69,7 +69,7 @@ export class PermitUser implements Work {
   }
 
   problems(): readonly string[] {
-    return this.#underWay > 0 ? ['still asks for a place at a semaphore, or gives it back'] : [];
+    return this.#underWay > 0 ? ['is still acquiring or releasing a semaphore permit at the end of the run'] : [];
   }
 
   #do(what: string, task: () => Promise<void>): void {

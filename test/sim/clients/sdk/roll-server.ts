@@ -48,15 +48,15 @@ export class RollServer implements Work {
   drain(): void {}
 
   problems(): readonly string[] {
-    const found = this.#isBusy ? ['has an act on the roll open in the end'] : [];
+    const found = this.#isBusy ? ['still has a registration call pending at the end of the run'] : [];
     const registration = this.#registration;
     if (registration === undefined || registration.signal.aborted) return found;
     if (registration.state !== 'REGISTERED' && !this.#isDoubtPassing(registration))
-      return [...found, `is ${registration.state} in the end`];
+      return [...found, `is ${registration.state} at the end of the run`];
     const { instance } = registration;
     const stat = this.#machine.nodeAt(`/services/${SERVICE}/${this.#id}`)?.stat;
     if (stat?.incarnation === instance.incarnation) return found;
-    const text = `says that it is registered by ${instance.incarnation}, and the roll has ${stat?.incarnation}`;
+    const text = `reports incarnation ${instance.incarnation} as registered, but the catalog has ${stat?.incarnation}`;
     return [...found, text];
   }
 

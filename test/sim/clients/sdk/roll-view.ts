@@ -59,7 +59,7 @@ export class RollViewer implements Work {
     const { state, instances } = this.#discovery;
     const wanted = instances.length > 0 ? 'LIVE' : 'CONFIRMED_EMPTY';
     if (state === wanted) return [];
-    return [`sees ${instances.length} instances, ${state}, in the end`];
+    return [`sees ${instances.length} instances in state ${state} at the end of the run`];
   }
 
   /** Compares the recorded views with the ground truth of the cluster that each came from. */
@@ -83,7 +83,7 @@ export class RollViewer implements Work {
     if (this.#machine.isDead) return [];
     const seen = this.#rollOf(this.#discovery);
     const there = roll.at(to);
-    return seen === there ? [] : [`sees [${seen}] in the end, and there is [${there}]`];
+    return seen === there ? [] : [`sees [${seen}] at the end of the run, but the catalog has [${there}]`];
   }
 
   #show(set: InstanceSet): void {
@@ -116,14 +116,14 @@ export class RollViewer implements Work {
 function shownProblem({ revision, roll, state }: Shown, truth: RollTruth): string | undefined {
   const there = truth.at(revision);
   if (roll === there || state === 'PENDING') return undefined;
-  return `was shown [${roll}], ${state}, at ${revision}, where there was [${there}]`;
+  return `received [${roll}] in state ${state} at revision ${revision}, but the catalog had [${there}]`;
 }
 
 function calmProblem({ atMs, revision, state }: Shown, truth: RollTruth): string | undefined {
   if (state !== 'LIVE' && state !== 'CONFIRMED_EMPTY') return undefined;
   const known = truth.newestAt(atMs - CALM_MS_MAX);
   if (known.revision <= revision) return undefined;
-  return `was ${state} at ${revision}, ${CALM_MS_MAX} ms after ${known.revision} was there`;
+  return `was ${state} at revision ${revision}, ${CALM_MS_MAX} ms after revision ${known.revision} was applied`;
 }
 
 function goneProblem({ atMs, state, revision }: Shown, endedMs = atMs): string | undefined {

@@ -65,7 +65,7 @@ export class RolloutUser implements Work {
   }
 
   problems(): readonly string[] {
-    return this.#isLeading ? ['still leads a rollout'] : [];
+    return this.#isLeading ? ['is still driving a rollout at the end of the run'] : [];
   }
 
   #call(): void {
@@ -124,7 +124,7 @@ export class RolloutUser implements Work {
     for (const weight of before) {
       const seen = this.#answers.get(getStageKey({ ...split, weight })) ?? 0;
       if (seen >= RESPONSES_MIN) continue;
-      const text = `T2 the new version got ${split.weight} % of the users after ${seen} answers under ${weight} %`;
+      const text = `T2 the new version advanced to ${split.weight} % after only ${seen} responses at ${weight} %`;
       this.#machine.problem(text);
     }
   }

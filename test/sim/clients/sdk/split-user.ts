@@ -40,7 +40,7 @@ export class Users {
     this.#shares.set(user, known);
     if (weight === (isNew ? 0 : 100)) return `at ${weight} %`;
     if (known.least > known.most) return undefined;
-    return `at ${weight} %: the new one at ${known.least} %, the old one at ${known.most} %`;
+    return `at ${weight} %, but had the new version at ${known.least} % and the old one at ${known.most} %`;
   }
 }
 
@@ -102,7 +102,7 @@ export class SplitUser implements Work {
     if (history === undefined || history !== this.#machine.history) return;
     const before = this.#seen?.history === history ? this.#seen.revision : 0;
     if (revision < before)
-      this.#machine.problem(`T3 goes by the settings of ${revision} after those of ${before}`);
+      this.#machine.problem(`T3 used the settings of revision ${revision} after those of revision ${before}`);
     this.#seen = { history, revision };
   }
 

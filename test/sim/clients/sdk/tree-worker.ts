@@ -83,7 +83,7 @@ export class TreeWorker implements Work {
   }
 
   problems(): readonly string[] {
-    const open = this.#open === 0 ? [] : [`has ${this.#open} calls open in the end`];
+    const open = this.#open === 0 ? [] : [`still has ${this.#open} calls in flight at the end of the run`];
     return [...open, ...this.#watches.flatMap((watch) => this.#watchProblem(watch) ?? [])];
   }
 
@@ -97,7 +97,7 @@ export class TreeWorker implements Work {
     const hasJustMoved = reachedAtMs > atMs && nowMs - reachedAtMs < bookmarkWithinMs;
     if (isLive && (hasJustMoved || revision >= expected)) return undefined;
     const liveness = isLive ? 'live' : 'not live';
-    return `watches ${path}, ${liveness} at ${revision} in the end, with ${expected} long since`;
+    return `has a watch on ${path} that is ${liveness} at revision ${revision} at the end of the run, but should have reached ${expected}`;
   }
 
   #recorded(tree: Machine['client'] | Session, session: number): RecordedTree {

@@ -283,6 +283,6 @@ export class ZooKeeperClient {
   #write(line: Line): void {
     this.#logs.at(-1)!.lines.push(line);
     this.#watches.take(line);
-    if (line.type === 'told') this.#terms.note(`told ${line.kind} ${line.path} ${line.zxid}`);
+    if (line.type === 'told') this.#terms.note(`notified ${line.kind} ${line.path} ${line.zxid}`);
   }
 }

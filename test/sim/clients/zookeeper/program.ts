@@ -103,18 +103,18 @@ export class ZooKeeperProgram implements SimProgram {
   problems(): readonly string[] {
     if (this.isGone) return [];
     const { openCount = 0, awayMs = 0, session } = this.#client ?? {};
-    const found = openCount === 0 ? [] : [`I21: ${openCount} requests have no answer`];
+    const found = openCount === 0 ? [] : [`I21: ${openCount} requests received no response`];
     const { standing } = this.#cluster;
     const up = standing.flatMap(({ member }) => member ?? []);
     const mayReach = standing.some(({ name }) => this.#client?.knows(name) === true);
     const awakeMs = this.#cluster.world.nowMs() - this.#awakeAtMs;
     if (mayReach && Math.min(awayMs, awakeMs) > AWAY_MS_MAX)
-      found.push(`I21: it has had no session for ${awayMs} ms`);
+      found.push(`I21: the client has been without a session for ${awayMs} ms`);
     if (
       session !== undefined &&
       up.every(({ core }) => core.tree.session(asSessionId(session)) === undefined)
     )
-      found.push('I21: its session is over, and it was not told');
+      found.push('I21: the session has ended, but the client was not notified');
     return found.map((text) => `${this.name}: ${text}`);
   }
 

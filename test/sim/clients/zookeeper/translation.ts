@@ -142,7 +142,7 @@ export function seenOf(ask: ZkRequest, answered: Answered | undefined): Recorded
  * Converts SESSIONEXPIRED (-112) and SESSIONMOVED (-118) to a failure. Throws on any other code.
  */
 function failed(code: number): RecordedResult {
-  if (code !== -112 && code !== -118) throw new Error(`answered with ${code}`);
+  if (code !== -112 && code !== -118) throw new Error(`unexpected ZooKeeper error code ${code}`);
   return { type: 'failure', code: 'SESSION_EXPIRED', outcome: 'not-applied' };
 }
 

@@ -22,11 +22,11 @@ const costOf = (change: object, machine = 0.5): ResourceUsage => ({
 });
 
 test.each([
-  ['the load generator: its event loops are 97 % busy', 0.97, costOf({ cores: 1 })],
-  ['r2, the follower: its CPU, 95 % of a core', 0.2, costOf({ cores: 0.95 })],
-  ['r2, the follower: its disk, 90 % of the time in fsync', 0.2, costOf({ disk: 0.9 }, 1)],
-  ['the processors of this machine, 99 % busy', 0.2, costOf({}, 0.99)],
-  ['nothing measured here is at its limit', 0.2, { members: [], machine: 0.1 }],
+  ['the load generator, when its event loops are 97% busy', 0.97, costOf({ cores: 1 })],
+  ['the CPU of a follower that uses 95% of a core', 0.2, costOf({ cores: 0.95 })],
+  ['the disk of a follower that spends 90% of the time in fsync', 0.2, costOf({ disk: 0.9 }, 1)],
+  ['the CPUs of the local machine, when they are 99% busy', 0.2, costOf({}, 0.99)],
+  ['none, when no measured resource is saturated', 0.2, { members: [], machine: 0.1 }],
 ])('%s', (_summary, busy, cost) => {
   expect(describeBottleneck({ busy }, cost)).toMatchSnapshot();
 });

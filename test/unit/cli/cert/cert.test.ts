@@ -78,10 +78,10 @@ it('renews with the names that were there', async () => {
   chmodSync(pathOf('r1.key'), 0o640);
   await cert('member', 'r1', '--renew');
   expect(textOf('r1.crt')).not.toBe(before);
-  expect(statSync(pathOf('r1.key')).mode & 0o777, 'whoever may read it').toBe(0o640);
+  expect(statSync(pathOf('r1.key')).mode & 0o777, 'group read permission is preserved').toBe(0o640);
   chmodSync(pathOf('r1.key'), 0o644);
   await cert('member', 'r1', '--renew');
-  expect(statSync(pathOf('r1.key')).mode & 0o777, 'not everybody').toBe(0o640);
+  expect(statSync(pathOf('r1.key')).mode & 0o777, 'world read permission is removed').toBe(0o640);
   const shown = await cert('show', pathOf('r1.crt'));
   expect(shown.match(/^member .*/m)?.[0]).toMatchInlineSnapshot(`"member    r1 of cluster demo"`);
   expect(shown).toMatch(/^names +DNS:localhost, .*DNS:r1\.example, IP Address:10\.0\.0\.1, /m);

@@ -13,13 +13,13 @@ function statesOf(answers: string, thresholds = { rise: 2, fall: 3 }): string[] 
 
 it.each([
   ['+', ['STARTING'], 'one success is not enough'],
-  ['++', ['STARTING', 'UP'], 'UP after two'],
-  ['+-++', ['STARTING', 'STARTING', 'STARTING', 'UP'], 'two in a row'],
-  ['-----', Array(5).fill('STARTING'), 'never well: STARTING'],
-  ['++---', ['STARTING', 'UP', 'UP', 'UP', 'DOWN'], 'DOWN after three'],
-  ['++--+--', ['STARTING', 'UP', 'UP', 'UP', 'UP', 'UP', 'UP'], 'a success begins anew'],
-  ['+---', ['STARTING', 'STARTING', 'STARTING', 'DOWN'], 'it was well once, so it can be DOWN'],
-  ['++---++', ['STARTING', 'UP', 'UP', 'UP', 'DOWN', 'DOWN', 'UP'], 'and comes back'],
+  ['++', ['STARTING', 'UP'], 'UP after two successes'],
+  ['+-++', ['STARTING', 'STARTING', 'STARTING', 'UP'], 'successes must be consecutive'],
+  ['-----', Array(5).fill('STARTING'), 'stays STARTING if it never succeeds'],
+  ['++---', ['STARTING', 'UP', 'UP', 'UP', 'DOWN'], 'DOWN after three failures'],
+  ['++--+--', ['STARTING', 'UP', 'UP', 'UP', 'UP', 'UP', 'UP'], 'a success resets the failure count'],
+  ['+---', ['STARTING', 'STARTING', 'STARTING', 'DOWN'], 'can go DOWN after a single success'],
+  ['++---++', ['STARTING', 'UP', 'UP', 'UP', 'DOWN', 'DOWN', 'UP'], 'recovers from DOWN'],
 ])('%s gives %j (%s)', (answers, states) => {
   expect(statesOf(answers)).toEqual(states);
 });

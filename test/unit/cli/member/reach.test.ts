@@ -48,10 +48,10 @@ function expectProblem(given: Readonly<Record<string, unknown>>, isRejected: boo
 const NAT = { listen: '10.0.0.2', advertise: '203.0.113.2' };
 
 test.each([
-  ['forwards to it', { ...NAT, 'initial-members': 'r1=203.0.113.1:8656,r2=203.0.113.2:8656' }],
-  ['is for clients alone', { ...NAT, 'initial-members': 'r1=10.0.0.1:8656,r2=10.0.0.2:8656' }],
-  ['forwards to a newcomer', { ...NAT, listen: '127.0.0.1', join: '203.0.113.1:8656' }],
-  ['names a newcomer', { listen: '0.0.0.0', advertise: 'r2.example', join: 'r1.example:8656' }],
+  ['is forwarded to an initial member', { ...NAT, 'initial-members': 'r1=203.0.113.1:8656,r2=203.0.113.2:8656' }],
+  ['is used only by clients', { ...NAT, 'initial-members': 'r1=10.0.0.1:8656,r2=10.0.0.2:8656' }],
+  ['is forwarded to a joining member', { ...NAT, listen: '127.0.0.1', join: '203.0.113.1:8656' }],
+  ['is the host name of a joining member', { listen: '0.0.0.0', advertise: 'r2.example', join: 'r1.example:8656' }],
 ])('nothing is said where the address in --advertise %s', (_what, values) => {
   expect(problemOf(values)).toBeUndefined();
 });

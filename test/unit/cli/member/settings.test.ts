@@ -129,17 +129,17 @@ test.each<[string, string | Uint8Array]>([
   ['a byte order mark', '\uFEFFname: r1\n'],
   ['an alias', 'name: &a r1\nlisten: *a\n'],
   ['an anchor', 'name: &a r1\n'],
-  ['a merge', 'name: r1\n<<: {listen: b}\n'],
+  ['a YAML merge key', 'name: r1\n<<: {listen: b}\n'],
   ['a tag', 'name: !!binary aGk=\n'],
-  ['a tag of nobody', 'name: !env HOME\n'],
+  ['an unknown YAML tag', 'name: !env HOME\n'],
   ['two documents', 'name: a\n---\nname: b\n'],
-  ['a bracket too few', 'initial-members: {r1: a:1\n'],
-  ['brackets without end', '['.repeat(CONFIG_BYTES_MAX)],
-  ['endless nesting', `name: ${'['.repeat(30_000)}${']'.repeat(30_000)}`],
-  ['a bomb', `a: &a [x,x]\nb: &b [*a,*a]\nc: &c [*b,*b]\n${'d: [*c,*c,*c]\n'.repeat(9)}`],
-  ['a huge file', '# '.repeat(CONFIG_BYTES_MAX)],
+  ['an unclosed bracket', 'initial-members: {r1: a:1\n'],
+  ['thousands of unclosed brackets', '['.repeat(CONFIG_BYTES_MAX)],
+  ['very deep nesting', `name: ${'['.repeat(30_000)}${']'.repeat(30_000)}`],
+  ['a YAML alias bomb', `a: &a [x,x]\nb: &b [*a,*a]\nc: &c [*b,*b]\n${'d: [*c,*c,*c]\n'.repeat(9)}`],
+  ['more bytes than the size limit', '# '.repeat(CONFIG_BYTES_MAX)],
   ['UTF-16', Buffer.from('\uFEFFname: r1\n', 'utf16le')],
-  ['no text', Uint8Array.of(0xc3, 0x28)],
+  ['invalid UTF-8', Uint8Array.of(0xc3, 0x28)],
 ])('a file with %s is refused', async (_what, content) => {
   const path = file(content);
   const { errors } = readSettingsFile(path);
@@ -150,16 +150,16 @@ test.each<[string, string | Uint8Array]>([
 
 test.each<[string, string]>([
   ['a negative port', 'client-port: -1'],
-  ['no number', 'client-port: .nan'],
+  ['NaN', 'client-port: .nan'],
   ['a quoted port', 'client-port: "9"'],
-  ['nothing', 'client-port:'],
+  ['empty', 'client-port:'],
   ['a map', 'listen: {a: b}'],
-  ['a name that no certificate may hold', 'cluster: My Cluster'],
-  ['a word for a truth value', 'insecure: yes'],
+  ['a cluster name that is invalid in certificates', 'cluster: My Cluster'],
+  ['"yes" instead of a boolean', 'insecure: yes'],
   ['an octal name', 'name: 0o17'],
   ['a sequence', 'initial-members: [r1]'],
   ['a number as address', 'initial-members: {r1: 5}'],
-  ['an address twice', 'initial-members: {r1: "a:1", r2: "a:1"}'],
+  ['a duplicate address', 'initial-members: {r1: "a:1", r2: "a:1"}'],
 ])('a value that is %s is refused with its line and what stood there', async (_what, line) => {
   const path = file(`# a comment\n${line}\n`);
   const flags = { name: 'r1', dataDir: 'd', initialMembers: 'r1=a:1' };

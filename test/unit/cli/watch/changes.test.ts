@@ -50,7 +50,7 @@ async function see(events: readonly InstanceEvent[], reads: Read[] = []): Promis
     },
     async instances() {
       const read = reads.shift();
-      if (read === undefined) throw new Error('was not to be read');
+      if (read === undefined) throw new Error('unexpected read of the instance list');
       if (read instanceof RollcallError) throw read;
       return read;
     },

@@ -18,25 +18,25 @@ const elsewhere = [AWAY.member];
 
 describe('a server that listens everywhere', () => {
   test.each([
-    ['the way to who answers', undefined, { routes: [AWAY], remoteMembers: elsewhere }, '10.0.0.1'],
+    ['the source address of the route to the connected member', undefined, { routes: [AWAY], remoteMembers: elsewhere }, '10.0.0.1'],
     [
-      'the way to another one',
+      'the source address of the route to a remote member rather than loopback',
       '::',
       { routes: [HERE, AWAY], remoteMembers: elsewhere },
       '10.0.0.1',
     ],
-    ['IPv6 where there is nothing else', '::', { routes: [AWAY_6] }, 'fd00::1'],
+    ['an IPv6 address when there is no IPv4 route', '::', { routes: [AWAY_6] }, 'fd00::1'],
     [
-      'IPv4 for who takes no IPv6',
+      'an IPv4 address when bound to 0.0.0.0',
       '0.0.0.0',
       { routes: [AWAY_6, AWAY], remoteMembers: elsewhere },
       '10.0.0.1',
     ],
-    ['loopback, when all run here', '0.0.0.0', { routes: [HERE] }, '127.0.0.1'],
-    ['the same by IPv6', '::', { routes: [{ ...HERE, from: '::1' }] }, '::1'],
-    ['not by IPv6 for IPv4', '0.0.0.0', { routes: [{ ...HERE, from: '::1' }] }, '127.0.0.1'],
+    ['loopback when all members are local', '0.0.0.0', { routes: [HERE] }, '127.0.0.1'],
+    ['IPv6 loopback when all members are reached over it', '::', { routes: [{ ...HERE, from: '::1' }] }, '::1'],
+    ['IPv4 loopback, not ::1, when bound to 0.0.0.0', '0.0.0.0', { routes: [{ ...HERE, from: '::1' }] }, '127.0.0.1'],
     [
-      'no address of one link',
+      'a routable address rather than a link-local one',
       '::',
       { routes: [{ ...AWAY, from: 'fe80::1%eth0' }, AWAY_6] },
       'fd00::1',

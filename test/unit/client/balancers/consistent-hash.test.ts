@@ -131,7 +131,7 @@ describe.each([
         const pick = picker.pick({ key: `k${random.below(3)}` })!;
         underWay.push(pick);
         const bound = Math.ceil((1.25 * underWay.length * pick.weight) / total);
-        if (pick.load.active >= bound) expect.fail(`${pick.load.active} of ${bound} under way`);
+        if (pick.load.active >= bound) expect.fail(`${pick.load.active} requests in flight, bound is ${bound}`);
         pick.load.active++;
         if (random.below(3) === 0) {
           underWay.splice(random.below(underWay.length), 1)[0]!.load.active--;

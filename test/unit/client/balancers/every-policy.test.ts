@@ -86,7 +86,7 @@ describe.each(names)('%s', (name) => {
         for (const request of asked) {
           const pick = picker.pick(request);
           if (pick === undefined) continue;
-          if (!picks.includes(pick)) expect.fail(`picked what is not in the list: ${idOf(pick)}`);
+          if (!picks.includes(pick)) expect.fail(`picked an instance that is not in the list: ${idOf(pick)}`);
           pick.load.active += 1;
         }
         for (const { load } of picks) load.active = Math.max(0, load.active - 1);

@@ -50,7 +50,7 @@ describe('weighted round robin', () => {
         for (const { instance, weight } of picks) {
           const due = (turn * weight) / total;
           if (Math.abs((counts.get(instance.id) ?? 0) - due) > 2.5) {
-            expect.fail(`${instance.id} had ${counts.get(instance.id)} turns, ${due} were due`);
+            expect.fail(`${instance.id} was picked ${counts.get(instance.id)} times, expected ${due}`);
           }
         }
       }

@@ -160,7 +160,7 @@ describe('an instance that', () => {
   });
 
   test.each([
-    ['is replaced under its id', successor(instance({ id: 'i0' }))],
+    ['is replaced by a new registration with the same ID', successor(instance({ id: 'i0' }))],
     ['is taken over by another process', { ...instance({ id: 'i0' }), incarnation: asRevision(7) }],
   ])('%s is judged anew, and not by calls to the former', (_, next) => {
     const list = instances(10);

@@ -86,15 +86,15 @@ describe('ejection', () => {
   });
 
   test.each([
-    [0, 10, 0, 'nobody is there'],
-    [1, 100, 0, 'never all'],
-    [2, 10, 1, 'one may, if there is another'],
-    [2, 0, 1, 'whatever the share'],
-    [10, 10, 1, 'the share'],
-    [19, 10, 1, 'not more than it'],
-    [20, 10, 2, 'exactly'],
-    [10, 100, 9, 'never all'],
-    [20_000, 50, 10_000, 'many'],
+    [0, 10, 0, 'no instances'],
+    [1, 100, 0, 'never all instances'],
+    [2, 10, 1, 'one is allowed if another remains'],
+    [2, 0, 1, 'one is allowed even at 0 percent'],
+    [10, 10, 1, 'the configured percentage'],
+    [19, 10, 1, 'rounded down'],
+    [20, 10, 2, 'an exact multiple'],
+    [10, 100, 9, 'never all instances'],
+    [20_000, 50, 10_000, 'a large service'],
   ])('of %i with %i %% at most %i are out: %s', (count, percent, most) => {
     expect(getMaxEjected(count, percent)).toBe(most);
   });

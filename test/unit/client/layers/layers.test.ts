@@ -72,14 +72,14 @@ describe('panic', () => {
   });
 
   test.each([
-    ['nobody from nobody', [], 50, '', false],
-    ['the only one', ['a'], 50, 'a', false],
-    ['the fit, when they are enough', ['a', 'b!', 'c', 'd!'], 50, 'a c', false],
-    ['all, when the fit are too few', ['a', 'b!', 'c!'], 50, 'a b c', true],
-    ['all, when none is fit', ['a!', 'b!'], 50, 'a b', true],
-    ['the last fit one, where there is no panic', ['a', 'b!', 'c!', 'd!'], 0, 'a', false],
-    ['all even there, when none is fit', ['a!', 'b!'], 0, 'a b', true],
-    ['all, when all must be fit', ['a', 'b', 'c!'], 100, 'a b c', true],
+    ['nothing from an empty list', [], 50, '', false],
+    ['the only instance', ['a'], 50, 'a', false],
+    ['only healthy instances when enough are healthy', ['a', 'b!', 'c', 'd!'], 50, 'a c', false],
+    ['all instances when too few are healthy', ['a', 'b!', 'c!'], 50, 'a b c', true],
+    ['all instances when none is healthy', ['a!', 'b!'], 50, 'a b', true],
+    ['the last healthy instance when the panic threshold is 0', ['a', 'b!', 'c!', 'd!'], 0, 'a', false],
+    ['all instances when none is healthy, even with a panic threshold of 0', ['a!', 'b!'], 0, 'a b', true],
+    ['all instances when one is unhealthy and the panic threshold is 100', ['a', 'b', 'c!'], 100, 'a b c', true],
     ['a suspect like any other endpoint', ['a?', 'b', 'c'], 100, 'a b c', false],
     ['no failing suspect beside a healthy one', ['a', 'b?!', 'c?!', 'd?!'], 50, 'a', false],
     ['all, if only suspects reach the threshold', ['a?', 'b?', 'c?', 'd!'], 50, 'a b c d', true],
@@ -95,11 +95,11 @@ describe('failover by place', () => {
   const failover = 'place';
 
   test.each([
-    ['the first that is fit, alone', ['a', 'b'], 'a', 'a'],
-    ['a suspect in its place: a claim by others moves no primary', ['a?', 'b'], 'a', 'a'],
-    ['the next one otherwise', ['a!', 'b!', 'c', 'd'], 'c', 'c'],
-    ['all when none is fit', ['a!', 'b!'], 'a b', ''],
-    ['nobody from nobody', [], '', ''],
+    ['only the first healthy instance', ['a', 'b'], 'a', 'a'],
+    ['the first instance even if it is a suspect, since a missed heartbeat does not move the primary', ['a?', 'b'], 'a', 'a'],
+    ['the next healthy instance when earlier ones are unhealthy', ['a!', 'b!', 'c', 'd'], 'c', 'c'],
+    ['all instances when none is healthy', ['a!', 'b!'], 'a b', ''],
+    ['nothing from an empty list', [], '', ''],
   ])('chooses %s', (_, names, ids, tier) => {
     expect(chosen(list(...names), { failover })).toMatchObject({ ids, tier });
   });
@@ -113,10 +113,10 @@ describe('failover by role', () => {
   const unfit = (each: Candidate): Candidate => ({ ...each, isUsable: false });
 
   test.each([
-    ['the first role that has somebody fit', [r, primary, s, other], 'p', 'primary'],
-    ['the second when the first has nobody fit', [unfit(primary), r, unfit(s)], 'r', 'replica'],
-    ['those with any of the roles when none is fit', [unfit(primary), unfit(r), other], 'p r', ''],
-    ['anybody when none has a role', [other, candidate('x')], 'o x', ''],
+    ['the first role that has a healthy instance', [r, primary, s, other], 'p', 'primary'],
+    ['the second role when the first has no healthy instance', [unfit(primary), r, unfit(s)], 'r', 'replica'],
+    ['all instances with a listed role when none is healthy', [unfit(primary), unfit(r), other], 'p r', ''],
+    ['all instances when none has a listed role', [other, candidate('x')], 'o x', ''],
   ])('chooses %s', (_, candidates, ids, tier) => {
     expect(chosen(candidates, { failover })).toMatchObject({ ids, tier });
   });

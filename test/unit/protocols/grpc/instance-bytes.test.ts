@@ -24,7 +24,7 @@ const override = { action: 'drain', actor: 'op', reason: '', until: 0 } as const
 test.each<[string, TreeNode]>([
   ['changed', node('a', 'y', { ...first, modifyRevision: asRevision(6), version: 1 })],
   ['changed twice at one revision', node('a', 'y', { ...first, version: 2 })],
-  ['gone and there again at one revision', node('a', 'y', { ...first, ordinal: 3 })],
+  ['deleted and recreated in one revision', node('a', 'y', { ...first, ordinal: 3 })],
   ['taken over', node('a', 'y', { ...first, incarnation: asRevision(9) })],
   ['drained', { ...node('a', 'x', first), override: { ...override, revision: asRevision(7) } }],
 ])('an instance that was %s is shown as it is', (_what, now) => {

@@ -107,7 +107,7 @@ export class Cluster {
   /** Delivers messages until none is in flight. */
   settle(): void {
     for (let rounds = 0; this.deliver() > 0; rounds++) {
-      if (rounds > 1000) throw new Error('the cluster never comes to rest');
+      if (rounds > 1000) throw new Error('the cluster did not settle: messages are still in flight after 1000 rounds');
     }
   }
 
@@ -154,7 +154,7 @@ export class Cluster {
   install(name: string): void {
     const member = this.get(name);
     const order = member.installing;
-    if (order === undefined) throw new Error(`${name} fetches nothing`);
+    if (order === undefined) throw new Error(`${name} is not fetching a snapshot`);
     const source = this.get(order.from);
     const state = source.applied.filter((entry) => entry.index <= order.snapshot.index);
     member.install(state, order.snapshot);
@@ -197,7 +197,7 @@ export class Cluster {
     for (const entry of applied.slice(from)) {
       const [index, identity] = identified(entry);
       const known = this.#appliedAt.get(index) ?? identity;
-      if (known !== identity) throw new Error(`${name} applied ${identity} where ${known} was`);
+      if (known !== identity) throw new Error(`${name} applied ${identity} at an index where ${known} was already applied`);
       this.#appliedAt.set(index, identity);
     }
     this.#checkedTo.set(name, applied.length);

@@ -136,7 +136,7 @@ export class TestMember {
 
   #perform(ready: Ready): void {
     if (ready.write === undefined && ready.sendAfterPersist.length > 0) {
-      throw new Error('messages wait for a write that is not there');
+      throw new Error('Ready has sendAfterPersist messages but no write');
     }
     if (ready.write !== undefined) this.#beginWrite(ready);
     for (const message of ready.send) this.#events.send(message);

@@ -38,7 +38,7 @@ function ask(name: string, type: RecordType, takes?: number): Buffer {
 
 function read(message: Buffer): DnsQuestion {
   const question = parseQuery(message);
-  if (question === undefined || 'rejection' in question) throw new Error('it was not understood');
+  if (question === undefined || 'rejection' in question) throw new Error('the query was not parsed');
   return question;
 }
 
@@ -89,19 +89,19 @@ test('bytes at random are no question, or one that lies within them', () => {
 });
 
 const REFUSED: readonly (readonly [string, (message: Buffer) => Buffer, number | undefined])[] = [
-  ['an answer, which could go back and forth for ever', (m) => set(m, 2, 0x80), undefined],
-  ['less than a header', (m) => m.subarray(0, 11), undefined],
-  ['an update', (m) => set(m, 2, 5 << 3), RCODE.notImplemented],
+  ['a response, since answering it could cause a loop', (m) => set(m, 2, 0x80), undefined],
+  ['a message shorter than a header', (m) => m.subarray(0, 11), undefined],
+  ['an UPDATE message', (m) => set(m, 2, 5 << 3), RCODE.notImplemented],
   ['two questions', (m) => set(m, 5, 2), RCODE.malformed],
   ['no question', (m) => set(m, 5, 0), RCODE.malformed],
-  ['a name that refers to itself', (m) => set(set(m, 12, 0xc0), 13, 12), RCODE.malformed],
-  ['a label without end', (m) => set(m, 12, 63), RCODE.malformed],
-  ['half a question', (m) => m.subarray(0, -2), RCODE.malformed],
+  ['a compression pointer to itself', (m) => set(set(m, 12, 0xc0), 13, 12), RCODE.malformed],
+  ['a label that runs past the end', (m) => set(m, 12, 63), RCODE.malformed],
+  ['a truncated question', (m) => m.subarray(0, -2), RCODE.malformed],
   ['bytes after the question', (m) => Buffer.concat([m, Buffer.of(0)]), RCODE.malformed],
-  ['a record that is not there', (m) => set(m, 11, 1), RCODE.malformed],
-  ['a name of another class', (m) => set(m, m.length - 1, 3), RCODE.refused],
-  ['a transfer of the zone', (m) => set(m, m.length - 3, TYPE.AXFR), RCODE.refused],
-  ['what is new in the zone', (m) => set(set(m, m.length - 3, TYPE.IXFR), 9, 1), RCODE.refused],
+  ['a missing additional record', (m) => set(m, 11, 1), RCODE.malformed],
+  ['a query for a class other than IN', (m) => set(m, m.length - 1, 3), RCODE.refused],
+  ['a zone transfer (AXFR)', (m) => set(m, m.length - 3, TYPE.AXFR), RCODE.refused],
+  ['an incremental zone transfer (IXFR)', (m) => set(set(m, m.length - 3, TYPE.IXFR), 9, 1), RCODE.refused],
 ];
 
 function set(message: Buffer, at: number, byte: number): Buffer {

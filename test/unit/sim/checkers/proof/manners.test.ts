@@ -84,12 +84,12 @@ describe('loyalty', () => {
 
   it.each([
     [
-      'silence',
+      'the leader stops sending heartbeats',
       ({ now }: ReturnType<typeof loyalty>) => {
         now.ms = 150;
       },
     ],
-    ['the loss of the leader', ({ watch }: ReturnType<typeof loyalty>) => watch.peerDown('a')],
+    ['the connection to the leader is lost', ({ watch }: ReturnType<typeof loyalty>) => watch.peerDown('a')],
   ])('ends with %s', (_, end) => {
     const all = loyalty();
     all.watch.receiving(beat(1));

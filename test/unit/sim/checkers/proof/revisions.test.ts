@@ -38,7 +38,7 @@ const rulesOf = (history: History) =>
 
 function told(history: History, id: number): RecordedResult & { readonly type: 'outcome' } {
   const { result } = history.operations.find((one) => one.id === id)!;
-  if (result?.type !== 'outcome') throw new Error('not a change');
+  if (result?.type !== 'outcome') throw new Error('the operation is not a write with an outcome');
   return result;
 }
 

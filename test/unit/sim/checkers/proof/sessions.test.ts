@@ -209,7 +209,7 @@ it('finds two results for one request', () => {
   const first = history.operations[1]!;
   const good = withOperation(history, 3, { result: first.result });
   expect(checkHistory(good)).toEqual([]);
-  if (first.result?.type !== 'outcome') throw new Error('not a change');
+  if (first.result?.type !== 'outcome') throw new Error('the operation is not a write with an outcome');
   const result = { ...first.result, revision: 3 };
   expect(rulesOf(withOperation(good, 3, { result }))).toContain('I14 exactly once');
 });

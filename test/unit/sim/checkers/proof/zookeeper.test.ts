@@ -98,34 +98,34 @@ it('a client that was told everything in its place passes', () => {
 
 it.each<readonly [what: string, lines: readonly Line[], rule: string]>([
   [
-    'answers in another order than the requests',
+    'responses in a different order than their requests',
     behind(answered(1, 3), answered(2, 3, NO_NODE)),
     'Z1 answers in order',
   ],
   [
-    'an answer of an older state than was shown before',
+    'a response with a lower zxid than an earlier one',
     behind(answered(4, 4), answered(5, 5)),
     'Z2 zxids rise',
   ],
   ['a one-time watch that fires twice', [...GOOD, told(CHILDREN, '/a', 6)], 'Z3 told once'],
   [
-    'an event that comes twice',
+    'a notification that is delivered twice',
     [...GOOD.slice(0, 8), told(CHANGED, '/a/x', 4), ...GOOD.slice(8)],
     'Z3 told once',
   ],
   [
-    'an event behind an answer that shows the change',
+    'a notification that arrives after a response that already reflects the change',
     behind(told(CHANGED, '/a/x', 4), answered(4, 4)),
     'Z4 told first',
   ],
   [
-    'a watch that is there and not found',
+    'an existing watch that checkWatches does not find',
     [...GOOD, asked(6, FIND), answered(6, 8, NO_WATCHER)],
     'Z5 watches known',
   ],
-  ['a change that nobody tells', without(told(CHILDREN, '/a', 5)), 'Z4 told first'],
-  ['a change while it was away', without(told(CHANGED, '/a/x', 7)), 'Z4 told first'],
-  ['the last change, which no answer shows', without(told(CHANGED, '/a/x', 8)), 'Z4 told first'],
+  ['a change without a notification', without(told(CHILDREN, '/a', 5)), 'Z4 told first'],
+  ['a missing notification for a change made while the client was disconnected', without(told(CHANGED, '/a/x', 7)), 'Z4 told first'],
+  ['a missing notification for the last change, which no response reflects', without(told(CHANGED, '/a/x', 8)), 'Z4 told first'],
 ])('%s', (_, lines, rule) => {
   expect(rulesOf(lines)).toContain(rule);
 });
