@@ -14,9 +14,9 @@ const INPUTS = 1_500;
 const SLOW_INPUTS = 100;
 const SLOW = new Set(['start', 'apply']);
 
-describe('no bytes do harm', () => {
+describe('fuzzing', () => {
   it.each(TARGETS.map((target) => [target.name, target] as const))(
-    'to %s',
+    'fuzz target %s survives mutated inputs',
     async (name, target) => {
       const inputs = SLOW.has(name) ? SLOW_INPUTS : INPUTS;
       const { finding } = await fuzz(target, { random: createRandom(1), inputs });
@@ -25,7 +25,7 @@ describe('no bytes do harm', () => {
     },
   );
 
-  it('that did once', async () => {
+  it('no input in the regression corpus makes its fuzz target fail', async () => {
     const corpus = readCorpus();
     for (const { target: name, input, reason } of corpus) {
       const target = TARGETS.find((one) => one.name === name);

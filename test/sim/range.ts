@@ -7,7 +7,7 @@ const ENTRIES_MIN = 50;
 const PROBLEMS_SHOWN = 5;
 
 export function testSeeds(seeds: readonly number[], name: string): void {
-  test(`${name} keep every promise`, { timeout: 600_000 }, async () => {
+  test(`${name} violate no guarantee in the simulator`, { timeout: 600_000 }, async () => {
     const broken: string[] = [];
     let entries = 0;
     for (const seed of seeds) {
@@ -23,7 +23,7 @@ export function testSeeds(seeds: readonly number[], name: string): void {
 
 /** Runs each seed twice. Both runs must be equal, and neither may violate a guarantee. */
 export function testDeterminism(seeds: readonly number[]): void {
-  test('the same seed gives the same run', { timeout: 600_000 }, async () => {
+  test('the simulator produces an identical run when given the same seed twice', { timeout: 600_000 }, async () => {
     for (const seed of seeds) {
       const once = await runSeed({ seed, ...RUN });
       const again = await runSeed({ seed, ...RUN });

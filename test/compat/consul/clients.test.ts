@@ -146,7 +146,7 @@ async function tell(): Promise<typeof told> {
 }
 
 test(
-  'the story is told to all programs that this machine has',
+  'the Consul compatibility scenario runs with every client available on this machine',
   async () => {
     const found = NAMES.filter((name) => typeof programs[name] !== 'string');
     told = await tell();
@@ -155,13 +155,13 @@ test(
   STORY_MS,
 );
 
-test.for(NAMES)('%s sees everything that happens, and nothing else', (name, context) => {
+test.for(NAMES)('the Consul client %s observes every change in the scenario and no spurious ones', (name, context) => {
   const found = programs[name];
   skipIfMissing(context, typeof found === 'string' ? found : undefined);
   expect(told.story.failures.get(name) ?? []).toEqual([]);
 });
 
-test('no request through Traefik fails', (context) => {
+test('no request through Traefik fails while servers leave and members are killed', (context) => {
   skipIfMissing(context, typeof programs.traefik === 'string' ? programs.traefik : undefined);
   const { responseCounts, failures } = told.traffic!;
   recordMeasurement(

@@ -50,7 +50,7 @@ async function startConsul(command: readonly string[]) {
 }
 
 test(
-  'callers here have the services of a Consul, also when it is dead, and one after the other moves',
+  "rollcall mirror tracks a Consul's services, hands over migrated instances, and keeps the rest when Consul dies",
   async (context) => {
     skipIfMissing(context, typeof consul === 'string' ? consul : undefined);
     const old = await startConsul(consul as readonly string[]);

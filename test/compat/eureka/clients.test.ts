@@ -139,10 +139,10 @@ afterAll(async () => {
   for (const end of ending.reverse()) await end();
 });
 
-describe.each(NAMES)('%s', (name) => {
+describe.each(NAMES)('Eureka client %s', (name) => {
   const missing = () => clients.find((client) => client.name === name)!.missing;
 
-  test('no request failed but to the server that was killed', (context) => {
+  test("a Eureka client's only failed requests are those to the killed server", (context) => {
     skipIfMissing(context, missing());
     const count = (word: string) => heard.get(name)!.filter((line) => line.startsWith(word)).length;
     recordMeasurement(`${name}: requests`, count('called'));
@@ -153,7 +153,7 @@ describe.each(NAMES)('%s', (name) => {
     expect(failed.filter((line) => !line.includes(host(3)))).toEqual([]);
   });
 
-  test('it is on the roll itself, until it ends', async (context) => {
+  test('a Eureka client is registered while it runs and deregisters when it exits', async (context) => {
     skipIfMissing(context, missing());
     const own = async () => (await roll.instances(name)).instances;
     expect(await own()).toMatchObject([{ state: 'UP' }]);
@@ -163,7 +163,7 @@ describe.each(NAMES)('%s', (name) => {
   });
 });
 
-test('Prometheus has the servers that are left as its targets', async (context) => {
+test("Prometheus's Eureka discovery lists only the remaining server as a target", async (context) => {
   skipIfMissing(context, describeMissingPrometheus());
   expect(await targets()).toBe(host(4));
 });

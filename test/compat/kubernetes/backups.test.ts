@@ -38,7 +38,7 @@ kill $!
 wait
 `;
 
-test('the unit lets a member write its backups, and tmpfiles make the folder', async (context) => {
+test('the systemd unit lets a member write backups to the directory that tmpfiles.conf creates', async (context) => {
   skipIfMissing(context, tmpfsMissing);
   const [, dir] = /^#ROLLCALL_BACKUP_DIR=(.*)$/m.exec(read('systemd/member.env'))!;
   const [, made] = /^d (\/var\/\S+) 0700 rollcall rollcall$/m.exec(read('systemd/tmpfiles.conf'))!;
@@ -59,7 +59,7 @@ interface Service {
   readonly volumes?: readonly string[];
 }
 
-test('the image has a folder for them that is its own, and the compose file a volume there', () => {
+test('the Docker image owns the backup directory, and the compose file mounts a volume there', () => {
   const { services } = parse(read('docker/compose.yaml'), { merge: true }) as {
     readonly services: Readonly<Record<string, Service>>;
   };
@@ -71,7 +71,7 @@ test('the image has a folder for them that is its own, and the compose file a vo
   }
 });
 
-test('the component for Kubernetes gives each member a disk for them', (context) => {
+test('the Kubernetes backups component gives each member a volume for backups', (context) => {
   const isThere = spawnSync('kubectl', ['version', '--client']).status === 0;
   skipIfMissing(context, isThere ? undefined : 'needs kubectl');
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));

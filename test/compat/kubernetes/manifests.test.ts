@@ -70,7 +70,7 @@ async function idsOf(pods: Pods, which: 'members' | 'voters'): Promise<Map<strin
   return new Map(chosen.map(({ name, id }) => [name, id]));
 }
 
-test('pods of one template found a cluster, replace a lost disk, and outlive a lost majority and new addresses', async (context) => {
+test("the StatefulSet's pods bootstrap a cluster, replace a lost disk, and survive quorum loss and address changes", async (context) => {
   skipIfMissing(context, describeMissingLoopbackRange());
   const pods = await startPods();
   const founders = pods.names();
@@ -110,7 +110,7 @@ test('pods of one template found a cluster, replace a lost disk, and outlive a l
   expect(await idsOf(pods, 'members')).toEqual(replaced);
 }, 240_000);
 
-test('the manifests set what a member wants of its environment', () => {
+test('the StatefulSet sets the environment variables that a member needs', () => {
   const [set] = readManifests('members.yaml') as unknown as readonly [StatefulSet];
   const [{ env }] = set.spec.template.spec.containers;
   const given = Object.fromEntries(env.map(({ name, value }) => [name, value]));
@@ -150,7 +150,7 @@ interface Manifest {
 const find = (manifests: readonly Manifest[], kind: string, name = 'rollcall') =>
   manifests.find((each) => each.kind === kind && each.metadata.name === name);
 
-test('kubectl renders the manifests, with the image of this version and without the key of the CA', (context) => {
+test("kubectl renders the manifests with the current image version and without the CA's private key", (context) => {
   skipIfMissing(context, missing('kubectl', 'version', '--client'));
   const manifests = render();
   expect(JSON.stringify(find(manifests, 'StatefulSet'))).toContain(`"image":"rollcall:${VERSION}"`);
@@ -158,7 +158,7 @@ test('kubectl renders the manifests, with the image of this version and without 
   expect(Object.keys(secret?.data ?? {}).sort()).toEqual(['any.crt', 'any.key', 'ca.crt']);
 });
 
-test('the schema of Kubernetes accepts the manifests', (context) => {
+test('the manifests pass strict Kubernetes schema validation', (context) => {
   skipIfMissing(context, missing('kubectl', 'version', '--client'));
   skipIfMissing(context, missing('kubernetes-validate', '--version'));
   const all = [...render(), ...render('production')];
@@ -172,7 +172,7 @@ test('the schema of Kubernetes accepts the manifests', (context) => {
   expect(status, stdout + stderr).toBe(0);
 });
 
-test('in production, members find what cert-manager issues, and it makes members of them', async (context) => {
+test("the production overlay mounts the cert-manager certificate, which has a member's URI and key usages", async (context) => {
   skipIfMissing(context, missing('kubectl', 'version', '--client'));
   const manifests = render('production');
   const { spec: issued } = find(manifests, 'Certificate') as { readonly spec: CertificateSpec };
@@ -198,7 +198,7 @@ const hostsIn = (namespace: string) =>
     .map((ending) => `rollcall${ending}`)
     .concat(`*.rollcall-members.${namespace}.svc.cluster.local`);
 
-test('certificates name the members in every way that clients call them', (context) => {
+test('the documented and cert-manager certificates cover every host name that clients use for the members', (context) => {
   const readme = readFileSync(join(FOLDER, '..', 'README.md'), 'utf8');
   const [command = ''] = /rollcall cert member --any(?:.*\\\n)*.*/.exec(readme) ?? [];
   const named = [...command.matchAll(/--host '?([^\s']+)/g)].map(([, host]) => host);
@@ -208,7 +208,7 @@ test('certificates name the members in every way that clients call them', (conte
   expect(spec.dnsNames).toEqual(expect.arrayContaining(hostsIn('rollcall')));
 });
 
-test('to renew the certificate changes the certificate alone', (context) => {
+test('the documented certificate renewal command applies only the Secret', (context) => {
   const readme = readFileSync(join(FOLDER, '..', 'README.md'), 'utf8');
   const [, key, value] = /--renew && kubectl apply -k \. -l ([^=\s]+)=([a-z]+)/.exec(readme)!;
   skipIfMissing(context, missing('kubectl', 'version', '--client'));

@@ -174,7 +174,7 @@ async function mirror(port: number) {
 }
 
 test(
-  'pods join, drain and leave by the word of a real API server, and stay while it is dead',
+  'the mirror follows pods that join, drain and leave on a real API server, and keeps them while it is down',
   async (context) => {
     skipIfMissing(
       context,

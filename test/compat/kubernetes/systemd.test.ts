@@ -66,7 +66,7 @@ async function untilOneVersion(endpoint: string): Promise<void> {
   await until(look, 'the cluster version is raised', PATIENCE_MS);
 }
 
-test('one command line founds a cluster, brings back a lost disk, and ends for good on the old one', async (context) => {
+test('the systemd unit bootstraps a cluster, replaces a lost disk, and exits without restart on the replaced disk', async (context) => {
   skipIfMissing(context, describeMissingLoopbackRange());
   const machines = await startMachines();
   const members = [1, 2, 3].map((number) => machines.start(number));
@@ -95,12 +95,12 @@ test('one command line founds a cluster, brings back a lost disk, and ends for g
   expect(String(code)).toBe(getUnitSetting('RestartPreventExitStatus'));
 }, 120_000);
 
-test('the unit sets what a member wants of its environment', () => {
+test('the systemd unit sets the environment variables that a member needs', () => {
   const given = Object.entries(MEMBER_ENVIRONMENT).map(([name, value]) => `${name}=${value}`);
   expect(getUnitSetting('Environment').split(' ')).toEqual(given);
 });
 
-test('systemd understands the unit, and finds little exposed', (context) => {
+test('systemd-analyze verifies the unit and rates its security exposure as low', (context) => {
   const isThere = spawnSync('systemd-analyze', ['--version']).status === 0;
   skipIfMissing(context, isThere ? undefined : 'needs systemd-analyze');
   const unit = join(folder(), 'rollcall.service');

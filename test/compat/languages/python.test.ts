@@ -25,7 +25,7 @@ function prepare(context: TestContext): Python {
   return python;
 }
 
-test('Python holds a place, reads, is told, and leaves within its grace when killed', async (context) => {
+test('a Python gRPC client registers, reads and subscribes, and is deregistered after its grace period when killed', async (context) => {
   const python = prepare(context);
   const cluster = await TestCluster.start();
   const [first, second, third] = cluster.endpoints as [string, string, string];

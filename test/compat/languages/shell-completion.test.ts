@@ -21,8 +21,8 @@ function fileOf(script: string): string {
   return file;
 }
 
-describe.each(SHELLS)('%s', (shell) => {
-  it('finds nothing wrong with its script', (context) => {
+describe.each(SHELLS)('%s completion', (shell) => {
+  it('the shell parses its completion script without errors', (context) => {
     const args = [CHECK[shell], fileOf(completionScript(shell))];
     const { error, status, stderr } = spawnSync(shell, args, { encoding: 'utf8' });
     if (error !== undefined) context.skip(`there is no ${shell} here`);

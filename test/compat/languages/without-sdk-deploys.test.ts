@@ -109,7 +109,7 @@ async function statesOf(service: string): Promise<readonly string[]> {
 }
 
 test.for(LANGUAGES)(
-  '%s: asked to end, it drains and leaves by its own word',
+  'the %s example server drains and deregisters itself on SIGTERM',
   { timeout: 120_000 },
   async ([language, missing, build], context) => {
     const lacking = missing();

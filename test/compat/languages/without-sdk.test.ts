@@ -57,7 +57,7 @@ async function survivesTheLeader(cluster: TestCluster, id: string, seen: Program
   await other.close();
 }
 
-test('Python: a place on the roll, a list that is always current, and the tree', async (context) => {
+test('the Python examples register, keep a current instance list through a leader failure, and use the tree', async (context) => {
   const lacking = describeMissingPythonTools();
   if (lacking !== undefined) return missing(context, lacking);
   const { command, cwd } = buildPython(BLOCKS, folder());
@@ -92,7 +92,7 @@ test('Python: a place on the roll, a list that is always current, and the tree',
   ]);
 }, 90_000);
 
-test('Go: a place on the roll, and everybody else on it', async (context) => {
+test('the Go example registers and watches the service through a leader failure', async (context) => {
   const lacking = describeMissingGoTools();
   if (lacking !== undefined) return missing(context, `Go with gRPC: ${lacking}`);
   const { command, cwd } = buildGo(BLOCKS, folder());
@@ -107,7 +107,7 @@ test('Go: a place on the roll, and everybody else on it', async (context) => {
   await survivesTheLeader(cluster, 'go-8802', app);
 }, 120_000);
 
-test('Java: a place on the roll', async (context) => {
+test('the Java example registers and keeps its registration when its member is killed', async (context) => {
   const lacking = describeMissingJavaTools();
   if (lacking !== undefined) return missing(context, `Java with gRPC: ${lacking}`);
   const { command, cwd } = buildJava(BLOCKS, folder());

@@ -46,7 +46,7 @@ async function follow(monitoring: Monitoring, state: AlertScenario): Promise<voi
 }
 
 if (isFullLength)
-  test('each alarm is heard when it is true, and taken back when it is over', async (context) => {
+  test('every alert fires while its condition holds and resolves when it ends', async (context) => {
     skipIfMissing(context, missingMonitoringTools());
     const { targets, scenarios } = await startAlertClusters();
     const monitoring = await Monitoring.start(targets);
@@ -60,7 +60,7 @@ if (isFullLength)
     expect(failures).toEqual([]);
   }, 5_400_000);
 else
-  test('who has the pager hears that the cluster takes no changes, and when it does again', async (context) => {
+  test('the pager is notified when the cluster loses its quorum, and again when it recovers', async (context) => {
     skipIfMissing(context, missingMonitoringTools());
     const cluster = await TestCluster.start();
     const pace = { interval: '1s', groupInterval: '5s' };

@@ -43,17 +43,17 @@ function run(context: TestContext, tool: string, ...args: string[]): string {
   return stdout;
 }
 
-test('Prometheus finds each alarm true when it is to be, and only then', (context) => {
+test('the promtool rule tests pass and cover every alert', (context) => {
   run(context, 'promtool', 'test', 'rules', at('cluster/prometheus/rollcall.test.yaml'));
   const tests = read('cluster/prometheus/rollcall.test.yaml');
   for (const { alert } of alarms) expect(tests).toContain(`alertname="${alert}"`);
 }, 120_000);
 
-test('Prometheus accepts its configuration', (context) => {
+test('promtool accepts the Prometheus configuration', (context) => {
   run(context, 'promtool', 'check', 'config', at('cluster/prometheus/prometheus.yaml'));
 });
 
-test('Alertmanager accepts its configuration, and sends each grade to its own people', (context) => {
+test('Alertmanager accepts its configuration and routes each severity to its own receiver', (context) => {
   run(context, 'amtool', 'check-config', at(ROUTES));
   const receiverOf = (grade: string) =>
     run(context, 'amtool', 'config', 'routes', 'test', `--config.file=${at(ROUTES)}`, grade).trim();
@@ -71,7 +71,7 @@ function gradeBy({ hurts_users: hurts = '', act_now: act = '' }: Rule['annotatio
   return /^(Yes|Soon): /.test(hurts) ? 'ticket' : 'info';
 }
 
-test('the grade of each alarm follows from its two answers', () => {
+test("each alert's severity matches its hurts_users and act_now annotations", () => {
   const graded = alarms.filter(({ labels }) => labels?.severity !== 'watchdog');
   for (const { alert, labels, annotations } of graded) {
     expect([alert, gradeBy(annotations)]).toEqual([alert, labels?.severity]);
@@ -79,7 +79,7 @@ test('the grade of each alarm follows from its two answers', () => {
   }
 });
 
-test('each alarm says its first step and leads to its own section of the runbook', () => {
+test('each alert states a first step and links to its own runbook section', () => {
   const sections = read('docs/operations/runbook.md').match(/^## Rollcall\w+$/gm);
   expect(sections).toEqual(alarms.map(({ alert }) => `## ${alert}`));
   for (const { alert, annotations } of alarms) {
@@ -88,7 +88,7 @@ test('each alarm says its first step and leads to its own section of the runbook
   }
 });
 
-test('cluster/grafana is as `node cluster/grafana/generate.mjs --write` makes it', () => {
+test('the dashboards in cluster/grafana match the output of `node cluster/grafana/generate.mjs --write`', () => {
   for (const { path, text } of renderDashboards()) expect(read(path)).toBe(text);
 });
 
@@ -96,7 +96,7 @@ test('cluster/grafana is as `node cluster/grafana/generate.mjs --write` makes it
 const filledIn = (expr: string) =>
   expr.replaceAll('$__rate_interval', '1m').replaceAll(/\$\w+/g, '.*');
 
-test('Prometheus understands every query of the dashboards', (context) => {
+test('every dashboard query is valid PromQL', (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-queries-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const asked = QUERIES.map(({ expr }, i) => ({ record: `query:${i}`, expr: filledIn(expr) }));
@@ -111,7 +111,7 @@ const namesIn = (expr: string) =>
     ([, plain, recorded]) => plain ?? recorded!,
   );
 
-test('rules and dashboards name only metrics that there are', async () => {
+test('alert rules and dashboards refer only to metrics that exist', async () => {
   const ofMember = (await createMetrics().registry.getMetricsAsJSON()).map(({ name }) => name);
   const ofCallers = CALLERS.map(({ name }) => `rollcall_client_${name}`);
   const recorded = rules.flatMap(({ record }) => record ?? []);
@@ -121,7 +121,7 @@ test('rules and dashboards name only metrics that there are', async () => {
   expect([...new Set(named)].filter((name) => !known.has(name))).toEqual([]);
 });
 
-test('CloudWatch is given every metric that the alarms need', () => {
+test('the CloudWatch collector configuration keeps every metric that the alerts need', () => {
   const { receivers } = parse(read('cluster/opentelemetry/cloudwatch.yaml'));
   const [{ metric_relabel_configs: relabeling }] = receivers.prometheus.config.scrape_configs;
   const kept = new RegExp(`^(?:${relabeling[0].regex})$`);
@@ -129,7 +129,7 @@ test('CloudWatch is given every metric that the alarms need', () => {
   expect([...new Set(needed)].filter((name) => !kept.test(name))).toEqual([]);
 });
 
-test('the collector reads from the log what members write there', () => {
+test('the OpenTelemetry collector configuration reads only log fields that members write', () => {
   const logger = new URL('../../../dist/cli/member/logger.js', import.meta.url);
   const program = `
     import { createLogger } from '${logger}';

@@ -158,7 +158,7 @@ function silentIn(shown: readonly Shown[]): readonly string[] {
   return TELLING.filter((title) => !titles.has(title));
 }
 
-test('each panel has something to show, and a loss is seen in each that is to show it', async (context) => {
+test('every dashboard panel has data, and the outage panels reflect the loss of instances and the leader', async (context) => {
   skipIfMissing(context, missingMonitoringTools());
   const cluster = await TestCluster.start();
   const leader = await cluster.untilLeader();

@@ -5,7 +5,7 @@ import { createMetrics } from '../../../src/server/metrics/metrics.js';
 import { skipIfMissing } from '../../support/needs.js';
 import { SAMPLE_SCRAPE } from '../../support/server/metrics-reading.js';
 
-test('promtool finds nothing to say about them', async (context) => {
+test('promtool reports no lint errors for any metric definition', async (context) => {
   const metrics = createMetrics('0.1.0');
   metrics.setSource(() => SAMPLE_SCRAPE);
   metrics.request('Tree.Get', 'OK', 0.001);

@@ -11,7 +11,7 @@ function promtool(args: readonly string[], input = '') {
   return spawnSync('promtool', args, { input, encoding: 'utf8' });
 }
 
-test('promtool finds nothing to say about the metrics of a member in use', async (context) => {
+test('promtool reports no lint errors for the metrics of a running member', async (context) => {
   if (promtool(['--version']).error !== undefined) context.skip('promtool is not installed');
   const cluster = await TestCluster.start({ members: 1 });
   const roll = connect(cluster.endpoints);
@@ -28,7 +28,7 @@ test('promtool finds nothing to say about the metrics of a member in use', async
   expect(status).toBe(0);
 });
 
-test('promtool does object to a metric that is not clean', (context) => {
+test('promtool rejects a badly named metric, which shows that the lint check works', (context) => {
   if (promtool(['--version']).error !== undefined) context.skip('promtool is not installed');
   const { status, stderr } = promtool(['check', 'metrics'], '# TYPE badName counter\nbadName 1\n');
   expect(status).not.toBe(0);

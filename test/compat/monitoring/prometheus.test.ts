@@ -65,7 +65,7 @@ async function startPrometheus(
   return { url: `http://127.0.0.1:${port}`, exporter };
 }
 
-test('a job of ours shows the machines of services, and keeps them without members', async (context) => {
+test('Prometheus HTTP service discovery finds each service host once and keeps its targets when members are down', async (context) => {
   const missing = TOOLS.filter((tool) => spawnSync(tool, ['--version']).error !== undefined);
   skipIfMissing(context, missing.length === 0 ? undefined : `needs ${missing.join(' and ')}`);
   const cluster = await TestCluster.start();

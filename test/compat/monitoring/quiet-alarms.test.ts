@@ -93,7 +93,7 @@ async function work(client: Client, recording: MetricsRecording): Promise<void> 
   await Promise.all(all.map((one) => one.close()));
 }
 
-test('no alarm fires in 45 busy minutes with rolling restarts, and one does when a service is gone right after', async (context) => {
+test('no alert fires in 45 minutes of rolling restarts, and one fires when a service goes down right afterwards', async (context) => {
   skipIfMissing(context, missingPromtool());
   const links = new MemberLinks();
   const cluster = await startWithLongTimeout({ peerAddress: links.peerAddress });

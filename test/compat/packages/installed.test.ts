@@ -109,14 +109,14 @@ async function result(cwd: string, program: string): Promise<string> {
   return running.output().trim();
 }
 
-test('rollcall-client has no package that only members need, and nothing native', async () => {
+test('rollcall-client installs no server-only dependency and no native addon', async () => {
   const found = MEMBERS_ONLY.filter((name) => existsSync(join(application, 'node_modules', name)));
   expect(found).toEqual([]);
   const { stdout } = await run('find', [join(application, 'node_modules'), '-name', '*.node']);
   expect(stdout).toBe('');
 });
 
-test('the server of its README is on the roll, its caller finds it, and it ends when told to', async () => {
+test("the rollcall-client README's server registers, its caller finds it, and it exits on SIGTERM", async () => {
   const [server, caller] = readCodeBlocks('scripts/release/client/README.md')
     .filter(({ language }) => language === 'js')
     .map(({ text }) => text) as [string, string];
@@ -127,7 +127,7 @@ test('the server of its README is on the roll, its caller finds it, and it ends 
   expect(await serving.ended).toEqual([0, null]);
 });
 
-test('the undici beside it serves fetch, for services and for other hosts', async () => {
+test('fetch with the dispatcher and a separately installed undici reaches services and ordinary hosts', async () => {
   const program = `
     import { createServer } from 'node:http';
     import { connect } from 'rollcall-client';
@@ -145,7 +145,7 @@ test('the undici beside it serves fetch, for services and for other hosts', asyn
   expect(await result(application, program)).toBe('hello\nhello');
 });
 
-test('with both packages in one program one handler has each signal, and closes what both opened', async () => {
+test('a program that loads both packages installs one handler per signal, which closes the registrations of both', async () => {
   const program = `
     import { createServer } from 'node:http';
     import * as client from 'rollcall-client';
@@ -158,7 +158,7 @@ test('with both packages in one program one handler has each signal, and closes 
   expect(await serving.ended).toEqual([0, null]);
 });
 
-test('each package knows the errors of the other', async () => {
+test('isRollcallError of each package recognizes errors thrown by the other package', async () => {
   const program = `
     import * as client from 'rollcall-client';
     import * as whole from 'rollcall';
@@ -170,7 +170,7 @@ test('each package knows the errors of the other', async () => {
   expect(await result(both, program)).toBe('true\ntrue');
 });
 
-test('no link in a document of either package leads nowhere', async () => {
+test('the documents in both packages have no broken file links', async () => {
   const dead = ['rollcall', 'rollcall-client'].flatMap((name) => {
     const place = join(both, 'node_modules', name);
     return [

@@ -45,7 +45,7 @@ function start(cwd: string, ...args: string[]) {
   return { output: () => output, ended, end: () => void child.kill('SIGTERM') };
 }
 
-test('it runs three members with their page, registers a program that knows nothing of it, and leaves nothing behind', async () => {
+test('the single executable runs three members with the web UI, registers a wrapped program, and leaves no files', async () => {
   const cwd = mkdtempSync(join(tmpdir(), 'rollcall-one-file-'));
   onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
   const base = await freeBasePort();

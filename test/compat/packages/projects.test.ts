@@ -134,7 +134,7 @@ const BUNDLES = [
   ['ES modules', 'app.mjs'],
 ] as const;
 
-test.each(BUNDLES)('esbuild to %s: the bundle needs no file beside it', async (_, file) => {
+test.each(BUNDLES)('an esbuild bundle in %s format runs without any other file', async (_, file) => {
   const build = findCommands(BLOCKS, `--outfile=${file}`);
   for (const [source, said] of [
     ['app', 'hello'],
@@ -154,17 +154,17 @@ test.each([
   expect(await shell('tsc --noEmit -p .')).toBe('');
 });
 
-test('ts-node runs it in a CommonJS project', async () => {
+test('ts-node runs the example program in a CommonJS project', async () => {
   const settings = BLOCKS.find(({ language }) => language === 'json')!.text;
   configure((JSON.parse(settings) as { compilerOptions: object }).compilerOptions);
   expect(await shell(findCommands(BLOCKS, 'ts-node'))).toBe('hello');
 });
 
-test('Jest loads it as it is, with a cluster of its own', async () => {
+test('Jest loads the package without extra configuration and starts a test cluster', async () => {
   expect(await shell('jest --rootDir . discovery.test.js')).toContain('1 passed');
 });
 
-test('a NestJS application is on the roll while it serves', async () => {
+test('a NestJS application is registered while it serves', async () => {
   const decorated = { experimentalDecorators: true, emitDecoratorMetadata: true };
   configure({ module: 'commonjs', target: 'es2022', strict: true, ...decorated }, ['nest.ts']);
   await shell('tsc -p . --outDir nest');
@@ -174,7 +174,7 @@ test('a NestJS application is on the roll while it serves', async () => {
   expect(await shell(line)).toBe('1');
 });
 
-test('Vite builds it for a server, beside its packages and with them inside', async () => {
+test('a Vite SSR build of the example runs, both with external and with bundled dependencies', async () => {
   const build = findCommands(BLOCKS, 'vite build').replace('vite', `node ${VITE}`);
   await shell(build);
   expect(await shell('node out/app.mjs || node out/app.js')).toBe('hello');
@@ -183,7 +183,7 @@ test('Vite builds it for a server, beside its packages and with them inside', as
   expect(await shell('node vite/app.mjs', elsewhere)).toBe('hello');
 });
 
-test('a plain require is enough to register and to call', async () => {
+test("a plain CommonJS program can register and call a service with require('rollcall')", async () => {
   writeFileSync(join(project, 'plain.js'), PLAIN);
   expect(await shell('node plain.js')).toBe('hello');
 });

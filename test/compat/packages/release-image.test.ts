@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { checkImagePrerequisites } from '../../../scripts/release/image.mjs';
 import { mentioning } from '../../support/errors.js';
 
-test('a release goes without the image where either program that makes it is missing', () => {
+test('a release skips the container image if debootstrap or micromamba is not installed', () => {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
   const asRoot = vi.spyOn(process as { getuid: () => number }, 'getuid').mockReturnValue(0);
   vi.stubEnv('PATH', folder);

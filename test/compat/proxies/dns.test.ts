@@ -29,7 +29,7 @@ const HEARD_MS = 4_000;
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-test('proxies that follow DNS lose no request while servers and members come and go', async (context) => {
+test('proxies that use DNS discovery lose no request while servers and members come and go', async (context) => {
   skipIfMissing(context, describeMissingProxies());
   const cluster = await TestCluster.start({ dns: true });
   const [serverPort, ...ports] = (await freePorts(4)) as [number, number, number, number];

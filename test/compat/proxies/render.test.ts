@@ -152,7 +152,7 @@ interface Server {
 const PROXIES = { nginx, haproxy };
 
 test.for(['nginx', 'haproxy'] as const)(
-  'behind %s no request fails while servers come, drain, end and die, and members die',
+  'no request through %s fails while servers join, drain, stop and die, and members die',
   { timeout: 240_000 },
   async (name, context) => {
     skipIfMissing(context, spawnSync(name, ['-v']).error && `needs ${name}`);

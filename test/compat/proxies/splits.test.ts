@@ -146,7 +146,7 @@ function drawn(weights: Weights): string {
   return '';
 }
 
-test('after the way back nobody calls the new version, whatever he speaks', async () => {
+test('after a rollback no caller uses the new version, whichever discovery protocol it uses', async () => {
   await split(50);
   const callers = Object.entries(callersOf()).map(([name, learn]) => {
     return { name, learn, weights: {} as Weights, calls: 0, met: 0, metAtMs: 0 };
@@ -194,7 +194,7 @@ function settingsIn(page: string): string {
   return /```haproxy\n([\s\S]*?)```/.exec(said)![1]!;
 }
 
-test('HAProxy keeps a user at his version, until that has no users', async (context) => {
+test("HAProxy keeps each user on one version until that version's weight drops to 0", async (context) => {
   const env = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` };
   const isMissing = spawnSync('haproxy', ['-v'], { env }).error !== undefined;
   skipIfMissing(context, isMissing ? 'not installed: haproxy' : undefined);

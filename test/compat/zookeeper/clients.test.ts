@@ -23,7 +23,7 @@ const ZKCLI = '/usr/share/zookeeper/bin/zkCli.sh';
 const TIMEOUT_MS = 120_000;
 
 test(
-  'kazoo does everything that it can do, with its recipes',
+  'all kazoo operations and recipes work against the ZooKeeper adapter',
   async (context) => {
     const hasKazoo = hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
     skipIfMissing(context, hasKazoo ? undefined : 'not here: kazoo, of python3-kazoo');
@@ -33,7 +33,7 @@ test(
 );
 
 test(
-  'the C client does everything that it can do',
+  'all operations of the C client work against the ZooKeeper adapter',
   async (context) => {
     const isHere = hasCommand('gcc') && existsSync('/usr/include/zookeeper/zookeeper.h');
     skipIfMissing(
@@ -50,7 +50,7 @@ test(
 );
 
 test(
-  'node-zookeeper-client does everything that it can do',
+  'all operations of node-zookeeper-client work against the ZooKeeper adapter',
   async () => {
     await expectSteps('Node', [process.execPath, `${PROGRAMS}/node-client.mjs`]);
   },
@@ -58,7 +58,7 @@ test(
 );
 
 test(
-  'zkCli.sh does everything that people type',
+  'the common zkCli.sh commands work against the ZooKeeper adapter',
   async (context) => {
     skipIfMissing(context, existsSync(ZKCLI) ? undefined : 'not here: zkCli.sh, of zookeeper');
     const ensemble = await startEnsemble();

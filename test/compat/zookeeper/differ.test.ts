@@ -34,11 +34,11 @@ afterAll(async () => {
   await Promise.all(ends.map((end) => end()));
 });
 
-describe('a real ZooKeeper and Rollcall', () => {
+describe('differential test of Rollcall against a real ZooKeeper', () => {
   beforeEach((context) => skipIfMissing(context, missing));
 
   test(
-    'drawn requests of several clients are answered as ZooKeeper answers them',
+    'randomly drawn requests from several clients get the same responses as from ZooKeeper',
     async () => {
       const before = differ.requests;
       for (let number = 0; differ.requests - before < REQUESTS; number++) {
@@ -53,13 +53,13 @@ describe('a real ZooKeeper and Rollcall', () => {
     120_000 + REQUESTS * MS_PER_REQUEST,
   );
 
-  test.each(CLIENTS)('what a real %s client has asked is answered alike', async (client) => {
+  test.each(CLIENTS)('the recorded requests of a real %s client get the same responses as from ZooKeeper', async (client) => {
     const finding = await differ.try(stepsSaid(client));
     expect(finding && explain(finding)).toBeUndefined();
   });
 
   test.each(NULLS)(
-    'null in $where is answered alike',
+    'a null field in $where gets the same response as from ZooKeeper',
     async ({ steps }) => {
       const finding = await differ.try(steps);
       expect(finding && explain(finding)).toBeUndefined();
@@ -67,12 +67,12 @@ describe('a real ZooKeeper and Rollcall', () => {
     120_000,
   );
 
-  test.each(AVOIDED)('$name are still another matter here', async ({ steps }) => {
+  test.each(AVOIDED)("the documented deviation $name still differs from ZooKeeper's behavior", async ({ steps }) => {
     expect(await differ.compare(steps)).toBeDefined();
   });
 });
 
-test('every difference that is allowed has its reason in the documentation', () => {
+test('every allowed difference from ZooKeeper has a row in the compatibility document', () => {
   const text = readFileSync('docs/compatibility/zookeeper.md', 'utf8');
   const rows = [...text.matchAll(/^\| `([^`]+)` \|/gm)].map(([, name]) => name);
   const names = [...ALLOWED, ...AVOIDED].map(({ name }) => name);

@@ -77,7 +77,7 @@ async function fill(port: number): Promise<RawClient> {
   return client;
 }
 
-test('a tree moves from ZooKeeper, again after it was killed, and from one cluster to a file and back', async (context) => {
+test('tree import copies a ZooKeeper tree, fails clearly when ZooKeeper is down, and round-trips through a file', async (context) => {
   skipIfMissing(context, findMissingJavaTools());
   const [{ port, stop }, cluster] = await Promise.all([
     startStandalone(),

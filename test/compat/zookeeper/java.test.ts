@@ -35,7 +35,7 @@ const java = (main: string): string[] => [
 ];
 
 test(
-  "ZooKeeper's own client does everything that it can do",
+  "all operations of ZooKeeper's Java client work against the ZooKeeper adapter",
   async (context) => {
     skipIfMissing(context, missing);
     await expectSteps('Java', java('JavaClient'));
@@ -44,7 +44,7 @@ test(
 );
 
 test(
-  'Curator does, with all of its recipes',
+  'all Curator operations and recipes work against the ZooKeeper adapter',
   async (context) => {
     skipIfMissing(context, missing);
     await expectSteps('Curator', java('CuratorClient'));
@@ -53,7 +53,7 @@ test(
 );
 
 test(
-  'Curator and the SDK find each other, and see each other die',
+  "Curator and the SDK discover each other's instances and see them disappear when killed",
   async (context) => {
     skipIfMissing(context, missing);
     const ensemble = await startEnsemble();

@@ -39,7 +39,7 @@ function curator(port: number, id: string, at: number): Program {
 }
 
 test(
-  'callers see both halves of a fleet, also while ZooKeeper is dead',
+  'callers see both mirrored ZooKeeper instances and native ones, even while ZooKeeper is down',
   async (context) => {
     skipIfMissing(context, missing);
     const [zookeeper, cluster] = await Promise.all([

@@ -17,7 +17,7 @@ test.for([
   ['Kafka', 'brokers discover each other and their controller', 'Messages'],
   ['Helix', 'the controller assigns shards to the live participants', 'Shards'],
   ['Dubbo', 'consumers track providers that join, crash and leave', 'Registry'],
-] as const)('%s: %s', { timeout: TIMEOUT_MS }, async ([name, , main], context) => {
+] as const)('%s works against the ZooKeeper adapter: %s', { timeout: TIMEOUT_MS }, async ([name, , main], context) => {
   skipIfMissing(context, findMissingMavenTools());
   const program = await fetchProgram(name.toLowerCase(), main, PATIENCE_MS);
   if (typeof program === 'string') return context.skip(program);

@@ -60,7 +60,7 @@ const SERVERS: Readonly<Record<string, Server>> = {
 };
 
 test.for(Object.entries(SERVERS))(
-  '%s registers a server, and hears when it is taken off',
+  '%s registers a server with only the register permission, and an operator can deregister it',
   { timeout: TIMEOUT_MS },
   async ([name, { missing, command, told }], context) => {
     skipIfMissing(context, missing());

@@ -66,7 +66,7 @@ afterAll(async () => {
 const server = (): string => `127.0.0.1:${cluster.members[0]!.zookeeperPort}`;
 
 test(
-  'kazoo',
+  'kazoo connects over TLS, and an x509 ACL admits only the client with the matching certificate',
   (context) => {
     const hasKazoo = hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
     skipIfMissing(context, hasKazoo ? undefined : 'not here: kazoo, of python3-kazoo');
@@ -78,7 +78,7 @@ test(
 );
 
 test(
-  "ZooKeeper's own client",
+  "ZooKeeper's Java client connects over TLS and is identified by its certificate in ACLs",
   (context) => {
     const missing = NETTY.filter((path) => !existsSync(path));
     skipIfMissing(

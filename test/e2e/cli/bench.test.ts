@@ -39,7 +39,7 @@ async function expectNothingLeft(): Promise<void> {
   expect(await client.services()).toEqual([]);
 }
 
-test('performance: every operation is done, timed and counted', async () => {
+test('`bench performance` runs, times and counts every operation of the scenario', async () => {
   const flags = ['--rate', '40', '--for', '2s', '-o', 'json'];
   const { code, out, err } = await processes.run('bench', 'performance', scenario, ...flags);
   // The third column of the last report line lists the failures.
@@ -55,7 +55,7 @@ test('performance: every operation is done, timed and counted', async () => {
   await expectNothingLeft();
 });
 
-test('stress: says how it goes, and ends at Ctrl-C without leaving anything', async () => {
+test('`bench stress` reports progress, and cleans up when interrupted with Ctrl-C', async () => {
   const bench = processes.start('bench', 'stress', scenario, '--rate', '20', '--every', '1s');
   await until(() => bench.err.includes('none failed'), 'the first progress line');
   bench.kill('SIGINT');
@@ -65,7 +65,7 @@ test('stress: says how it goes, and ends at Ctrl-C without leaving anything', as
   await expectNothingLeft();
 });
 
-test('load: finds where the cluster no longer follows, and says what gave in', async () => {
+test('`bench load` finds the highest sustainable request rate and names the bottleneck', async () => {
   const heavy = join(folder, 'heavy.yaml');
   writeFileSync(heavy, 'services: 1\ninstances: 1\nbytes: 1000000\nmix: { set: 1 }\n');
   const { code, out } = await processes.run('bench', 'load', heavy, '--rate', '5', '--every', '1s');
@@ -78,7 +78,7 @@ test('load: finds where the cluster no longer follows, and says what gave in', a
   expect(/^(\S+) +\S/.exec(summary[1]!)?.[1]).toMatchInlineSnapshot(`"limit"`);
 }, 120_000);
 
-test('a scenario that cannot be read is a mistake of the command line', async () => {
+test('`bench` exits with code 2 when the scenario file cannot be read', async () => {
   const { code, err } = await processes.run('bench', 'load', join(folder, 'none.yaml'));
   expect(code).toBe(2);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`

@@ -51,7 +51,7 @@ function isAlive(pid: number): boolean {
 }
 
 describe('a wrapped command', () => {
-  it('is STARTING, UP, DRAINING and gone, and its exit code is ours', async () => {
+  it('a wrapped command goes through STARTING, UP, DRAINING and deregistration, and `register` returns its exit code', async () => {
     const watch = processes.start('watch', 'app');
     await linesWith(watch, 'roll');
     const registrar = processes.start('register', 'app', '--id', 'x', '--', 'node', '-e', SERVER);
@@ -66,7 +66,7 @@ describe('a wrapped command', () => {
     expect(types).toEqual(['roll', 'join', 'change', 'change', 'leave']);
   });
 
-  it('ends when its registrar is killed', async () => {
+  it('a wrapped command exits when its `rollcall register` process is killed', async () => {
     const script = 'echo pid $$; exec sleep 600';
     const registrar = processes.start('register', 'tmp', '--', 'sh', '-c', script);
     const line = await linesWith(registrar, 'pid ');
@@ -76,7 +76,7 @@ describe('a wrapped command', () => {
     await expect.poll(() => isAlive(pid), { timeout: 4_000 }).toBe(false);
   });
 
-  it('that ends by itself takes its instance along at once', async () => {
+  it('a wrapped command that exits by itself is deregistered immediately', async () => {
     const { code, out } = await processes.run(
       'register',
       'short',
@@ -92,7 +92,7 @@ describe('a wrapped command', () => {
 });
 
 describe('output', () => {
-  it('that cannot be written fails the command in words, not with a stack', () => {
+  it('the CLI reports a failed write to stdout as a plain error, without a stack trace', () => {
     const line = `'${process.execPath}' '${MAIN}' completion bash >/dev/full`;
     const { status, stderr } = spawnSync('/bin/sh', ['-c', line], { encoding: 'utf8' });
     expect(status).toBe(1);
@@ -100,7 +100,7 @@ describe('output', () => {
     expect(stderr).not.toContain('    at ');
   });
 
-  it('names the endpoint that the file of a local cluster gave, when nobody answers there', () => {
+  it('the CLI names the endpoints from the local endpoint file when none of them responds', () => {
     const folder = mkdtempSync(join(tmpdir(), 'rollcall-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     mkdirSync(join(folder, '.rollcall'));
@@ -112,7 +112,7 @@ describe('output', () => {
     expect(stderr).toEqual(mentioning('127.0.0.1:1', '127.0.0.1:2'));
   });
 
-  it('about the run that nobody reads ends no wrapped command', async () => {
+  it('a closed stderr pipe of `rollcall register` does not stop the wrapped command', async () => {
     const registrar = processes.start('register', 'unheard', '--', 'node', '-e', SERVER);
     registrar.child.stderr!.destroy();
     const wait = await processes.run('wait', 'unheard', '--timeout', '10s');
@@ -123,7 +123,7 @@ describe('output', () => {
 });
 
 describe('callers', () => {
-  it('get a URL and an answer, and an exit code that fits', async () => {
+  it('`url`, `call` and `wait` return the instance’s URL, its response and matching exit codes', async () => {
     const registrar = processes.start('register', 'api', '--', 'node', '-e', SERVER);
     expect((await processes.run('wait', 'api', '--min', '1', '--timeout', '10s')).code).toBe(0);
     expect((await processes.run('url', 'api')).out).toMatch(/^http:\/\/127\.0\.0\.1:\d+\n$/);
@@ -137,7 +137,7 @@ describe('callers', () => {
     expect((await gone.ended).code).toBe(0);
   });
 
-  it('are told when nobody is there', async () => {
+  it('`url` fails with NO_INSTANCE and `wait` times out when a service has no instances', async () => {
     const url = await processes.run('url', 'nobody');
     expect(url.code).toBe(1);
     expect(url.err).toContain('NO_INSTANCE');
@@ -148,7 +148,7 @@ describe('callers', () => {
 });
 
 describe('a call to an instance that does not listen', () => {
-  it('says whom it could not reach, where, and what to ask next', async () => {
+  it('`call` to an instance that is not listening names the instance, its URL and a follow-up command', async () => {
     const [port] = await freePorts(1);
     const there = ['register', 'closed', '--id', 'a', '--port', String(port), '--static'];
     expect((await processes.run(...there)).code).toBe(0);
@@ -161,8 +161,8 @@ describe('a call to an instance that does not listen', () => {
   });
 });
 
-describe('waiting and looking', () => {
-  it('is for one instance, there or gone, and near names are told', async () => {
+describe('waiting for and looking up instances', () => {
+  it('`wait --id` waits for one instance to appear or leave, and a misspelled service gets a suggestion', async () => {
     const words = ['register', 'store', '--id', 'one', '--port', '80', '--static'];
     expect((await processes.run(...words)).code).toBe(0);
     const one = ['wait', 'store', '--id', 'one', '--timeout', '2s'];
@@ -181,7 +181,7 @@ describe('waiting and looking', () => {
 });
 
 describe('the cluster', () => {
-  it('lists its members, one of them leading', async () => {
+  it('`members` lists all members, with exactly one leader', async () => {
     const { code, out } = await processes.run('members', '-o', 'json');
     const rows = JSON.parse(out) as { role: string; pid: number }[];
     expect(code).toBe(0);
@@ -189,7 +189,7 @@ describe('the cluster', () => {
     expect(rows.filter(({ role }) => role === 'leader')).toHaveLength(1);
   });
 
-  it('says when the next member may be stopped, and that a new one has nothing to upgrade', async () => {
+  it('`status --wait` succeeds only when all members are back, and `upgrade` has nothing to do on a new cluster', async () => {
     await cluster.kill('r3');
     // If r3 was the leader, the other members would also be reported as unhealthy until they elect
     // a new one.
@@ -210,7 +210,7 @@ describe('the cluster', () => {
     );
   });
 
-  it('has a quorum until two of three are gone, and then says so', async () => {
+  it('`status` and `services` exit with code 3 and report the lost quorum when two of three members are down', async () => {
     expect((await processes.run('status')).code).toBe(0);
     await cluster.kill('r1');
     await cluster.kill('r2');
@@ -223,7 +223,7 @@ describe('the cluster', () => {
     expect(services.err).toContain('NO_QUORUM');
   });
 
-  it('that is not there is named, with what to do', async () => {
+  it('the CLI names an unreachable endpoint and suggests `rollcall dev`', async () => {
     const { code, err } = await processes.run('members', '--endpoints', '127.0.0.1:1');
     expect(code).toBe(3);
     expect(err).toContain('127.0.0.1:1');

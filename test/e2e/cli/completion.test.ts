@@ -85,22 +85,22 @@ async function expectTab(line: string, candidates: readonly string[]): Promise<v
   await expect.poll(async () => (await tab(line)).candidates, PATIENCE).toEqual(candidates);
 }
 
-describe('Tab', () => {
-  it('completes commands and options without any cluster', async () => {
+describe('bash completion', () => {
+  it('tab completion offers commands and options without a reachable cluster', async () => {
     const nowhere = ['127.0.0.1:1'];
     expect((await tab('rollcall inst', nowhere)).candidates).toEqual(['instances']);
     expect((await tab('rollcall wait web --ti', nowhere)).candidates).toEqual(['--timeout']);
     expect((await tab('rollcall instances --output=y', nowhere)).candidates).toEqual(['yaml']);
   });
 
-  it('knows the services and instances there are', async () => {
+  it('tab completion offers the cluster’s service names and instance IDs', async () => {
     await expectTab('rollcall instances ', ['db', 'evil', 'web']);
     await expectTab('rollcall why w', ['web/']);
     await expectTab('rollcall why web/', ['web/blue', 'web/green']);
     await expectTab('rollcall wait web --id g', ['green']);
   });
 
-  it('knows paths and members', async () => {
+  it('tab completion offers node paths and member endpoints', async () => {
     await expectTab('rollcall tree ls /services/w', ['/services/web', '/services/web/']);
     await expectTab('rollcall tree get /services/web/b', ['/services/web/blue']);
     // Bash replaces only what follows the last colon.
@@ -108,11 +108,11 @@ describe('Tab', () => {
     await expectTab(`rollcall --endpoints ${host}:`, [port!]);
   });
 
-  it('offers no name that a shell would run', async () => {
+  it('tab completion omits names that contain shell command substitutions', async () => {
     await expectTab('rollcall why evil/', ['evil/plain']);
   });
 
-  it('offers nothing and says nothing when no member answers', async () => {
+  it('tab completion offers nothing and prints no error when no member responds', async () => {
     const { candidates, err } = await tab('rollcall instances ', ['127.0.0.1:1']);
     expect(candidates).toEqual([]);
     expect(err).toBe('');

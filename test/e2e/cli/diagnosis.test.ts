@@ -48,7 +48,7 @@ async function eventsOf(type: string): Promise<EventRow[]> {
 }
 
 test(
-  'a zone that vanishes is one row that names it, also after all members were started again',
+  '`events` shows the loss of a whole zone as one row that names the zone, even after all members restart',
   async () => {
     const client = connect(cluster.endpoints);
     const ids = Array.from({ length: INSTANCES }, (_, i) => i);
@@ -81,7 +81,7 @@ test(
 );
 
 test(
-  'a member that is killed is in the others’ warnings, and callers and slow requests are listed',
+  'the CLI lists a service’s callers, expensive requests, and peer warnings about a killed member',
   async () => {
     await using client = connect(cluster.endpoints);
     await client.discover('web').ready({ min: 0 });
@@ -104,7 +104,7 @@ test(
 );
 
 test(
-  'a bundle holds what was found and nothing of what nodes hold, and replaces no file',
+  '`doctor --bundle` includes metrics but no node data, and never overwrites an existing file',
   async () => {
     await using client = connect(cluster.endpoints);
     await client.create('/secret', SECRET);
@@ -129,7 +129,7 @@ test(
 );
 
 test(
-  'status --watch prints one picture where no terminal is, and ends with q where one is',
+  '`status --watch` prints one frame without a terminal, and exits on q in a terminal',
   async (context) => {
     const { out, code } = await processes.run('status', '--watch', '500ms');
     expect(code).toBe(0);

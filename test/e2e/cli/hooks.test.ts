@@ -55,8 +55,8 @@ async function join3(service: string): Promise<Registration[]> {
   return made;
 }
 
-describe('a command', () => {
-  it('runs for the list as it is, then for each change, with all there is to know', async () => {
+describe('an --exec hook', () => {
+  it('`watch --exec` runs for the initial snapshot and then for each change, with the details in environment variables', async () => {
     processes.start('watch', 'told', '--exec', '--', 'sh', '-c', noting());
     await expect.poll(runs, PATIENCE).toEqual(['snapshot   []']);
     const registration = await rig.client.register('told', place(1), { id: 'a' });
@@ -69,7 +69,7 @@ describe('a command', () => {
     expect(runs().slice(1)).toEqual(then);
   });
 
-  it('runs with the new URLs when a split moves the traffic', async () => {
+  it('`watch --exec` runs with the new URLs when a traffic split changes the list', async () => {
     const tagged = (version: number) => ({ id: `v${version}`, tags: { version: `${version}` } });
     for (const version of [7, 8])
       await rig.client.register('split', place(version), tagged(version));
@@ -86,7 +86,7 @@ describe('a command', () => {
     await expect.poll(runs, PATIENCE).toEqual([`snapshot   [${url(7)}]`, `split   [${url(8)}]`]);
   });
 
-  it('runs once for all that changed while it ran, and knows the outcome', async () => {
+  it('`watch --exec` coalesces the changes that occur during a run into one run with the final list', async () => {
     processes.start('watch', 'busy', '--exec', noting(untilGo()));
     await expect.poll(runs, PATIENCE).toHaveLength(1);
     await join3('busy');
@@ -99,7 +99,7 @@ describe('a command', () => {
     expect(runs()[1]).toMatch(/^changes {3}\[|^join i\d {2}\[/);
   });
 
-  it('runs for every one, in order, when asked to', async () => {
+  it('`watch --each --exec` runs once per change, in order', async () => {
     processes.start('watch', 'each', '--each', '--exec', noting(untilGo()));
     await expect.poll(runs, PATIENCE).toHaveLength(1);
     const [first] = await join3('each');
@@ -110,7 +110,7 @@ describe('a command', () => {
     expect(events).toEqual(['snapshot ', 'join i1', 'join i2', 'join i3', 'leave i1']);
   });
 
-  it('may fail: that is told, and the watch goes on', async () => {
+  it('`watch --exec` reports a failing command and keeps watching', async () => {
     const watch = processes.start('watch', 'fails', '--exec', noting('exit 3'));
     await watch.until(({ err }) => (err.includes('ended with 3') ? true : undefined));
     await rig.client.register('fails', place(1), { id: 'a' });
@@ -118,7 +118,7 @@ describe('a command', () => {
     expect(runs()).toHaveLength(2);
   });
 
-  it('that runs may end when the watch is told to', async () => {
+  it('`watch --exec` lets a running command finish after SIGTERM', async () => {
     const script = noting(`${untilGo()}; echo done >> ${join(folder, 'runs')}`);
     const watch = processes.start('watch', 'ends', '--exec', script);
     await expect.poll(runs, PATIENCE).toHaveLength(1);
@@ -131,7 +131,7 @@ describe('a command', () => {
   it.each([
     ['killed', ['SIGKILL']],
     ['sent a second SIGTERM', ['SIGTERM', 'SIGTERM']],
-  ] as const)('ends with a watch that is %s', { timeout: 40_000 }, async (how, signals) => {
+  ] as const)('a running hook command is terminated when `watch` is %s', { timeout: 40_000 }, async (how, signals) => {
     const script = noting(`echo $$ > ${join(folder, 'pid')}; exec sleep 600`);
     const watch = processes.start('watch', 'cut-short', '--exec', script);
     const file = join(folder, 'pid');
@@ -146,7 +146,7 @@ describe('a command', () => {
     await expect.poll(() => existsSync(`/proc/${pid()}`), PATIENCE).toBe(false);
   });
 
-  it('never sees a list that only a lost connection has emptied', async () => {
+  it('`watch --exec` never runs with an empty list just because the connection was lost', async () => {
     await rig.client.register('kept', place(1), { id: 'a', static: true });
     processes.start('watch', 'kept', '--exec', noting());
     await expect.poll(runs, PATIENCE).toEqual([`snapshot   [${url(1)}]`]);
@@ -168,7 +168,7 @@ interface Post {
 }
 
 describe('a webhook', () => {
-  it('is told of every change, in order, though it fails at first', async () => {
+  it('`watch --webhook` delivers every change in order, retrying failed deliveries', async () => {
     const taken: Post[] = [];
     let asked = 0;
     const port = await startHttpServer((request, response) => {
@@ -193,7 +193,7 @@ describe('a webhook', () => {
     expect(new Set(taken.map(({ key }) => key)).size).toBe(5);
   });
 
-  it('that refuses loses that change, which is told', async () => {
+  it('`watch --webhook` drops and reports a change that the receiver rejects with 410', async () => {
     const port = await startHttpServer((_, response) => response.writeHead(410).end());
     const watch = processes.start('watch', 'gone', '--webhook', `http://127.0.0.1:${port}/`);
     await watch.until(({ err }) => (/webhook.*\b410\b/.test(err) ? true : undefined));

@@ -9,7 +9,7 @@ import { mentioning } from '../../support/errors.js';
 import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
-test('the next in line takes over when a mirror is killed, and no instance leaves', async () => {
+test('a standby mirror takes over when the active one is killed, and no instance is deregistered', async () => {
   const [there, here] = await Promise.all([
     startTestCluster({ members: 1 }),
     startTestCluster({ members: 1 }),

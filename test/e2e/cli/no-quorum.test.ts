@@ -41,14 +41,14 @@ it.concurrent.for([
   ['namespace', 'list'],
   ['access', 'token', 'revoke', 'ci'],
   ['access', 'explain', 'me', 'read', '/'],
-])('%s %s %s', { timeout: 60_000 }, async (line, { expect }) => {
+])('without a quorum, the command %s %s %s reports the outage and exits with code 3', { timeout: 60_000 }, async (line, { expect }) => {
   const { code, out, err } = await processes.run(...line);
   // Compare only the error and its hint. The progress lines before them depend on timing.
   expect(normalizeOutput(err).split('\n').slice(-2).join('\n')).toMatchSnapshot(line.join(' '));
   expect([code, out]).toEqual([NO_QUORUM, '']);
 });
 
-it('a server that was never on the roll has not left it', async () => {
+it('without a quorum, `register` reports that the instance was never registered, not that it left', async () => {
   const { code, err } = await processes.run('register', 'web', '--port', '9', '--', 'sleep', '1');
   expect(normalizeOutput(err).split('\n').at(-1)).toMatchInlineSnapshot(
     `"rollcall: web: was never registered, sleep exited with 0"`,
@@ -56,7 +56,7 @@ it('a server that was never on the roll has not left it', async () => {
   expect(code).toBe(0);
 });
 
-it('status and doctor advise nothing that would disturb the other member, should it work', async () => {
+it('without a quorum, `status` and `doctor` never advise restarting or wiping a member that may be healthy', async () => {
   for (const command of ['status', 'doctor']) {
     const { code, out, err } = await processes.run(command);
     expect(code).toBe(NO_QUORUM);
@@ -69,7 +69,7 @@ it('status and doctor advise nothing that would disturb the other member, should
   expect(ofCluster.map(({ hint }) => hint)).toMatchSnapshot('doctor');
 });
 
-it('a lock that is waited for without a limit is waited for, and what is missing is said', async () => {
+it('without a quorum, `lock` with no timeout keeps waiting and reports that the cluster is not responding', async () => {
   const waiting = processes.start('lock', 'nightly', '--', 'echo', 'never');
   await waiting.until(({ err }) =>
     /waiting .* cluster, which is not responding/.test(err) ? 1 : undefined,

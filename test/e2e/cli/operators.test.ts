@@ -96,7 +96,7 @@ async function sessionOf(id: string): Promise<string> {
   return /session (0x[0-9a-f]+)/.exec(out)![1]!;
 }
 
-it('saves a backup to standard output by whatever name, and says so beside it', async () => {
+it('`backup save` writes to stdout for both "-" and /dev/stdout, and prints its summary to stderr', async () => {
   for (const name of ['-', '/dev/stdout']) {
     const { code, out, err } = await run('backup', 'save', name);
     expect(code).toBe(0);
@@ -105,7 +105,7 @@ it('saves a backup to standard output by whatever name, and says so beside it', 
   }
 });
 
-it('ends when it is asked once, though nobody reads the pipe that a backup goes into', async () => {
+it('`backup save` exits on the first SIGTERM even when it is blocked on a full pipe', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'rollcall-pipe-'));
   const pipe = join(folder, 'pipe');
   execFileSync('mkfifo', [pipe]);
@@ -122,8 +122,8 @@ it('ends when it is asked once, though nobody reads the pipe that a backup goes 
   await rm(folder, { recursive: true });
 });
 
-describe('why', () => {
-  it('tells a regular end', async () => {
+describe('rollcall why', () => {
+  it('`why` explains a clean deregistration', async () => {
     registrars.get('closed')!.kill('SIGINT');
     const said = await whyGone('closed');
     expect(said[2]).toContain(`127.0.0.1:${ports[0]}`);
@@ -135,7 +135,7 @@ describe('why', () => {
     `);
   });
 
-  it('tells a killed process by its connection and its grace', async () => {
+  it('`why` explains a killed process by its closed connection and expired grace period', async () => {
     registrars.get('killed')!.kill('SIGKILL');
     const [, left] = await whyGone('killed');
     expect(left).toContain('300ms');
@@ -144,7 +144,7 @@ describe('why', () => {
     );
   });
 
-  it('tells a hung process by the time without a sign of life', async () => {
+  it('`why` explains a hung process by how long it missed heartbeats', async () => {
     registrars.get('hung')!.kill('SIGSTOP');
     const [, left] = await whyGone('hung');
     registrars.get('hung')!.kill('SIGKILL');
@@ -154,7 +154,7 @@ describe('why', () => {
     );
   });
 
-  it('tells a client that deregistered it', async () => {
+  it('`why` explains a deregistration by another client', async () => {
     await using client = connect(processes.endpoints);
     await client.deregister('web', 'removed');
     const [, left] = await whyGone('removed');
@@ -163,7 +163,7 @@ describe('why', () => {
     );
   });
 
-  it('tells the operator who took it off, why, and that the id is kept off', async () => {
+  it('`why` names the operator who deregistered an instance, the reason, and how long its ID is blocked', async () => {
     const act = ['deregister', 'web/taken-off', '--for', '1h', '--reason', 'bad build'];
     const [would] = await lines(...act, '--dry-run');
     expect(would).toMatch(/\b1h\b/);
@@ -186,7 +186,7 @@ describe('why', () => {
     );
   });
 
-  it('tells the operator who ended its session', async () => {
+  it('`why` reports the revoked session and the operator’s reason', async () => {
     const session = await sessionOf('revoked');
     const act = ['sessions', 'revoke', session, '--reason', 'runaway'];
     const [would, whom] = await lines(...act, '--dry-run');
@@ -204,7 +204,7 @@ describe('why', () => {
     `);
   });
 
-  it('tells a takeover, and that the place was kept', async () => {
+  it('`why` explains a takeover and notes that the instance kept its position', async () => {
     register('replaced', ports[IDS.length]!, '--takeover');
     const said = await until(async () => {
       const { departures, explanation } = await whyOnce('replaced', ({ onRoll }) => onRoll);
@@ -220,7 +220,7 @@ describe('why', () => {
     `);
   });
 
-  it('tells who came back, and gives scripts the record', async () => {
+  it('`why` reports that an instance came back, and lists its departures in JSON', async () => {
     registrars.set('closed', register('closed', ports[0]!));
     const row = await whyOnce('closed', ({ onRoll }) => onRoll);
     expect(explained(row.explanation[2])).toMatchInlineSnapshot(
@@ -230,7 +230,7 @@ describe('why', () => {
     expect(row.departures.map(({ reason }) => reason)).toEqual(['closed']);
   });
 
-  it('of nobody known says who is near, and how far the record reaches', async () => {
+  it('`why` for an unknown name suggests a similar one and states how far back the records go', async () => {
     const { code, err } = await run('why', 'web/kiled');
     expect(code).toBe(1);
     // How many departures are recorded depends on the load.
@@ -248,7 +248,7 @@ describe('why', () => {
     `);
   });
 
-  it('of a service that nobody knows, `wait` says so once, and sends nobody to it', async () => {
+  it('`wait` reports an unknown service once, without suggesting to list its instances', async () => {
     const { code, err } = await run('wait', 'nope', '--timeout', '3s');
     expect(code).toBe(124);
     expect(normalizeOutput(err)).toMatchInlineSnapshot(`
@@ -261,7 +261,7 @@ describe('why', () => {
 });
 
 describe('drain', () => {
-  it('says whom it affects, shows, survives, and is lifted', async () => {
+  it('`drain` reports its impact, is visible in `watch` and `why`, and is undone by `undrain`', async () => {
     const watch = processes.start('watch', 'web', '-o', 'json');
     await watch.until(({ lines: shown }) => shown[0]);
     const act = ['drain', 'web/here', '--reason', 'new disk', '--for', '10m'];
@@ -292,7 +292,7 @@ describe('drain', () => {
     `);
   });
 
-  it('leaves somebody UP unless it is forced', async () => {
+  it('`drain` refuses to drain all UP instances without --force', async () => {
     const all = ['web/here', 'web/closed', 'web/replaced'];
     const { code, err } = await run('drain', ...all, '--reason', 'x');
     expect(code).toBe(1);
@@ -306,7 +306,7 @@ describe('drain', () => {
     await lines('undrain', ...all);
   });
 
-  it('changes nothing when one name was never heard of', async () => {
+  it('`drain` changes nothing when one of its targets is unknown', async () => {
     const { code, err } = await run('drain', 'web/here', 'web/her', '--reason', 'x');
     expect(code).toBe(1);
     expect(err).toMatch(/web\/her\b.*web\/here\b/);
@@ -316,7 +316,7 @@ describe('drain', () => {
 });
 
 describe('services and sessions', () => {
-  it('settings are compared and set, and their difference is shown', async () => {
+  it('`services set` shows a diff, skips unchanged settings and checks --version', async () => {
     const set = ['services', 'set', 'web', '--minimum-healthy', '50%', '--field', 'x-owner=ann'];
     const would = await lines(...set, '--dry-run');
     expect(would.slice(0, 2)).toMatchInlineSnapshot(`
@@ -354,7 +354,7 @@ describe('services and sessions', () => {
     expect(shown.join('\n')).toMatch(/\d+ closed/);
   });
 
-  it('that several operators set at the same time all stand', async () => {
+  it('concurrent `services set` commands on different fields all take effect', async () => {
     const keys = ['a', 'b', 'c'];
     await Promise.all(keys.map((key) => run('services', 'set', 'web', '--field', `x-${key}=1`)));
     const { out } = await run('services', 'show', 'web', '-o', 'json');
@@ -362,7 +362,7 @@ describe('services and sessions', () => {
     expect(settings.fields).toMatchObject({ 'x-a': '1', 'x-b': '1', 'x-c': '1' });
   });
 
-  it('are found by service and label, and shown with what dies with them', async () => {
+  it('`sessions` filters by service and label, and `sessions show` lists the session’s ephemeral nodes', async () => {
     const ids = await lines('sessions', '--service', 'web', '-o', 'name');
     expect(ids).toHaveLength(3);
     const decimal = String(Number(ids[0]));
@@ -372,7 +372,7 @@ describe('services and sessions', () => {
     expect(await lines('sessions', '--label', 'nobody of that name', '-o', 'json')).toEqual(['[]']);
   });
 
-  it('what was done stands in the audit, newest first', async () => {
+  it('`events audit` lists all operator actions, newest first', async () => {
     const { out } = await run('events', 'audit', '-o', 'json');
     const acts = (JSON.parse(out) as { action: string; reason: string }[]).reverse();
     expect(acts.map(({ action }) => action)).toEqual([

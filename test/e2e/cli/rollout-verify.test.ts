@@ -84,7 +84,7 @@ async function leadWithHangingCommand(signal?: AbortSignal) {
   return { end, pid: Number(readFileSync(file, 'utf8')) };
 }
 
-test('without reports, a successful command advances each step and receives the step', async () => {
+test('without call reports, a successful --verify command advances each rollout step and receives the step’s details', async () => {
   const command = `echo $ROLLCALL_SERVICE $ROLLCALL_VERSION $ROLLCALL_WEIGHT $ROLLCALL_URLS >> ${file}`;
   await expect(start('--verify', command)).rejects.toMatchObject({ code: 0 });
   expect(await stored()).toMatchObject({ state: 'done', split: { weight: 100 } });
@@ -96,7 +96,7 @@ test('without reports, a successful command advances each step and receives the 
 test.each([
   ['fails at the last step', ['test $ROLLCALL_WEIGHT = 50 || exit 3 # marker'], 'code 3 at 100 %'],
   ['times out', ['sleep 60 # marker', '--verify-timeout', '100ms'], '--verify-timeout'],
-])('a command that %s rolls back, and is not stored', async (_, args, reason) => {
+])('a --verify command that %s rolls the rollout back, and the command is not stored', async (_, args, reason) => {
   await expect(start('--verify', ...args)).rejects.toMatchObject({
     code: 1,
     message: mentioning(reason),
@@ -105,13 +105,13 @@ test.each([
   expect(JSON.stringify(await settings())).not.toContain('marker');
 });
 
-test('a command that fails while the rollout is paused rolls back', async () => {
+test('a --verify command that fails while the rollout is paused rolls it back', async () => {
   await startRollout(client, service, PLAN);
   await updateRollout(client, service, transitionTo('paused'));
   expect(await lead('exit 1')).toMatchObject({ state: 'returned' });
 });
 
-test('reports roll back while the command runs, and the command is terminated', async () => {
+test('failing call reports roll back a rollout during its --verify command, and the command is terminated', async () => {
   await startRollout(client, service, PLAN);
   const { end, pid } = await leadWithHangingCommand();
   const caller = cluster.connect();
@@ -126,7 +126,7 @@ test('reports roll back while the command runs, and the command is terminated', 
   expect(() => process.kill(pid, 0)).toThrow();
 });
 
-test('an interrupted leader terminates its command without a rollback, and its successor verifies again', async () => {
+test('an interrupted rollout driver terminates its --verify command without a rollback, and its successor verifies again', async () => {
   await startRollout(client, service, PLAN);
   const interrupt = new AbortController();
   const { end, pid } = await leadWithHangingCommand(interrupt.signal);
@@ -137,7 +137,7 @@ test('an interrupted leader terminates its command without a rollback, and its s
   expect(await lead('exit 4')).toMatchObject({ reason: mentioning('code 4 at 50 %') });
 });
 
-test('a rollout that was started with --verify cannot be resumed, joined or led without it', async () => {
+test('a rollout started with --verify cannot be resumed, joined or driven without it', async () => {
   await startRollout(client, service, PLAN);
   await updateRollout(client, service, transitionTo('paused'));
   const rejection = { code: 1, message: mentioning('with --verify') };

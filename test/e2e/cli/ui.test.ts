@@ -28,7 +28,7 @@ afterAll(async () => {
 });
 
 test(
-  'the page tells of each trouble, with its start and cause, whichever member is gone',
+  'the web UI shows each failure with its start time and cause, whichever member is down',
   async () => {
     const ui = processes.start('ui');
     const address = await ui.until(({ lines }) => lines.find((line) => line.includes('/open/')));

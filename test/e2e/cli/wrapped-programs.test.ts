@@ -88,7 +88,7 @@ const accepts = (port: number): Promise<boolean> =>
   });
 
 describe('signals', () => {
-  it('are the program’s: it reloads and goes on, UP all the while, and no debugger opens', async () => {
+  it('`register` forwards application signals to the wrapped program, which stays UP, without opening a debugger', async () => {
     const registrar = wrap('own', 'node', '-e', SERVER);
     await expect.poll(() => stateOf('own'), PATIENCE).toBe('UP');
     const { instances, revision } = await client.instances('own');
@@ -104,7 +104,7 @@ describe('signals', () => {
   });
 
   it.each(['SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR2'] as const)(
-    'that end it let it drain first: %s',
+    '`register` drains the instance when %s terminates the wrapped program',
     async (name) => {
       const service = name.toLowerCase();
       const script = "require('node:http').createServer().listen(process.env.PORT, '127.0.0.1')";
@@ -118,7 +118,7 @@ describe('signals', () => {
     30_000,
   );
 
-  it('that end it wait for callers that ask again and again', async () => {
+  it('on SIGTERM, `register` drains long enough for polling callers to notice', async () => {
     const script = "require('node:http').createServer().listen(process.env.PORT, '127.0.0.1')";
     const registrar = wrap('polled', 'node', '-e', script);
     await expect.poll(() => stateOf('polled'), PATIENCE).toBe('UP');
@@ -133,7 +133,7 @@ describe('signals', () => {
     expect(performance.now() - drainsAtMs).toBeGreaterThan(POLLED_MS / 2);
   });
 
-  it('that stop it stop us, too, and both go on together', async () => {
+  it('SIGTSTP stops both `register` and the wrapped program, and SIGCONT resumes both', async () => {
     const registrar = wrap('stops', 'sh', '-c', 'echo pid $$; while :; do sleep 0.1; done');
     const pid = Number((await said(registrar, 'pid ')).split(' ')[1]);
     const states = () => [stateOfProcess(registrar.pid), stateOfProcess(pid)];
@@ -154,7 +154,7 @@ const OUTLIVING = [
 ] as const;
 
 it.each(OUTLIVING)(
-  'started by %s, both go on when the terminal is gone',
+  'when started by %s, `register` and the wrapped program survive SIGHUP',
   async (_, script) => {
     const server = `process.on('SIGWINCH', () => console.log('still here'));
     require('node:http').createServer().listen(process.env.PORT, '127.0.0.1', () =>
@@ -182,8 +182,8 @@ it.each(OUTLIVING)(
   30_000,
 );
 
-describe('its end', () => {
-  it('is ours, by exit code or by signal', async () => {
+describe('exit status of the wrapped program', () => {
+  it('`register` exits with the wrapped program’s exit code or signal', async () => {
     for (const [script, code, signal] of [
       ['exit 9', 9, null],
       ['kill -TERM $$', null, 'SIGTERM'],
@@ -196,7 +196,7 @@ describe('its end', () => {
   });
 });
 
-describe('as the first process of a container', () => {
+describe('as PID 1 of a container', () => {
   const isolated = ['--pid', '--fork', '--mount-proc'];
   const canIsolate = spawnSync('unshare', [...isolated, 'true']).status === 0;
   /**
@@ -208,7 +208,7 @@ describe('as the first process of a container', () => {
     echo zombies $(grep -l '^State:.Z' /proc/[0-9]*/status | wc -l)
     while :; do sleep 0.1; done`;
 
-  it('what a program leaves behind is waited for, or what to use instead is said', async (context) => {
+  it('as PID 1, `register` reaps orphaned processes or recommends `docker run --init`', async (context) => {
     skipIfMissing(
       context,
       canIsolate ? undefined : 'unshare is not permitted to create a PID namespace here',
@@ -241,7 +241,7 @@ describe('as the first process of a container', () => {
 });
 
 describe('without a cluster', () => {
-  it('the program starts at once, and joins when there is one', async () => {
+  it('without a cluster, the wrapped program starts immediately and registers once a cluster is up', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'rollcall-wrap-'));
     const [base, port] = (await freePorts(2)) as [number, number];
     const endpoint = `127.0.0.1:${base}`;
@@ -276,7 +276,7 @@ describe('without a cluster', () => {
     rmSync(folder, { recursive: true });
   });
 
-  it('the program ends as promptly as it would alone', async () => {
+  it('without a cluster, `register` exits as soon as the wrapped program does', async () => {
     const [port] = await freePorts(1);
     const words = ['--endpoints', `127.0.0.1:${port}`, '--', 'sh', '-c', 'exit 4'];
     const registrar = processes.start('register', 'alone', ...words);
@@ -284,11 +284,11 @@ describe('without a cluster', () => {
   });
 });
 
-describe('its address', () => {
+describe('address of the wrapped program', () => {
   const on = (host: string): string =>
     `require('node:http').createServer().listen(process.env.PORT, '${host}')`;
 
-  it('is the loopback address on which it accepts, IPv6 included', async (context) => {
+  it('`register` advertises the loopback address that the program listens on, including IPv6', async (context) => {
     const all = Object.values(networkInterfaces()).flat();
     const hasIpv6 = all.some((each) => each?.address === '::1');
     skipIfMissing(context, hasIpv6 ? undefined : 'needs IPv6');
@@ -297,7 +297,7 @@ describe('its address', () => {
     expect((await client.instances('six')).instances[0]?.url).toMatch(/^http:\/\/\[::1\]:\d+/);
   });
 
-  it('is asked for when nobody answers where it is looked for, with what was tried', async (context) => {
+  it('`register` suggests --address and lists the addresses it tried when the program is not reachable', async (context) => {
     skipIfMissing(context, describeMissingLoopbackRange());
     const waiting = wrap('elsewhere', 'node', '-e', on('127.0.0.2'));
     const line = await waiting.until(({ err }) => /^.*STARTING.*--address.*$/m.exec(err)?.[0]);
@@ -305,7 +305,7 @@ describe('its address', () => {
     expect(line).toContain('--address');
   });
 
-  it('may be any that is said', async (context) => {
+  it('`register` uses the address given with --address', async (context) => {
     skipIfMissing(context, describeMissingLoopbackRange());
     const command = ['--address', '127.0.0.2', '--', 'node', '-e', on('127.0.0.2')];
     processes.start('register', 'said', ...command);

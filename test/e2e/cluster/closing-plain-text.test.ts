@@ -20,7 +20,7 @@ import { WriteLoad } from '../../support/write-load.js';
 const MEMBERS = ['r1', 'r2', 'r3'];
 const START_MS = 60_000;
 
-test('member by member, from accept over prefer to require', async () => {
+test('a rolling TLS migration from accept through prefer to require loses no write and no registration', async () => {
   const onEnd = (close: () => unknown) => onTestFinished(async () => void (await close()));
   const certs = mkdtempSync(join(tmpdir(), 'rollcall-certs-'));
   onEnd(() => rmSync(certs, { recursive: true }));

@@ -15,7 +15,7 @@ import { recordMeasurement, until } from '../../support/drill.js';
 const SERVERS = 12;
 const COUNTED_MS = 5_000;
 
-test('members share the checks, and take over those of a member that is killed', async () => {
+test('members share Consul health checks and take over those of a killed member', async () => {
   const cluster = await TestCluster.start({
     consul: true,
     flags: ['--consul-checks', '127.0.0.0/8'],

@@ -48,7 +48,7 @@ async function listedAt(cluster: TestCluster, member: string): Promise<readonly 
   return instances.map(({ instanceId }) => instanceId).sort();
 }
 
-test('ten registrations outlive the member that took them, and an election is waited for', async () => {
+test('Eureka registrations survive the member that accepted them, and a request during an election waits for it', async () => {
   const cluster = await TestCluster.start({ eureka: true });
   const leader = await cluster.untilLeader();
   for (const id of IDS) expect((await register(cluster, leader, id)).status).toBe(204);
@@ -76,7 +76,7 @@ test('ten registrations outlive the member that took them, and an election is wa
   expect(heard.filter((said) => said !== 'closed' && said !== 500)).toEqual([all]);
 });
 
-test('who registers while no majority answers is kept waiting until it does', async () => {
+test('a Eureka registration without a quorum waits until the quorum returns', async () => {
   const cluster = await TestCluster.start({ eureka: true });
   const leader = await cluster.untilLeader();
   const others = ['r1', 'r2', 'r3'].filter((name) => name !== leader);

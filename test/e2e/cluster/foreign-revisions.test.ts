@@ -131,7 +131,7 @@ async function fill(caller: Caller, value: string): Promise<void> {
 }
 
 test(
-  'calls of any language that keep a revision are told of the new cluster, below it and above',
+  'plain gRPC calls with an old revision detect a replaced cluster, whether its revision is lower or higher',
   async () => {
     const cluster = await TestCluster.start({ members: 1 });
     const [address] = cluster.endpoints as [string];
@@ -224,7 +224,7 @@ async function arrive({ command, cwd, told }: Arriving): Promise<readonly string
 }
 
 test(
-  'the loop of docs/guides/without-sdk.md follows the roll of each cluster',
+  'the Python example in docs/guides/without-sdk.md tracks the instances across cluster replacements',
   async (context) => {
     const python = findPython();
     skipIfMissing(context, python === undefined ? 'not installed: python3-grpc-tools' : undefined);
@@ -247,7 +247,7 @@ test(
   TIMEOUT_MS,
 );
 
-describe("ZooKeeper's clients hear that their session is over, and go on in the new cluster", () => {
+describe('ZooKeeper clients after a cluster replacement', () => {
   let compiled: ReturnType<typeof compilePrograms> | undefined;
   beforeAll(() => {
     if (findMissingJavaTools() === undefined) compiled = compilePrograms();
@@ -263,7 +263,7 @@ describe("ZooKeeper's clients hear that their session is over, and go on in the 
   }
 
   test(
-    'kazoo',
+    'kazoo sees its session expire and continues with the replacement cluster',
     async (context) => {
       const hasKazoo = hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
       skipIfMissing(context, hasKazoo ? undefined : 'not installed: kazoo (package python3-kazoo)');
@@ -273,7 +273,7 @@ describe("ZooKeeper's clients hear that their session is over, and go on in the 
   );
 
   test(
-    'the C client',
+    'the ZooKeeper C client sees its session expire and continues with the replacement cluster',
     async (context: TestContext) => {
       const isHere = hasCommand('gcc') && existsSync('/usr/include/zookeeper/zookeeper.h');
       skipIfMissing(
@@ -290,7 +290,7 @@ describe("ZooKeeper's clients hear that their session is over, and go on in the 
   );
 
   test(
-    "ZooKeeper's own, in Java",
+    'the ZooKeeper Java client sees its session expire and continues with the replacement cluster',
     async (context) => {
       skipIfMissing(context, findMissingJavaTools());
       const java = ['java', ...FAST_STARTUP_FLAGS, '-cp', classPath(compiled!.dir), 'Returning'];

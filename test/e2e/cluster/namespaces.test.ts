@@ -46,7 +46,7 @@ afterAll(async () => {
 });
 
 test(
-  'a server of one environment is found there and nowhere else',
+  'a server registered in one namespace is discoverable only in that namespace',
   async () => {
     const [here, there] = [client({ namespace: 'staging' }), client()];
     await here.register('web', { address: '10.0.0.1', port: 80 });
@@ -62,7 +62,7 @@ test(
 );
 
 test(
-  'who expects instances there reads that no alarm counts them',
+  '`services set --expect` in a non-default namespace warns that no metric or alert covers it',
   async () => {
     const words = ['services', 'set', 'api', '--expect', '3'];
     const set = await processes.run(...STAGING, ...words);
@@ -83,7 +83,7 @@ test(
 );
 
 test(
-  'ZooKeeper’s clients are in the namespace of their door',
+  'ZooKeeper clients use the namespace configured for the ZooKeeper listener',
   async () => {
     const { zookeeperPort } = cluster.member('r1');
     const talk = await ZooKeeperWireClient.begin(`127.0.0.1:${zookeeperPort}`);
@@ -97,7 +97,7 @@ test(
 );
 
 test(
-  'a plain gRPC call names it in a header',
+  'a plain gRPC call selects its namespace with the rollcall-namespace header',
   async () => {
     await client({ namespace: 'staging' }).create('/of-staging', 'x');
     const [endpoint = ''] = cluster.endpoints;
@@ -134,7 +134,7 @@ test(
 );
 
 test(
-  'a token made in one is good there, without naming it, and nowhere else',
+  'a token created in a namespace selects that namespace implicitly and is denied in others',
   async () => {
     const command = ['access', 'token', 'create', 'ci', '--role', 'operator'];
     const token = (await processes.run(...STAGING, ...command)).out.trim();
@@ -150,7 +150,7 @@ test(
 );
 
 test(
-  'operators see how much is in each, and remove one when nobody is in it',
+  '`namespace list` shows all namespaces, and `namespace remove` needs --recursive for one with nodes',
   async () => {
     await processes.run('namespace', 'create', 'brief');
     await processes.run('--namespace', 'brief', 'tree', 'create', '/x', 'y');

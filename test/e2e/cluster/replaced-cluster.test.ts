@@ -33,7 +33,7 @@ const told = (warnings: readonly string[]): number =>
   warnings.filter((text) => text.startsWith('another cluster')).length;
 
 test.each([1, 3])(
-  'callers, watches and registrations go over to it, with %i members',
+  'discoveries, watches and registrations move to a replacement cluster of %i members',
   async (members) => {
     const cluster = await TestCluster.start({ members });
     const { endpoints } = cluster;
@@ -83,7 +83,7 @@ test.each([1, 3])(
   120_000,
 );
 
-test('calls over gRPC and HTTP reach its servers, and commands that watch run for them', async () => {
+test('gRPC channels, fetch and `watch --exec` pick up the instances of a replacement cluster', async () => {
   const cluster = await TestCluster.start({ members: 1 });
   const { endpoints, dir } = cluster;
   const former = connect(endpoints);
@@ -120,7 +120,7 @@ test('calls over gRPC and HTTP reach its servers, and commands that watch run fo
   await until(() => last() === `http://127.0.0.1:${port}`, 'the hook has run for the new server');
 }, 120_000);
 
-test('endpoints of two clusters are refused by name, and a caller of one stays with it', async () => {
+test('a client given endpoints of two clusters fails with WRONG_CLUSTER, names both, and writes to neither', async () => {
   const [ours, others] = [
     await TestCluster.start({ members: 1 }),
     await TestCluster.start({ members: 1 }),

@@ -162,7 +162,7 @@ const MADE: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessResult>>> 
 const ON_A_DISK: readonly string[] = ['readOnlyDisk', 'fullDisk'];
 
 test.for(Object.keys(MADE) as (keyof typeof CAUSES)[])(
-  '%s has its own hint',
+  'the CLI prints the matching hint for error cause %s',
   { timeout: TIMEOUT_MS },
   async (name, context) => {
     skipIfMissing(context, ON_A_DISK.includes(name) ? tmpfsMissing : undefined);
@@ -173,7 +173,7 @@ test.for(Object.keys(MADE) as (keyof typeof CAUSES)[])(
 );
 
 test(
-  'a member whose disk is read-only sends nobody to look for a user',
+  'serve on a read-only disk prints the read-only hint, not the file permission hint',
   async (context) => {
     skipIfMissing(context, tmpfsMissing);
     const disk = SmallDisk.mount('tmpfs', 1 << 20);

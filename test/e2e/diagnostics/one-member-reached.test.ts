@@ -70,7 +70,7 @@ const headOf = (out: string): string => out.split('\n').slice(0, 2).join('\n');
  */
 const summaryOf = (out: string): string => out.trimEnd().split('\n').at(-1)!.split(':')[0]!;
 
-test('all are well, and examined, though two are not reached from here', LIMIT, async () => {
+test("status and doctor report all members as healthy although two are unreachable from the operator's host", LIMIT, async () => {
   const { code, out, err } = await run('status');
   expect({ code, err }).toEqual({ code: 0, err: '' });
   expect(normalizeOutput(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
@@ -87,7 +87,7 @@ test('all are well, and examined, though two are not reached from here', LIMIT, 
   );
 });
 
-test('a member that hangs is missed by the others, and held against it alone', LIMIT, async () => {
+test('status and doctor report only the hung member as faulty when one member hangs', LIMIT, async () => {
   const { leader } = await statusRows();
   const hung = leader === 'r2' ? 'r3' : 'r2';
   members.get(hung)!.kill('SIGSTOP');
@@ -111,7 +111,7 @@ test('a member that hangs is missed by the others, and held against it alone', L
 });
 
 test(
-  'a member that is cut off speaks for itself alone: the others go on without it',
+  'status through a partitioned member reports loss of quorum for that member only, not for the cluster',
   LIMIT,
   async () => {
     const others = ['r2', 'r3'] as const;
@@ -132,7 +132,7 @@ test(
 );
 
 test(
-  "the token of a member's data directory shows all members, though the others refuse it",
+  "one member's owner token shows the status of all members, although the others reject that token",
   LIMIT,
   async () => {
     const owner = ['--token-file', join(folder, 'r1', 'owner.token')];

@@ -74,7 +74,7 @@ async function untilRefused(id: string, credentials: readonly string[], end: () 
 }
 
 test(
-  'a token that has ended is named',
+  'register and why name the expired token as the reason for a lost registration',
   async () => {
     const make = [
       'access',
@@ -100,7 +100,7 @@ test(
 );
 
 test(
-  'a certificate that has ended is named, once its connection has to be made again',
+  'register and why name the expired certificate once the server has to reconnect',
   async () => {
     const shown = await certify();
     const since = Date.now();

@@ -158,7 +158,7 @@ function readAll(path: string): void {
   if (basename(path) !== OWNER_FILE) written.set(path, readFileSync(path));
 }
 
-test('G10: of all secrets that members, commands and clients work with none is written anywhere', async () => {
+test('G10: no secret appears in logs, command output, metrics, backups or data directories', async () => {
   const admin = await operate();
   await fail(admin);
   await useSdk(admin);
@@ -182,12 +182,12 @@ test('G10: of all secrets that members, commands and clients work with none is w
   expect(Object.fromEntries(found.filter(([, places]) => places!.length > 0))).toEqual({});
 }, 120_000);
 
-test('the token of a data directory is for its owner alone', () => {
+test('the owner token file in a data directory has mode 0600', () => {
   const path = join(cluster.member('r1').dataDir, OWNER_FILE);
   expect(statSync(path).mode & 0o777).toBe(0o600);
 });
 
-test('core files hold nothing of the memory of a member', async () => {
+test('a member excludes all its memory from core dumps', async () => {
   cluster.start('r1');
   const { pid } = cluster.member('r1');
   const filter = () => readFileSync(`/proc/${pid}/coredump_filter`, 'utf8').trim();

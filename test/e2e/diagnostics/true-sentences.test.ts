@@ -146,7 +146,7 @@ async function falseSaid(line: readonly string[], world: ClusterTruth): Promise<
   return findFalseSentences(said, world).map((problem) => `${line.join(' ')}: ${problem}`);
 }
 
-test.each(WORLDS)('where $name', { timeout: 600_000 }, async (world) => {
+test.each(WORLDS)('the CLI prints no false statement when $name', { timeout: 600_000 }, async (world) => {
   const holder = hosts.run(
     'r2',
     MAIN,

@@ -53,7 +53,7 @@ async function flagsFor(cluster: TestCluster, name: string, data: string, peerPo
   ];
 }
 
-test('a copy of a folder is no other member, and the folder it was copied from is left alone', async () => {
+test("a member refuses to start on a copy of another member's data directory, and the original keeps serving", async () => {
   const cluster = await TestCluster.start();
   const copy = join(cluster.dir, 'copy');
   cpSync(cluster.member('r1').dataDir, copy, {
@@ -76,7 +76,7 @@ test('a copy of a folder is no other member, and the folder it was copied from i
   expect((await statusOf(cluster)).code).toBe(0);
 });
 
-test('a member whose address changed is found there', async () => {
+test('a member rejoins the quorum after its peer address changes', async () => {
   const cluster = await TestCluster.start();
   const all = await statusOf(cluster);
   expect(quorumOf(all)).toMatchInlineSnapshot(`"quorum      yes, 3 of 3 members follow <member>"`);
@@ -90,7 +90,7 @@ test('a member whose address changed is found there', async () => {
   await until(isWhole, 'the member has rejoined the quorum');
 });
 
-test('a member of a build that is too old stops, says why here and there, and loses nothing', async () => {
+test('a member with an outdated build exits, its log and status explain why, and no data is lost', async () => {
   const next = MAX_SUPPORTED_VERSION + 1;
   const cluster = await TestCluster.start({ launch: { changes: newerBuildPatches() } });
   expect((await statusOf(cluster)).out).toMatch(new RegExp(`version ${next}$`, 'm'));
@@ -127,7 +127,7 @@ test('a member of a build that is too old stops, says why here and there, and lo
   expect((await statusOf(cluster)).code).toBe(0);
 });
 
-test('a member on an older copy of its folder is refilled before it counts again', async () => {
+test('a member restarted on an older copy of its data directory is fenced and resynchronized before it rejoins', async () => {
   const cluster = await TestCluster.start();
   const { dataDir } = cluster.member('r3');
   const copy = join(cluster.dir, 'copy');
@@ -156,7 +156,7 @@ test('a member on an older copy of its folder is refilled before it counts again
   expect((await statusOf(cluster)).code).toBe(0);
 });
 
-test('a forgotten --listen does not pass a check; one that is meant does', async () => {
+test('config check fails when --listen is missing for a non-loopback address, and passes when it is explicit', async () => {
   const args = ['config', 'check', '--name', 'r1', '--data-dir', '/tmp/rollcall-none'];
   const members = ['--initial-members', 'r1=10.0.0.1:8656,r2=10.0.0.2:8656,r3=10.0.0.3:8656'];
   const { code, err } = await run(...args, ...members).ended;

@@ -32,7 +32,7 @@ interface Result {
   readonly leaveMs: number | null;
 }
 
-test('a server is killed under load: the table is complete, and p2c fails no idempotent request', async () => {
+test('the load-balancing benchmark prints a complete table, and p2c fails no idempotent request when a server is killed', async () => {
   const folder = newFolder();
   const json = join(folder, 'lab.json');
   const chosen = ['--policies', 'p2c,round-robin', '--scenarios', 'killed'];
@@ -65,7 +65,7 @@ test.each([
   [['--rate', 'fast'], /--rate must be a whole number from 10/],
   [['--servers', '101'], /--servers: at most 100/],
   [['--speed', '1'], /Unknown option '--speed'/],
-])('%j is refused before anything is started', async (args, message) => {
+])('the load-balancing benchmark rejects arguments %j before it starts anything', async (args, message) => {
   await expect(run('main.mjs', ...args)).rejects.toMatchObject({
     code: 1,
     stderr: expect.stringMatching(message),

@@ -147,9 +147,9 @@ function commandOf({ pid }: Program): number {
   return Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ')[0]);
 }
 
-describe.concurrent('an address moves, and is never on two machines', () => {
+describe.concurrent('a floating IP fails over and is never on two hosts', () => {
   test(
-    'when it is given up, when the script is killed or hangs, when its server is ill',
+    'a floating IP fails over when it is released, its script is killed or hangs, or its server is unhealthy',
     LIMIT,
     async () => {
       for (const machine of machinesOf('given')) hosts.run(machine, LISTENS, '8080');
@@ -172,7 +172,7 @@ describe.concurrent('an address moves, and is never on two machines', () => {
     },
   );
 
-  test('when `rollcall` is killed', LIMIT, async () => {
+  test('a floating IP fails over when the `rollcall lock` process is killed', LIMIT, async () => {
     const kept = await start('killed');
     const silentMs = await moved(kept, (keeper) => keeper.kill('SIGKILL'));
     report('rollcall killed', silentMs);
@@ -180,7 +180,7 @@ describe.concurrent('an address moves, and is never on two machines', () => {
     expect(owners.sharedMs(kept.address)).toBe(0);
   });
 
-  test('when `rollcall` hangs, and goes on later', LIMIT, async () => {
+  test('a floating IP fails over and is never on two hosts when `rollcall lock` hangs and later resumes', LIMIT, async () => {
     const kept = await start('hung');
     const hung = kept.keepers.get('hung1')!;
     const silentMs = await moved(kept, () => hung.kill('SIGSTOP'));
@@ -191,7 +191,7 @@ describe.concurrent('an address moves, and is never on two machines', () => {
     expect(owners.sharedMs(kept.address)).toBe(0);
   });
 
-  test('when all programs of its machine hang, and go on later', LIMIT, async () => {
+  test('a floating IP fails over when all processes of its host freeze and later resume', LIMIT, async () => {
     const kept = await start('frozen');
     const frozen = kept.keepers.get('frozen1')!;
     const signal = (name: NodeJS.Signals): void => {
@@ -208,7 +208,7 @@ describe.concurrent('an address moves, and is never on two machines', () => {
     expect(owners.sharedMs(kept.address)).toBeLessThan(LIFE_MS);
   });
 
-  test('when the cable of its machine is cut, and mended later', LIMIT, async () => {
+  test("a floating IP fails over and is never on two hosts when its host's link goes down and comes back", LIMIT, async () => {
     const kept = await start('cut');
     const plug = (state: 'up' | 'down') => hosts.ip('hub', 'link', 'set', 'cut1', state);
     const silentMs = await moved(kept, () => plug('down'));

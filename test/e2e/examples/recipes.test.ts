@@ -8,13 +8,13 @@ import { runExample } from '../../support/example.js';
 
 const EXAMPLES = ['cached-values', 'shard-map', 'jobs', 'hot-keys'];
 
-test.each(EXAMPLES)('%s keeps what its page says', { timeout: 120_000 }, async (name) => {
+test.each(EXAMPLES)('the %s example passes its own checks of the documented behavior', { timeout: 120_000 }, async (name) => {
   const output = await runExample(name, []);
   expect(output).toMatch(/^ok: /m);
   expect(output).not.toContain('FAILED');
 });
 
-test('a worker that the cluster has given up gets in line again, and works until its client is closed', async () => {
+test('a worker of the jobs example rejoins the queue after its sessions are revoked and works until its client is closed', async () => {
   const file = new URL('../../../docs/examples/jobs/jobs.mjs', import.meta.url).href;
   const { Jobs } = await import(file);
   await using cluster = await startTestCluster({ members: 1 });
@@ -35,7 +35,7 @@ test('a worker that the cluster has given up gets in line again, and works until
   await end;
 });
 
-test('a process whose node is gone, as after a long outage, shows its hot keys again', async () => {
+test('the hot-keys example publishes its keys again after its node is deleted, as after a long outage', async () => {
   const file = new URL('../../../docs/examples/hot-keys/hot-keys.mjs', import.meta.url).href;
   const { HotKeys, top } = await import(file);
   await using cluster = await startTestCluster({ members: 1 });
@@ -54,7 +54,7 @@ test('a process whose node is gone, as after a long outage, shows its hot keys a
   expect(await top(client, 'users')).toEqual([]);
 });
 
-test('a key has one shard, by its name, by a range or by a hash, and rules that say otherwise are refused', async () => {
+test('the shard-map example maps each key to one shard by name, range or hash, and rejects overlapping or incomplete rules', async () => {
   const file = new URL('../../../docs/examples/shard-map/rules.mjs', import.meta.url).href;
   const { checked, shardOf, listShards } = await import(file);
   const ranges = [

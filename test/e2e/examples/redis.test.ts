@@ -20,7 +20,7 @@ async function run(example: string, args: readonly string[]): Promise<string> {
 
 const figure = (output: string, pattern: RegExp) => Number(pattern.exec(output)?.[1]);
 
-test('a lost shard of a cache moves its own keys and no others, and takes them back', async (context) => {
+test('the sharded-cache example moves only the keys of a lost shard, and moves them back when it returns', async (context) => {
   skipIfMissing(context, missing || undefined);
   const output = await run('sharded-cache', ['--shards', '3', '--keys', '1000']);
   const moved = figure(output, /^moved: (\d+) of 1000 keys/m);
@@ -31,7 +31,7 @@ test('a lost shard of a cache moves its own keys and no others, and takes them b
   expect(output).toContain('displaced for good: 0 keys; callers that disagree: 0');
 });
 
-test('a primary that dies or hangs is replaced without losing a confirmed write', async (context) => {
+test('the primary-replica example replaces a failed primary without losing a confirmed write', async (context) => {
   skipIfMissing(context, missing || undefined);
   const ends = ['pause', 'behind'];
   const output = await run('primary-replica', ['--modes', 'confirmed', '--ends', ends.join()]);

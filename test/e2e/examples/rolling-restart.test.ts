@@ -13,7 +13,7 @@ test.each([
   ['rolling-http', 2],
   ['rolling-grpc', 3],
 ])(
-  '%s loses no request',
+  'the %s example loses no request during a rolling restart',
   async (example, callers) => {
     const output = await runExample(example, SMALL);
     expect(figure(output, /^(\d+) restarts/m)).toBeGreaterThanOrEqual(3);

@@ -60,7 +60,7 @@ const first = (program: Program, key: string) =>
   );
 
 test(
-  'beside a member of a cluster of several machines: the one that faces the others',
+  "a server on a member's host advertises the address that faces the other members, not loopback",
   LIMIT,
   async () => {
     const said = await first(register('r1', '127.0.0.1:8655'), 'address');
@@ -69,26 +69,26 @@ test(
   },
 );
 
-test('the same for callers that hold a place by themselves', LIMIT, async () => {
+test("a stream-bound registration advertises a routable address, on a member's host and on a remote host", LIMIT, async () => {
   const beside = hosts.run('r2', HOLDS, '127.0.0.1:8655');
   expect(await first(beside, 'address')).toEqual({ address: MEMBERS.r2 });
   const away = hosts.run('app', HOLDS, REMOTE);
   expect(await first(away, 'address')).toEqual({ address: '10.77.0.4' });
 });
 
-test('by the member that answers, not by the first endpoint', LIMIT, async () => {
+test('the advertised address is detected from the member that responds, not from the first endpoint', LIMIT, async () => {
   const endpoints = `nowhere.invalid:8655,192.0.2.1:8655,${REMOTE}`;
   const said = await first(register('app', endpoints), 'address');
   expect(said).toMatchObject({ address: '10.77.0.4', why: expect.stringContaining(MEMBERS.r1) });
 });
 
-test('where there is nothing but IPv6', LIMIT, async () => {
+test('a server on an IPv6-only host advertises its IPv6 address', LIMIT, async () => {
   const said = await first(register('new', '[fd77::1]:8655'), 'address');
   expect(said).toMatchObject({ address: 'fd77::5' });
 });
 
 test(
-  'a server that listens on loopback alone is refused, unless its owner says where it is',
+  'registering a server that listens only on loopback fails unless an address is given explicitly',
   LIMIT,
   async () => {
     const { refused } = await first(register('app', REMOTE, { host: '127.0.0.1' }), 'refused');
@@ -103,7 +103,7 @@ test(
 );
 
 test(
-  'a machine that changes its address changes it on the roll, where nobody said it',
+  "a detected address is updated when the host's address changes, but an explicit address is not",
   LIMIT,
   async () => {
     const chosen = register('app', REMOTE, { options: { id: 'chosen' } });

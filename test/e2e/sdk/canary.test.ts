@@ -102,7 +102,7 @@ async function release(endpoints: string, service: string, share: number): Promi
 }
 
 test(
-  'a canary that fails one call in twenty is taken back within 25 s, and at most 20 users have seen it fail',
+  'a canary that fails one call in twenty is rolled back within 25 s, after at most 20 users see a failure',
   async () => {
     const endpoints = (await TestCluster.start()).endpoints.join();
     for (const share of isFullLength ? [1, 5] : [5]) {

@@ -252,7 +252,7 @@ class Scenario {
 test.concurrent.for([
   ['one of three hosts stops responding', 3, 1],
   ['three of four hosts stop responding', 4, 3],
-] as const)('%s', async ([, count, silent], context) => {
+] as const)('no protocol serves dead instances past the recovery bound when %s', async ([, count, silent], context) => {
   const scenario = new Scenario(context, `hosts${count}`);
   const hosts = await Promise.all(Array.from({ length: count }, () => scenario.start(3)));
   await scenario.untilServed(hosts[0]!);
@@ -263,7 +263,7 @@ test.concurrent.for([
 test.concurrent.for([
   ['stops responding', 'SIGSTOP', AFTER_SILENCE_MS],
   ['crashes', 'SIGKILL', AFTER_CRASH_MS],
-] as const)('blue-green: the new version %s', async ([, signal, boundMs], context) => {
+] as const)('a blue-green split stops serving the new version within the recovery bound when it %s', async ([, signal, boundMs], context) => {
   const service = `bluegreen${signal.toLowerCase()}`;
   const scenario = new Scenario(context, service);
   const version = (version: string) => scenario.start(Array(3).fill({ tags: { version } }));
@@ -275,7 +275,7 @@ test.concurrent.for([
   await scenario.expectRecoveryWithin(boundMs);
 });
 
-test.concurrent('six TTL registrations expire in another namespace', async (context) => {
+test.concurrent('expiry of six TTL registrations in another namespace does not delay the removal of a dead instance', async (context) => {
   await client.admin.createNamespace('other');
   const scenario = new Scenario(context, 'namespaces');
   const [, doomed] = await Promise.all([scenario.start(2), scenario.start(1)]);
@@ -294,7 +294,7 @@ test.concurrent('six TTL registrations expire in another namespace', async (cont
 const billingAt = ({ instances }: Host) =>
   instances.map(({ address, port }) => ({ service: 'billing', address, port }));
 
-test.concurrent('another service starts at the addresses of served suspects', async (context) => {
+test.concurrent('suspects are no longer served once another service registers at their addresses', async (context) => {
   const scenario = new Scenario(context, 'leases');
   const orders = await scenario.start(Array(3).fill({ via: 'consul-ttl' }));
   await scenario.untilServed(orders);
@@ -305,7 +305,7 @@ test.concurrent('another service starts at the addresses of served suspects', as
   await scenario.expectRecoveryWithin(AFTER_CRASH_MS);
 });
 
-test.concurrent('another service starts at the addresses of crashed instances', async (context) => {
+test.concurrent('calls do not reach another service that starts at the addresses of crashed instances', async (context) => {
   const scenario = new Scenario(context, 'orders');
   const [, doomed] = await Promise.all([scenario.start(1), scenario.start(3)]);
   await scenario.untilServed(doomed);
@@ -320,7 +320,7 @@ test.concurrent('another service starts at the addresses of crashed instances', 
 test.concurrent.for([
   ['kill -9', 'SIGKILL'],
   ['a SIGTERM handler that calls process.exit', 'SIGTERM'],
-] as const)('scaling from 6 to 3 by %s', async ([, signal], context) => {
+] as const)('no dead instance is served past the recovery bound after scaling from 6 to 3 by %s', async ([, signal], context) => {
   const scenario = new Scenario(context, signal.toLowerCase());
   const [, doomed] = await Promise.all([scenario.start(3), scenario.start(3)]);
   await scenario.untilServed(doomed);
@@ -328,7 +328,7 @@ test.concurrent.for([
   await scenario.expectRecoveryWithin(AFTER_CRASH_MS);
 });
 
-test.concurrent('a deploy starts new ids and then kills the old ones', async (context) => {
+test.concurrent('only the new instances are served after a deploy starts new IDs and kills the old ones', async (context) => {
   const scenario = new Scenario(context, 'deploy');
   const old = await scenario.start(3);
   await scenario.untilServed(old);
@@ -337,7 +337,7 @@ test.concurrent('a deploy starts new ids and then kills the old ones', async (co
   await scenario.expectRecoveryWithin(AFTER_CRASH_MS);
 });
 
-test.concurrent('a server on listen(0) crashes three times', async (context) => {
+test.concurrent('only the latest instance is served after a server on an ephemeral port crashes three times', async (context) => {
   const scenario = new Scenario(context, 'crashloop');
   const start = () => scenario.start([{ address: '127.0.45.255' }]);
   for (let crashes = 1; crashes <= 3; crashes++) {

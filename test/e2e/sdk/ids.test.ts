@@ -95,7 +95,7 @@ class Makers {
   }
 }
 
-test('no id of a hundred makers comes twice, through kills, pauses and a clock that is set back', {
+test('100 ID generators produce no duplicate despite kills, pauses and a clock that is set back', {
   timeout: 5 * PATIENCE_MS,
 }, async () => {
   const env = { NODE_OPTIONS: `--import=${program('clock-set-back')}` };

@@ -117,13 +117,13 @@ async function runDrill(name: string, outage: Outage): Promise<void> {
 }
 
 test(
-  'no live server leaves the list when the quorum is lost and returns',
+  'no live server is deregistered when the quorum is lost and restored',
   () => runDrill('quorum lost', loseQuorum),
   TEST_MS,
 );
 
 test(
-  'no live server leaves the list when all members are killed and restarted',
+  'no live server is deregistered when all members are killed and restarted',
   () => runDrill('all killed', killAll),
   TEST_MS,
 );

@@ -19,7 +19,7 @@ test.each([
   ['rolling-http', 'fastify'],
   ['rolling-grpc', 'grpc'],
 ])(
-  '%s, %s',
+  'the %s example loses no request when %s servers close themselves on SIGTERM',
   async (example, kind) => {
     // Accept exit code 1: on a busy machine, the example's callers that never retry may be notified
     // too late.

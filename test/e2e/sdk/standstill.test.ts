@@ -8,7 +8,7 @@ import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { stallAtPing } from '../../support/standstill.js';
 
-test('a process that stood still keeps the connection to its member', async () => {
+test('a client keeps its connection and session after its own process stalls during a keepalive ping', async () => {
   const cluster = await TestCluster.start({ members: 1 });
   const warnings: string[] = [];
   const ignore = () => undefined;

@@ -99,7 +99,7 @@ async function serve(endpoints: readonly string[]): Promise<string[]> {
   return ids;
 }
 
-test('callers go on without a cluster, also those that start then, and see no flap when it is back', async () => {
+test('callers keep working from the disk cache while the cluster is down, and their list does not flap when it returns', async () => {
   const cluster = await TestCluster.start();
   const all = String(await serve(cluster.endpoints));
   const folder = join(cluster.dir, 'saved');
@@ -140,7 +140,7 @@ test('callers go on without a cluster, also those that start then, and see no fl
 
 const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
 
-test('servers that all died with the cluster stay as suspects until an operator says that they are gone', async () => {
+test('servers that all died together with the cluster are served as suspects until an operator drops them', async () => {
   const cluster = await TestCluster.start();
   const servers = connect(cluster.endpoints);
   const options = { sessionTimeoutMs: SHORT_SESSION_MS };

@@ -39,7 +39,7 @@ async function run(program: string, ...args: readonly string[]): Promise<unknown
 }
 
 test.each(['run', 'reported', 'dispatcher', 'agent', 'grpc'])(
-  'a caller without file descriptors says so and shuts off no server: %s',
+  'a caller that runs out of file descriptors reports that and ejects no server: %s',
   async (way) => {
     const told = await run('without-descriptors', world.cluster.endpoints.join(), way);
     const { without, after, turned } = told as Record<'without' | 'after', string[]> & {
@@ -52,7 +52,7 @@ test.each(['run', 'reported', 'dispatcher', 'agent', 'grpc'])(
 );
 
 test.each(['http', 'tcp', 'grpc'])(
-  'who checks a server and has no file descriptors takes it for what it was: %s',
+  "a health check that runs out of file descriptors leaves the server's state unchanged: %s",
   async (type) => {
     const port = type === 'grpc' ? grpcServers[0]!.port : world.discovery.instances[0]!.port;
     const place = { host: '127.0.0.1', port, service: '' };

@@ -18,7 +18,7 @@ async function close(cluster: TestCluster): Promise<void> {
   expect(await rig().processes.run(...at, ...owner, ...enforced)).toMatchObject({ code: 0 });
 }
 
-test('`rollcall ui` shows the UI in the browser that opens its address, in further tabs too', async () => {
+test('`rollcall ui` serves the UI to the browser that opens its URL, including in additional tabs', async () => {
   const { processes, open } = rig();
   const ui = processes.start('ui');
   const address = await ui.until(({ lines }) => lines.find((line) => line.includes('/open/')));
@@ -29,7 +29,7 @@ test('`rollcall ui` shows the UI in the browser that opens its address, in furth
   await second.getByText('No services are registered.').waitFor();
 });
 
-test('whoever signs in sees what he asked for, and only the buttons that are his', async () => {
+test('after sign-in the UI shows the requested view and only the actions that the token permits', async () => {
   const { cluster, processes, open } = rig();
   const tokenOf = async (name: string, role: string) =>
     (await processes.run('access', 'token', 'create', name, '--role', role)).out.trim();
@@ -76,7 +76,7 @@ test('whoever signs in sees what he asked for, and only the buttons that are his
   await token.waitFor();
 });
 
-test('two clusters on one host have a sign-in each: leaving one is not leaving the other', async () => {
+test("signing out of one cluster's UI does not sign out of another cluster on the same host", async () => {
   const { processes, open } = rig();
   const first = await open('overview').then(({ page }) => page);
   const pages = [first, await first.context().newPage()];

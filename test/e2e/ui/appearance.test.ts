@@ -56,7 +56,7 @@ const PLACES = [
   'find?text=web',
 ];
 
-test.each(PLACES)('%s can be read by everybody, in any width and colour', async (place) => {
+test.each(PLACES)('the UI view %s has no accessibility violations or overflow, in wide light mode and narrow dark mode', async (place) => {
   scene = { services: 12, isDegraded: true };
   const { page, browserErrors } = await openTab(browser!, `${address}#${place}`);
   await page.locator('h1').first().waitFor();
@@ -69,7 +69,7 @@ test.each(PLACES)('%s can be read by everybody, in any width and colour', async 
   expect(browserErrors).toEqual([]);
 });
 
-test('the first view takes three requests, few bytes, and nothing from elsewhere', async () => {
+test("the UI's initial load takes three requests, under 40 kB compressed, and nothing from other origins", async () => {
   scene = { services: 41, isDegraded: false };
   const { page, requests } = await openTab(browser!, address);
   await page.getByText('have what they need').waitFor();
@@ -81,7 +81,7 @@ test('the first view takes three requests, few bytes, and nothing from elsewhere
   expect(sizes.reduce((sum, bytes) => sum + bytes, 0)).toBeLessThan(SMALL_BYTES);
 });
 
-test('of five thousand services it asks for two hundred, and a few letters find one', async () => {
+test('the service list loads 200 of 5,000 services and finds one by a partial name', async () => {
   scene = { services: 5_000, isDegraded: true };
   const { page, requests } = await openTab(browser!, `${address}#services`);
   await page.getByText('1 to 200 of 5,000').waitFor();
@@ -96,7 +96,7 @@ test('of five thousand services it asks for two hundred, and a few letters find 
   expect(await page.getByLabel('Find by name').inputValue()).toBe('stock-29');
 });
 
-test('times of before the clocks were changed are those that the clocks showed then', async () => {
+test('timestamps from before a daylight saving change are displayed with the offset that applied then', async () => {
   const timeZone = 'Europe/Berlin';
   // Fifty days before this date, Berlin was still on summer time.
   scene = { services: 1, isDegraded: false, time: Date.UTC(2026, 10, 10, 12) };
@@ -120,7 +120,7 @@ async function withoutFrames(place: string): Promise<Page> {
   return page;
 }
 
-test('the tab shows a problem as soon as the page does', async () => {
+test("the tab's title and icon show an alert without waiting for the next frame", async () => {
   scene = { services: 12, isDegraded: true };
   const page = await withoutFrames('overview');
   expect(await page.title()).toMatch(/^\(2\) \S/);
@@ -128,13 +128,13 @@ test('the tab shows a problem as soon as the page does', async () => {
   expect(await icon.getAttribute('href')).toBe(await icon.getAttribute('data-alarm'));
 });
 
-test('the key that finds works as soon as the page is there', async () => {
+test('the / search shortcut works as soon as the UI is rendered', async () => {
   const page = await withoutFrames('services');
   await page.keyboard.type('/web');
   expect(await page.getByLabel(/^Find a service/).inputValue()).toBe('web');
 });
 
-test('a question takes the keys that follow at once, and gives the focus back', async () => {
+test('a confirmation dialog captures keystrokes immediately and restores the focus when it closes', async () => {
   scene = { services: 12, isDegraded: false };
   const page = await withoutFrames('services/web');
   const drain = page.getByRole('button', { name: 'Drain host1-8080' });

@@ -11,7 +11,7 @@ import { freePorts } from '../../support/ports.js';
 const rig = useUiFixture();
 const SLOW_MS = 90_000;
 
-test('a fresh cluster says how to begin, and shows who does without a reload', async () => {
+test('the UI of an empty cluster suggests a first command and shows the registered service without a reload', async () => {
   const { page } = await rig().open('overview');
   await page.getByText('No services are registered.').waitFor();
   const command = await page.locator('.start .command code').innerText();
@@ -38,7 +38,7 @@ test('a fresh cluster says how to begin, and shows who does without a reload', a
   await page.getByText('No services are registered.').waitFor();
 });
 
-test('who has lost a server reads it first, since when, and why', async () => {
+test('the UI overview leads with a service that lost an instance, and shows when and why it was lost', async () => {
   const { client, processes, open } = rig();
   for (const id of ['a', 'b']) await client.register('web', { port: 80 }, { id });
   const killed = processes.start('register', 'web', '--port', '81', '--id', 'lost-81');
@@ -64,7 +64,7 @@ test('who has lost a server reads it first, since when, and why', async () => {
 });
 
 test(
-  'a member that hangs is told from one that is quiet, and what it showed is marked as old',
+  "the UI distinguishes a hung member from an idle one and marks the hung member's data as stale",
   async () => {
     const { client, cluster, open } = rig();
     await client.register('quiet', { port: 80 }, { id: 'a' });
@@ -104,7 +104,7 @@ test(
 );
 
 test(
-  'without a majority what was known can be read, and nothing can be pressed',
+  'without a quorum the UI shows the last known state and disables all actions',
   async () => {
     const { client, cluster, open } = rig();
     await client.register('held', { port: 80 }, { id: 'a' });
@@ -139,7 +139,7 @@ test(
   SLOW_MS,
 );
 
-test('a page that has slept shows nothing old as live, and then what happened meanwhile', async () => {
+test('a frozen tab is marked as not live and catches up on missed changes when it resumes', async () => {
   const { client, open } = rig();
   await client.register('awake', { port: 80 }, { id: 'a' });
   const { page } = await open('services');
@@ -155,7 +155,7 @@ test('a page that has slept shows nothing old as live, and then what happened me
   expect(await page.locator('.live').innerText()).toMatch(/^Live/);
 });
 
-test('how calls go is added up over callers, never averaged, and failures are exact', async () => {
+test('the UI merges the latency histograms of all callers instead of averaging them, and counts failures exactly', async () => {
   const { client, cluster, open } = rig();
   await client.register('called', { port: 80 }, { id: 'a' });
   // Each caller reports to a different member. Averaging would give a median of 1 s and a maximum

@@ -51,7 +51,7 @@ test.each([
   ['strips its path prefix', false, 'a'],
   ['keeps its path prefix', true, 'b'],
 ])(
-  'behind a proxy that %s, and after a refresh, nothing is asked for outside it',
+  'behind a proxy that %s, the UI requests no URL outside the prefix, even after a reload',
   async (_, keepsPrefix, id) => {
     const { client, cluster, open } = rig();
     await client.register('web', { port: 80 }, { id });
@@ -79,7 +79,7 @@ test.each([
   },
 );
 
-test('ten pages of one browser all show what is there, and what changes, and the last one can act', async () => {
+test('ten UI tabs in one browser all receive live updates, and the last one can still drain an instance', async () => {
   const { client, address } = rig();
   const browser = await launchBrowser();
   onTestFinished(() => browser.close());
@@ -101,7 +101,7 @@ test('ten pages of one browser all show what is there, and what changes, and the
   await last.getByText(/latecomer\/a is drained/).waitFor();
 });
 
-test('a link shows the same to somebody else, and back goes back', async () => {
+test('a shared UI link shows the same view to another user, and the back button returns to the previous view', async () => {
   const { client, open } = rig();
   for (const id of ['x1', 'x2', 'y1']) await client.register('linked', { port: 80 }, { id });
   const { page } = await open('services');
@@ -119,7 +119,7 @@ test('a link shows the same to somebody else, and back goes back', async () => {
   await page.getByRole('heading', { name: 'Services' }).waitFor();
 });
 
-test('times follow one switch, and copying works without a secure address', async () => {
+test('the time zone setting changes displayed times, and copying works outside a secure context', async () => {
   const { client, open } = rig();
   await client.register('timed', { port: 4_711 }, { id: 'a' });
   const { page } = await open('overview', { timezoneId: 'Asia/Kolkata' });
@@ -156,7 +156,7 @@ test('times follow one switch, and copying works without a secure address', asyn
   expect(await page.locator('body > textarea').inputValue()).toBe('port = 80  \n\n{');
 });
 
-test('a change comes through a proxy that holds answers back, also after a silence longer than it bears', async () => {
+test('live updates pass through a buffering proxy, even after an idle period longer than its timeout', async () => {
   const { client, cluster, open } = rig();
   const address = await proxyAt('/a/b/', cluster.member('r1').httpAddress);
   const { page, requests } = await open(`${address}ui/#services`);

@@ -20,7 +20,7 @@ async function save(page: Page, reason = ''): Promise<void> {
   await question.waitFor({ state: 'detached' });
 }
 
-test('a value is written, changed with its difference and reason, compared and restored', async () => {
+test('a value can be created, edited with a diff and a reason, compared and restored in the UI', async () => {
   const { client, open } = rig();
   const { page, browserErrors } = await open('values');
   await page.getByRole('button', { name: 'New value' }).click();
@@ -50,7 +50,7 @@ test('a value is written, changed with its difference and reason, compared and r
   expect(browserErrors).toEqual([]);
 });
 
-test('whoever is outrun is told by whom, and keeps his text', async () => {
+test("the editor warns about a concurrent change and keeps the user's unsaved text", async () => {
   const { client, open } = rig();
   await client.create('/shared', 'one');
   const { page } = await open('values/shared');
@@ -71,7 +71,7 @@ test('whoever is outrun is told by whom, and keeps his text', async () => {
   expect(String((await client.get('/shared'))?.data)).toBe('mine');
 });
 
-test('bytes stay as they are: line ends, blanks, and what is no text', async () => {
+test('the editor preserves line endings and trailing spaces, and does not edit binary values', async () => {
   const { client, open } = rig();
   await client.create('/windows', 'a = 1  \r\nb = 2');
   const { page } = await open('values/windows');
@@ -97,7 +97,7 @@ test('bytes stay as they are: line ends, blanks, and what is no text', async () 
   expect(await page.getByRole('button', { name: 'Edit' }).count()).toBe(0);
 });
 
-test('what is deleted is named, and its neighbour stays', async () => {
+test('deleting a subtree in the UI requires typing its name and spares a sibling with the same prefix', async () => {
   const { client, open } = rig();
   for (const path of ['/t', '/t/test', '/t/test/a', '/t/test2']) await client.create(path, 'x');
   const { page } = await open('values/t/test');
@@ -123,7 +123,7 @@ const chooseFile = (page: Page, name: string, text: string) =>
     .getByLabel('Import nodes from a file')
     .setInputFiles({ name, mimeType: 'application/jsonl', buffer: Buffer.from(text) });
 
-test('values go into a file and come back equal, by the page and by the command', async () => {
+test('a UI export matches the CLI export and imports back byte for byte', async () => {
   const { client, processes, open } = rig();
   const bytes = Uint8Array.of(0xff, 0, 1);
   await client.create('/moved/deep/limits', '{"rps": 100}  \r\n', { parents: true });
@@ -154,7 +154,7 @@ test('values go into a file and come back equal, by the page and by the command'
   expect(String((await client.get('/moved2'))?.data)).toBe('stays');
 });
 
-test('an import shows what differs, leaves it unless told otherwise, and can be undone', async () => {
+test('a UI import shows differing values, overwrites them only on request, and can be undone', async () => {
   const { client, open } = rig();
   await client.create('/staged', '');
   await client.create('/staged/differs', 'old');
@@ -196,7 +196,7 @@ test('an import shows what differs, leaves it unless told otherwise, and can be 
  * Regression test: the hint used to name the command that exports the existing values instead of
  * the import command.
  */
-test('an import into more than the page can compare says by which command it goes', async () => {
+test('an import into a subtree too large for the UI to compare suggests the CLI import command', async () => {
   const { client, open } = rig();
   await client.create('/huge', '');
   const { page } = await open('values');

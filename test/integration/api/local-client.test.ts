@@ -30,7 +30,7 @@ async function speaking(isShared = false): Promise<LocalClient> {
 test.each([
   ['taken over', false],
   ['shared', true],
-])('a sign of life for a session that another has %s is refused at once', async (_, isShared) => {
+])('a heartbeat fails immediately with SESSION_EXPIRED after another client has %s the session', async (_, isShared) => {
   const first = await speaking();
   await first.touch();
   const second = await speaking(isShared);

@@ -8,7 +8,7 @@ import { startRollout } from '../../../src/cli/rollout/apply-step.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/errors.js';
 
-test('`rollout status` and `calls` name the grant when reports of a read-only caller are ignored', async () => {
+test('`rollout status` and `calls` name the missing permission when reports from a read-only caller are denied', async () => {
   await using cluster = await startTestCluster();
   const { access } = cluster.connect().admin;
   const token = await access.createToken('ann', { roles: ['admin'] });

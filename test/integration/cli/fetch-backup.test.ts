@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { fetchBackup } from '../../../src/cli/backup/save.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 
-test('a member that hangs is left for the next one', async () => {
+test('fetchBackup fails over to the next member when the first one hangs', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   // Simulates a hung process, for which the kernel still accepts connections.

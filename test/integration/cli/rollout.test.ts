@@ -69,7 +69,7 @@ const rejection = (promise: Promise<unknown>): Promise<string> =>
     ({ message }: Error) => redact(message, { service }),
   );
 
-test('a version that fails is taken back in one write, and the next who leads finds it so', async () => {
+test('a failing version is rolled back in one write, and a standby rollout driver sees the rollback', async () => {
   await using discovery = await client.discover(service).ready({ min: 2 });
   await startRollout(client, service, PLAN);
   using _ = callAllTheTime(discovery);
@@ -83,7 +83,7 @@ test('a version that fails is taken back in one write, and the next who leads fi
   expect(parseSplit(await settings())?.weight).toBe(0);
 });
 
-test('who waits beside it goes on when the one who leads is gone', async () => {
+test('a standby rollout driver takes over when the active driver stops', async () => {
   await using discovery = await client.discover(service).ready({ min: 2 });
   await startRollout(client, service, PLAN);
   const gone = new AbortController();
@@ -105,7 +105,7 @@ test('who waits beside it goes on when the one who leads is gone', async () => {
   expect(seen).toEqual(['first', 'second']);
 });
 
-test('a version whose servers are gone gets no more users, however well it did', async () => {
+test('a rollout does not advance while the new version has no instances, even with healthy reports', async () => {
   const nine = { port: 81, address: '10.0.0.1', tags: { version: '9' } };
   const server = await client.register(service, nine, { id: '9' });
   await startRollout(client, service, { version: 'version=9', steps: [50, 100], everyMs: 1 });
@@ -134,7 +134,7 @@ test('a version whose servers are gone gets no more users, however well it did',
   await end;
 });
 
-test('it is paused, goes on and is taken back from anywhere, and who leads it ends with it', async () => {
+test('any client can pause, resume and roll back a rollout, and the driver exits after the rollback', async () => {
   await startRollout(client, service, PLAN);
   const seen: string[] = [];
   const end = driveRollout(
@@ -152,7 +152,7 @@ test('it is paused, goes on and is taken back from anywhere, and who leads it en
   ).toMatchInlineSnapshot(`"the rollout of version=8 is over: it was rolled back"`);
 });
 
-test('who resumes one that nobody leads is told that the command stays until the end', async () => {
+test('`rollout resume` without an active driver announces that it will drive the rollout to completion', async () => {
   await startRollout(client, service, PLAN);
   const told = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   try {
@@ -171,7 +171,7 @@ test('who resumes one that nobody leads is told that the command stays until the
   }
 });
 
-test('one of the same version is joined, another is refused, and a split that is set by hand ends it', async () => {
+test('starting a rollout again joins it, another version is rejected, and a manual split ends it', async () => {
   await startRollout(client, service, PLAN);
   const before = await settings();
   await startRollout(client, service, { ...PLAN, steps: [50] });
@@ -198,7 +198,7 @@ test('one of the same version is joined, another is refused, and a split that is
   );
 });
 
-test('a version that everybody has already is refused: its share would say nothing of who gets it', async () => {
+test('a rollout is rejected when all instances already run the new version', async () => {
   const only = `${service}-only`;
   const place = { port: 80, address: '10.0.0.1' };
   await client.register(only, place, { id: 'a', tags: { version: '8' } });
@@ -210,7 +210,7 @@ test('a version that everybody has already is refused: its share would say nothi
   await startRollout(client, only, PLAN);
 });
 
-test('who sees a bad version that nobody takes back is told how to, before how to go on', () => {
+test('the hint for a failing rollout without a driver suggests undo before resume', () => {
   const rollout = { requiresVerify: false };
   expect(describeUndriven('web', rollout, 'failing')).toMatch(
     /rollout undo web.*rollout resume web/,
@@ -221,7 +221,7 @@ test('who sees a bad version that nobody takes back is told how to, before how t
   }
 });
 
-test('a version that comes again has others for its first users', async () => {
+test('each new rollout of the same version uses a new seed, so different users get it first', async () => {
   const seeds = new Set<string>();
   for (let i = 0; i < 3; i++) {
     await startRollout(client, service, PLAN);

@@ -59,7 +59,7 @@ async function holdEverything(client: Client) {
   return { session, registration, fixed, discovery, watch, followed };
 }
 
-test('members that are killed under every kind of object trouble nobody', async () => {
+test('killing members while every kind of SDK object is open causes no unhandled errors', async () => {
   const { cluster, log, logger } = await setUp();
   const client = cluster.connect({ logger });
   const held = await holdEverything(client);
@@ -89,7 +89,7 @@ test('members that are killed under every kind of object trouble nobody', async 
   expect(log).toContainEqual({ level: 'warn', service, id });
 });
 
-test('a client that is closed under its calls fails them, and nothing else', async () => {
+test('closing a client rejects its pending calls with CLOSED and causes no unhandled errors', async () => {
   const { cluster } = await setUp();
   const client = cluster.connect();
   await client.create('/n');
@@ -104,7 +104,7 @@ test('a client that is closed under its calls fails them, and nothing else', asy
   expect(trouble).toEqual([]);
 });
 
-test('a logger that throws, or rejects, hurts nobody', async () => {
+test('a logger that throws or rejects does not affect the client', async () => {
   const { cluster } = await setUp();
   const fail = (): never => {
     throw new Error('full disk');
@@ -120,7 +120,7 @@ test('a logger that throws, or rejects, hurts nobody', async () => {
   expect(trouble).toEqual([]);
 });
 
-test('a registration that another one takes over says so in the log', async () => {
+test('a registration that is taken over by another client logs a REPLACED warning', async () => {
   const { cluster, log, logger } = await setUp();
   const first = await cluster
     .connect({ logger })
@@ -138,7 +138,7 @@ test('a registration that another one takes over says so in the log', async () =
   expect(trouble).toEqual([]);
 });
 
-test('where the process runs is the zone of what it registers, unless said otherwise', async () => {
+test('registrations default to the client’s locality zone unless a zone is given', async () => {
   const { cluster } = await setUp();
   const client = cluster.connect({ locality: { zone: 'eu-1' } });
   await client.register('s', { port: 1 });

@@ -39,7 +39,7 @@ async function until(isThere: (calls: Calls) => boolean): Promise<Calls> {
   }
 }
 
-test('a thousand calls of three callers are counted exactly, and told by any member', async () => {
+test('call stats count 1,000 calls exactly when three callers report to different members', async () => {
   const durations = Array.from({ length: 1_000 }, (_, i) => i + 1);
   await Promise.all(
     cluster.members.map(({ endpoint }, i) =>

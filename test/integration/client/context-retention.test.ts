@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { collectGarbage } from '../../support/collect.js';
 
-test('the connection that all share keeps nothing of the request that opened it', async () => {
+test('the shared connection does not retain the async context of the request that opened it', async () => {
   await using cluster = await startTestCluster({ members: 1 });
   await cluster.connect().create('/n', '0');
   const storage = new AsyncLocalStorage<object>();

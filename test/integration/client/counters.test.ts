@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 
-test('each write of a node gives a number of its own, without a gap', async () => {
+test('concurrent writes to one node get unique, consecutive version numbers', async () => {
   const cluster = await startTestCluster();
   onTestFinished(() => cluster.close());
   const nextInvoice = async (client: ReturnType<typeof cluster.connect>) =>
@@ -15,7 +15,7 @@ test('each write of a node gives a number of its own, without a gap', async () =
   expect(numbers.sort((a, b) => a - b)).toEqual(numbers.map((_, i) => first + i));
 });
 
-test('who waits for five servers begins when the fifth is there, and at once when he comes later', async () => {
+test('ready({ min: 5 }) resolves when the fifth server registers, and immediately if called later', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const client = cluster.connect();

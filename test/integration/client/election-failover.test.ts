@@ -4,7 +4,7 @@ import { createElection } from '../../../src/client/recipes/election.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { createRecipeDeps } from '../../support/client/recipes-setup.js';
 
-test('observers see leaders in order while members are killed, and never an older one again', async () => {
+test('election observers see leaders in fencing token order while a cluster member is killed and restarted', async () => {
   await using cluster = await startTestCluster();
   const [watching, ...candidates] = [cluster.connect(), cluster.connect(), cluster.connect()];
   const path = '/elections/failover';

@@ -10,8 +10,8 @@ import { A, B, setUp } from '../../support/client/connection-setup.js';
 import { errorDetail } from '../../support/client/twin-stat.js';
 import { until } from '../../support/drill.js';
 
-describe('on the way to another member', () => {
-  test('watches are started before reads are sent again', async () => {
+describe('during failover to another member', () => {
+  test('after failover the client restarts its watches before it resends pending reads', async () => {
     const { cluster, time, tree } = setUp();
     cluster.change('/s/a', '1');
     const told: WatchEvent[] = [];
@@ -28,7 +28,7 @@ describe('on the way to another member', () => {
     expect(told.at(-1)).toMatchObject({ revision: cluster.revision });
   });
 
-  test('session reads carry what any watch or answer of the client has shown', async () => {
+  test('a session read after failover sends the highest revision seen by any watch or response as its minimum', async () => {
     const { cluster, time, tree } = setUp();
     tree.watch('/s', { scope: 'children' }).subscribe(() => undefined);
     await time.advance(10);
@@ -42,7 +42,7 @@ describe('on the way to another member', () => {
     expect(sent.find(({ get }) => get !== undefined)!.get).toMatchObject({ minRevision: seen });
   });
 
-  test('a watch that is turned away passes for live no longer', async () => {
+  test('a watch is not live while the new member rejects it, and is live again once accepted', async () => {
     const { cluster, time, tree } = setUp();
     const watch = tree.watch('/s', { scope: 'children' });
     watch.subscribe(() => undefined);
@@ -60,7 +60,7 @@ describe('on the way to another member', () => {
   });
 });
 
-describe('a watch that a member turned away, and that goes on from a revision', () => {
+describe('a resumed watch that the new member rejects at first', () => {
   /**
    * Starts a watch that receives its snapshot from member A. The client fails over to member B
    * next.
@@ -78,7 +78,7 @@ describe('a watch that a member turned away, and that goes on from a revision', 
     return { ...given, told, second: cluster.member(B) };
   }
 
-  test('goes again in front of the calls that the member takes by now', async () => {
+  test('a rejected watch is resent ahead of later calls once the member accepts requests', async () => {
     const { cluster, time, tree, told, second } = await begin({ isLazy: false });
     second.watchErrorCode = second.sessionErrorCode = 'UNAVAILABLE';
     cluster.member(A).crash();
@@ -90,7 +90,7 @@ describe('a watch that a member turned away, and that goes on from a revision', 
     expect(await changed).toEqual({ revision, told: revision });
   });
 
-  test('goes again before an answer is shown that came past it', async () => {
+  test('a rejected watch is resent and catches up before a newer response is returned to the caller', async () => {
     const { cluster, time, tree, told, second } = await begin({ isLazy: true });
     second.hasNoLeader = true;
     cluster.member(A).crash();
@@ -112,7 +112,7 @@ describe('a watch that a member turned away, and that goes on from a revision', 
     expect(await read).toMatchObject({ node: { stat: { version: 1 } }, told: revision });
   });
 
-  test('holds up nobody at a member that takes calls and still not the watch', async () => {
+  test('a watch that a member keeps rejecting does not block calls that the member accepts', async () => {
     const { cluster, time, tree, second } = await begin({ isLazy: true });
     second.watchErrorCode = 'OVERLOADED';
     cluster.member(A).crash();
@@ -154,7 +154,7 @@ class Along {
   }
 }
 
-test('members that are killed and started again let no answer overtake an event', async () => {
+test('no response overtakes a watch event while members are killed and restarted', async () => {
   const cluster = await startTestCluster();
   onTestFinished(() => cluster.close());
   const [writer, reader] = [cluster.connect(), cluster.connect()];

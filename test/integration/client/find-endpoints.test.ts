@@ -6,7 +6,7 @@ import { DEFAULT_ENDPOINT, setUpProject } from '../../support/client/endpoints-f
 import { mentioning } from '../../support/errors.js';
 import { skipIfMissing } from '../../support/needs.js';
 
-test('an endpoints file of another user is ignored, also behind a link', (context) => {
+test('an endpoints file owned by another user is ignored, even through a symlink', (context) => {
   skipIfMissing(context, process.getuid?.() === 0 ? undefined : 'changing the owner of a file requires root');
   const { project, file, reasons, find } = setUpProject();
   chownSync(file, 4711, 4711);

@@ -35,7 +35,7 @@ async function turns(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-test('a connection that is given up in the turn in which it was begun, or soon after, is closed', async () => {
+test('a channel closed in the same event-loop iteration as its connect, or shortly after, leaves no open connection', async () => {
   const { endpoint, open, made } = await startServer();
   const openChannel = createGrpcChannelFactory(plaintextSecurity);
   for (let i = 0; i < 60; i++) {
@@ -51,7 +51,7 @@ test('a connection that is given up in the turn in which it was begun, or soon a
   await until(() => open.size === 0, 'all connections are closed', 5_000);
 });
 
-test('a connection may be closed by whoever is told that it is made', async () => {
+test('a channel can be closed from within its connected callback', async () => {
   const { endpoint, open, made } = await startServer();
   const channel = createGrpcChannelFactory(plaintextSecurity)(endpoint);
   await new Promise<void>((resolve) => {
@@ -64,7 +64,7 @@ test('a connection may be closed by whoever is told that it is made', async () =
   await until(() => made() === 1 && open.size === 0, 'the connection is closed', 5_000);
 });
 
-test('a connection that is lost is not made anew: whoever had it decides where to go', async () => {
+test('a channel does not reconnect after losing its connection, leaving failover to its owner', async () => {
   const { endpoint, open, made } = await startServer();
   const channel = createGrpcChannelFactory(plaintextSecurity)(endpoint);
   onTestFinished(() => channel.close());

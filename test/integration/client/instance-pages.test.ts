@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 
-test('more instances than a page holds are all listed, in the order of joining', async () => {
+test('instances() returns all instances in registration order when they span several pages', async () => {
   await using cluster = await startTestCluster({ members: 1 });
   const client = cluster.connect();
   const total = 1_050;

@@ -83,7 +83,7 @@ function resources(): number {
 }
 
 test.each(Object.keys(CYCLE))(
-  '%s',
+  '1,000 %s leak no listeners or resources',
   async (name) => {
     const cycle = () => CYCLE[name]!(client);
     await repeat(cycle, AT_ONCE);
@@ -101,7 +101,7 @@ test.each(Object.keys(CYCLE))(
   30_000,
 );
 
-test('clients that are opened, used and closed', async () => {
+test('1,000 clients that are opened, used and closed leak no listeners or resources', async () => {
   const cycle = async (): Promise<void> => {
     const other = cluster.connect({ signal, learnMembers: false });
     await other.set('/n', 'x');

@@ -17,7 +17,7 @@ async function ask(agent: Agent, port: number): Promise<IncomingMessage> {
   return response;
 }
 
-test('a caller that never pauses is told that its connection ends, and the server leaves', async () => {
+test('on SIGTERM a server sends "Connection: close" to a busy keep-alive caller, deregisters and stops', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const server = createServer((_, response) => response.end('hello')).listen(0, '127.0.0.1');

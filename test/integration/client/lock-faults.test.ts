@@ -11,7 +11,7 @@ import {
   waitForWaiterCount,
 } from '../../support/client/recipes-setup.js';
 
-test('twenty contenders never hold together while members are killed, paused and cut off', async () => {
+test('a lock with 20 contenders never has two holders while members are killed, paused and partitioned', async () => {
   const cluster = await startTestCluster();
   onTestFinished(() => cluster.close());
   const clients = Array.from({ length: 5 }, () => cluster.connect());

@@ -46,7 +46,7 @@ async function behindProxy(name: string) {
 }
 
 describe('a lock', () => {
-  test('is granted in the order of coming, to one at a time, with tokens that rise', async () => {
+  test('a lock is granted in FIFO order to one holder at a time, with increasing fencing tokens', async () => {
     const clients = Array.from({ length: 4 }, () => client());
     const path = fresh();
     const first = await clients[0]!.lock(path).acquire();
@@ -73,7 +73,7 @@ describe('a lock', () => {
     expect(await listWaiters(clients[0]!, path)).toEqual([]);
   });
 
-  test('lets each waiter watch its own node and the one in front, and nobody else', async () => {
+  test('each lock waiter watches only its own node and its predecessor', async () => {
     const [holder, waiter] = [client(), client()];
     const path = fresh();
     await using _held = await holder.lock(path).acquire();
@@ -93,7 +93,7 @@ describe('a lock', () => {
     expect(watched()).toEqual([]);
   });
 
-  test('outlives the one in front of a waiter leaving the line', async () => {
+  test('a lock waiter keeps waiting when its predecessor aborts and leaves the queue', async () => {
     const one = client();
     const path = fresh();
     const held = await one.lock(path).acquire();
@@ -115,7 +115,7 @@ describe('a lock', () => {
     await (await third).release();
   });
 
-  test('is tried without waiting, and a try leaves no trace', async () => {
+  test('acquire with timeoutMs 0 fails on a held lock without creating a node or keeping a session', async () => {
     const [one, other] = [client(), client()];
     const path = fresh();
     const held = await one.lock(path).acquire({ timeoutMs: 0 });
@@ -128,7 +128,7 @@ describe('a lock', () => {
     await (await other.lock(path).acquire({ timeoutMs: 0 })).release();
   });
 
-  test('says who holds it, below containers that go with the last', async () => {
+  test('a lock node stores the holder’s label, and its missing parents are created as containers', async () => {
     const one = client({ label: 'the one' });
     const path = `/made/as/needed${fresh()}`;
     await using _held = await one.lock(path).acquire();
@@ -140,7 +140,7 @@ describe('a lock', () => {
       expect((await one.get(parent))!.stat.kind).toBe('container');
   });
 
-  test('stands below the root of its client', async () => {
+  test('a lock path is resolved relative to the client’s root', async () => {
     const plain = client();
     await plain.create('/apart');
     const path = fresh();
@@ -150,7 +150,7 @@ describe('a lock', () => {
     await (await plain.lock(path).acquire({ timeoutMs: 0 })).release();
   });
 
-  test('shares one session with the others of its client, closed with the last', async () => {
+  test('all locks of a client share one session, which closes when the last lock is released', async () => {
     const one = client();
     const held = await Promise.all([fresh(), fresh()].map((path) => one.lock(path).acquire()));
     expect(one.describe().sessions.map(({ graceMs }) => graceMs)).toEqual([0]);
@@ -160,15 +160,15 @@ describe('a lock', () => {
     await expect.poll(() => one.describe().sessions).toEqual([]);
   });
 
-  test('needs a path below the root', () => {
+  test('lock() throws INVALID_ARGUMENT for the root path and for malformed paths', () => {
     const one = client();
     for (const path of ['/', 'relative', '/ends/', ''])
       expect(() => one.lock(path)).toThrow(errorWith('INVALID_ARGUMENT'));
   });
 });
 
-describe('a waiter', () => {
-  test('that aborts or runs out of time is told at once and leaves no node', async () => {
+describe('a lock waiter', () => {
+  test('a lock waiter that aborts or times out is rejected immediately and leaves no node', async () => {
     const [one, other] = [client(), client()];
     const path = fresh();
     await using _held = await one.lock(path).acquire();
@@ -188,7 +188,7 @@ describe('a waiter', () => {
     });
   });
 
-  test('that has left before its node was made leaves none either', async () => {
+  test('a lock waiter that aborts before its node is created leaves no node', async () => {
     const [one, other] = [client(), client()];
     const path = fresh();
     await using _held = await one.lock(path).acquire();
@@ -203,7 +203,7 @@ describe('a waiter', () => {
     await expect.poll(() => other.describe().sessions).toEqual([]);
   });
 
-  test('whose node somebody deleted is told so', async () => {
+  test('a lock waiter is rejected with NO_NODE when another client deletes its node', async () => {
     const [one, other] = [client(), client()];
     const path = fresh();
     const held = await one.lock(path).acquire();
@@ -217,7 +217,7 @@ describe('a waiter', () => {
     await held.release();
   });
 
-  test('whose session is lost waits on, from the end of the line', async () => {
+  test('a lock waiter whose session is lost rejoins at the end of the queue', async () => {
     const [one, other] = [client(), client()];
     const path = fresh();
     const held = await one.lock(path).acquire();
@@ -231,7 +231,7 @@ describe('a waiter', () => {
     await (await waiting).release();
   });
 
-  test('ends with its client', async () => {
+  test('a lock waiter is rejected with CLOSED and leaves the queue when its client closes', async () => {
     const [one, other] = [client(), client()];
     const path = fresh();
     await using _held = await one.lock(path).acquire();
@@ -244,8 +244,8 @@ describe('a waiter', () => {
   });
 });
 
-describe('a holder', () => {
-  test('runs its work and releases whatever happens', async () => {
+describe('a lock holder', () => {
+  test('lock.run releases the lock whether the callback succeeds or fails', async () => {
     const lock = client().lock(fresh());
     const failure = new Error('of the work');
     await expect(lock.run(() => Promise.reject(failure))).rejects.toBe(failure);
@@ -259,7 +259,7 @@ describe('a holder', () => {
     await (await lock.acquire({ timeoutMs: 0 })).release();
   });
 
-  test('may release twice, and after it was lost', async () => {
+  test('releasing a lock twice, or after it was lost, succeeds', async () => {
     const one = client();
     const path = fresh();
     const held = await one.lock(path).acquire();
@@ -271,7 +271,7 @@ describe('a holder', () => {
     await again.release();
   });
 
-  test('whose client is closed is followed at once, and has been told before', async () => {
+  test('closing a lock holder’s client aborts its signal and passes the lock on immediately', async () => {
     const [one, other] = [client(), client()];
     const path = fresh();
     const held = await one.lock(path).acquire();
@@ -287,7 +287,7 @@ describe('a holder', () => {
     await granted.release();
   });
 
-  test('whose node somebody deleted is told', async () => {
+  test('a lock holder’s signal aborts with NO_NODE when its node is deleted', async () => {
     const one = client();
     const path = fresh();
     const held = await one.lock(path).acquire();
@@ -298,7 +298,7 @@ describe('a holder', () => {
     await held.release();
   });
 
-  test('that is cut off is told before the next can have it, after its session timeout', async () => {
+  test('a partitioned lock holder’s signal aborts before the next waiter gets the lock at the session timeout', async () => {
     const other = client();
     const path = fresh();
     const { client: one, proxy } = await behindProxy('r1');
@@ -322,7 +322,7 @@ describe('a holder', () => {
     await granted.release();
   });
 
-  test('that dies keeps it until its session timeout: there is no grace to be short', async () => {
+  test('a crashed lock holder keeps the lock for the full session timeout, with no shorter grace period', async () => {
     const other = client();
     const path = fresh();
     const { client: one, proxy } = await behindProxy('r2');
@@ -337,7 +337,7 @@ describe('a holder', () => {
     expect(performance.now() - diedMs).toBeLessThan(SHORT_SESSION_TIMEOUT_MS * 2);
   });
 
-  test('that cannot release in time is told the truth, and the node goes all the same', async () => {
+  test('a lock release that times out reports an unknown outcome, and the node is deleted once the network heals', async () => {
     const other = client();
     const path = fresh();
     const { client: one, proxy } = await behindProxy('r3');
@@ -352,7 +352,7 @@ describe('a holder', () => {
     await waitForWaiterCount(other, path, 0);
   });
 
-  test('of a create whose result is not known leaves no ghost', async () => {
+  test('joining a lock queue leaves no orphaned node when the create has an unknown outcome', async () => {
     const one = client();
     const path = fresh();
     const session = await one.session();

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 
-test('thousands of watches with long paths begin together, and again at another member', async () => {
+test('thousands of watches with long paths start together and resume after failover', async () => {
   await using cluster = await startTestCluster();
   const client = cluster.connect();
   await client.ready();

@@ -28,12 +28,12 @@ async function whilePaused<T>(act: () => Promise<T>): Promise<T> {
   }
 }
 
-describe('A change that was sent to a member that hangs', () => {
+describe('A write that was sent to a hanging member', () => {
   test.each<[string, (timeoutMs: number) => Promise<unknown>]>([
     ['node update', (timeoutMs) => client.set('/a', 'x', { timeoutMs })],
     ['unconditional deregistration', (timeoutMs) => client.deregister('web', 'x', { timeoutMs })],
     ['operator action', (timeoutMs) => client.admin.drain('web', 'x', { timeoutMs })],
-  ])('ends by its deadline, unknown: %s', async (_what, act) => {
+  ])('a write to a hanging member fails at its deadline with outcome "unknown": %s', async (_what, act) => {
     await client.ready();
     const call = whilePaused(() => act(200));
     // A stall delays these timers as much as the client's. After a stall the client first reads
@@ -42,7 +42,7 @@ describe('A change that was sent to a member that hangs', () => {
     await expect(Promise.race([call, tooLate])).rejects.toMatchObject({ outcome: 'unknown' });
   });
 
-  test('stays unknown when another attempt finds nothing left to do', async () => {
+  test('a resent deregistration is never reported as not-applied when the first attempt already removed the instance', async () => {
     const mine = await client.register('web', PLACE, { id: 'gone' });
     const call = client.deregister('web', 'gone');
     // Let the request be sent. Its response then goes to a connection that is no longer read.

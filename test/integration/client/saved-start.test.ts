@@ -39,8 +39,8 @@ async function leave(cacheDir: string): Promise<void> {
   await caller.close();
 }
 
-describe('without a member', () => {
-  test('a client with a saved list is ready, picks, calls, and says how old that is', async () => {
+describe('with no reachable member', () => {
+  test('without a reachable member, a client serves picks and calls from the disk cache and reports its age', async () => {
     const cacheDir = createCacheDir();
     await leave(cacheDir);
     const caller = client(NOWHERE, { cacheDir });
@@ -54,7 +54,7 @@ describe('without a member', () => {
     expect(discovery.describe()).toMatchObject(shown);
   });
 
-  test('a client is not ready when fewer are UP in it than it wants', async () => {
+  test('ready() times out when the disk cache has fewer UP instances than the requested minimum', async () => {
     const cacheDir = createCacheDir();
     await leave(cacheDir);
     const discovery = client(NOWHERE, { cacheDir }).discover('s');
@@ -65,7 +65,7 @@ describe('without a member', () => {
   test.each<[string, ClientOptions]>([
     ['its option', { namespace: 'staging' }],
     ['its token', { token: `rct_staging/ci.${'s'.repeat(43)}` }],
-  ])('a client in another namespace, by %s, is not served its list', async (_, options) => {
+  ])('a client whose namespace differs through %s does not use another namespace’s disk cache', async (_, options) => {
     const cacheDir = createCacheDir();
     await leave(cacheDir);
     const discovery = client(NOWHERE, { cacheDir, ...options }).discover('s');
@@ -73,7 +73,7 @@ describe('without a member', () => {
     expect(discovery.instances).toEqual([]);
   });
 
-  test('a client closes as quickly as ever, and leaves the file as it is', async () => {
+  test('a client that never reached a member closes normally and leaves the cache file unchanged', async () => {
     const cacheDir = createCacheDir();
     await leave(cacheDir);
     const before = await new CacheFileStore(cacheDir).read(CACHE_KEY);
@@ -84,7 +84,7 @@ describe('without a member', () => {
   });
 });
 
-test('what a client leaves is of its cluster, at a revision, of a time', async () => {
+test('the disk cache records the cluster epoch, the revision and a timestamp', async () => {
   const cacheDir = createCacheDir();
   await leave(cacheDir);
   const { cachedList } = (await new CacheFileStore(cacheDir).read(CACHE_KEY))!;
@@ -96,7 +96,7 @@ test('what a client leaves is of its cluster, at a revision, of a time', async (
   expect(readdirSync(cacheDir).length).toBe(1);
 });
 
-test('what is no folder is refused by name', () => {
+test('connect throws INVALID_ARGUMENT naming the option when the cache directory is not a valid path', () => {
   for (const cacheDir of ['', 5 as never, null as never]) {
     expect(() => connect(NOWHERE, { cacheDir })).toThrow(errorWith('INVALID_ARGUMENT', 'cacheDir'));
   }

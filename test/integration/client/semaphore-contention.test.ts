@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 
-test('many who come and go are never more than the limit, and all have a turn', async () => {
+test('a contended semaphore never exceeds its limit, and every waiter eventually acquires it', async () => {
   await using cluster = await startTestCluster();
   const clients = Array.from({ length: 4 }, () => cluster.connect());
   let [now, most, turns] = [0, 0, 0];

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 
-test('is STALE with its age while no quorum stands, never empty, and LIVE again after', async () => {
+test('a watched value keeps its data and turns STALE without a quorum, then turns LIVE again', async () => {
   const own = await startTestCluster();
   onTestFinished(() => own.close());
   const near = own.connect();

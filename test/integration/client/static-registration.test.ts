@@ -27,7 +27,7 @@ const idsOf = async (client: TestClient) =>
   (await client.instances('s')).instances.map(({ id }) => id);
 type TestClient = ReturnType<TestCluster['connect']>;
 
-test('it is taken back when its caller was told that the outcome is unknown', async () => {
+test('a static registration is rolled back when register fails with an unknown outcome', async () => {
   const { cluster, client, other } = await setUp();
   const resume = pauseAll(cluster);
   const registering = client.register('s', { port: 1 }, { ...STATIC, timeoutMs: 200 });
@@ -45,7 +45,7 @@ test('it is taken back when its caller was told that the outcome is unknown', as
   expect(gone[0]).toMatchObject({ id: 'fixed', reason: 'deregistered' });
 });
 
-test('one that another process has registered since is not taken for it', async () => {
+test('rolling back a static registration does not remove an instance that another client has registered since', async () => {
   const { cluster, client, other } = await setUp();
   const resume = pauseAll(cluster);
   const registering = client.register('s', { port: 1 }, { ...STATIC, timeoutMs: 200 });
@@ -58,7 +58,7 @@ test('one that another process has registered since is not taken for it', async 
   expect(instances.map(({ port }) => port)).toEqual([2]);
 });
 
-test('closing it says so when it could not be removed, and can be done again', async () => {
+test('closing a static registration fails as retryable while the cluster hangs, and succeeds on retry', async () => {
   const { cluster, client, other } = await setUp();
   const registration = await client.register('s', { port: 1 }, STATIC);
   const resume = pauseAll(cluster);

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 
-test('services are described with the subscribers of all members', async () => {
+test('admin.service counts the subscribers of a service across all members', async () => {
   await using cluster = await startTestCluster();
   const client = cluster.connect();
   const service = 'web';

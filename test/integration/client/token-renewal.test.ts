@@ -61,7 +61,7 @@ async function write(session: Session, path: string, stop: AbortSignal): Promise
   return count;
 }
 
-test('a session and its registration live on, and no write fails', async () => {
+test('a session and its registration survive token renewal, and no write fails', async () => {
   const first = await project('1', 7);
   await symlink(join('..data', 'token'), join(folder, 'token'));
   await using client = connect(harness.address);

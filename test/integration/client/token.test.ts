@@ -45,7 +45,7 @@ async function withToken<T>(
   }
 }
 
-test('a client with a token does what its roles allow, and hears what it lacks', async () => {
+test('a client with a token can do what its roles allow, and a denial names the missing permission', async () => {
   await withToken({ token: caller }, async (client) => {
     expect(await client.services()).toEqual([]);
     await using discovery = client.discover('web');
@@ -60,7 +60,7 @@ test('a client with a token does what its roles allow, and hears what it lacks',
 test.each([
   ['without a token', {}, 'DENIED'],
   ['with an unknown token', { token: `rct_no.${'x'.repeat(43)}` }, 'UNAUTHENTICATED'],
-])('a client %s is told so at once', async (_, options, code) => {
+])('a client %s fails immediately with an access error', async (_, options, code) => {
   await withToken(options, async (client) => {
     await expect(client.get('/config')).rejects.toMatchObject({ code });
     await expect(client.status()).rejects.toMatchObject({ code });
@@ -70,14 +70,14 @@ test.each([
   });
 });
 
-test('the audit says who changed the members, whatever he calls himself', async () => {
+test('the audit log appends the authenticated identity to the self-declared actor of a membership change', async () => {
   await admin.admin.setVoters(3, { actor: 'ann as cert:ann' });
   const acts = admin.admin.audit();
   const { value } = await acts[Symbol.asyncIterator]().next();
   expect(value).toMatchObject({ action: 'memberVoters', actor: 'ann as cert:ann as member:a' });
 });
 
-test('a token whose whole name cannot be told is not made, and none is replaced for it', async () => {
+test('createToken creates and replaces nothing when it cannot determine the token’s full name', async () => {
   const act = vi.fn(async () => ({ revision: 1 }));
   const questions = { read: () => Promise.reject(new Error('no answer')), act };
   const access = createAccessApi(questions as never, '');
@@ -85,7 +85,7 @@ test('a token whose whole name cannot be told is not made, and none is replaced 
   expect(act).not.toHaveBeenCalled();
 });
 
-test('a token whose name no header can hold is not made', async () => {
+test('createToken rejects a name with characters that are invalid in a header', async () => {
   const made = admin.admin.access.createToken('büro', { roles: ['caller'] });
   await expect(made).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
@@ -93,7 +93,7 @@ test('a token whose name no header can hold is not made', async () => {
   });
 });
 
-test('a new token in the file is taken without a new client', async () => {
+test('a running client picks up a new token from the token file', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'rollcall-token-'));
   onTestFinished(() => rm(folder, { recursive: true }));
   const file = join(folder, 'token');
@@ -115,7 +115,7 @@ test('a new token in the file is taken without a new client', async () => {
   }
 });
 
-test('a server whose token has ended is back on the roll with the next one', async () => {
+test('a server whose token was revoked registers again once it has a new token', async () => {
   const { access } = admin.admin;
   let token = await access.createToken('server1', { roles: ['service'] });
   const client = connect(harness.address, { token: () => token });
@@ -137,7 +137,7 @@ test.each([
   ['all roles', undefined],
   ['the permission that it needs', ['write /other']],
 ])(
-  'a caller that loses %s keeps its list, and follows again once it is let in',
+  'a caller that loses %s keeps its cached list, and resumes watching when access is restored',
   async (_, left) => {
     const { access } = admin.admin;
     const may = ['read web', 'read /config'];
@@ -173,7 +173,7 @@ test.each([
       return {};
     },
   ],
-])('white space around the token of %s is none of it', async (_, give) => {
+])('whitespace around a token from %s is trimmed', async (_, give) => {
   try {
     await withToken(give(` ${caller}\r\n`), async (client) => {
       await client.services();
@@ -187,7 +187,7 @@ test.each([
 test.each([
   ['with a line break inside', 'se\ncret', /\b3\b.*U\+000A/],
   ['with a character that is invalid in a header', 'secr\u{1f600}et', /\b5\b.*U\+1F600/],
-])('a token %s is refused where it is given, and never shown', (_, token, reason) => {
+])('connect rejects a token %s without revealing the token in the error', (_, token, reason) => {
   const attempt = () => connect(harness.address, { token });
   expect(attempt).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
   expect(attempt).toThrow(reason);
@@ -201,7 +201,7 @@ const throwing = (error: Error) => () => {
 
 const late = (async () => Promise.reject(new Error('later'))) as unknown as () => string;
 
-describe('A function that gives no token', () => {
+describe('A token provider that returns no valid token', () => {
   const hidden = 'rct_web.hidden';
   test.each([
     ['throws', throwing(new Error(`no vault for ${hidden}`))],
@@ -211,7 +211,7 @@ describe('A function that gives no token', () => {
     ['returns an object', wrong({ token: hidden })],
     ['returns null', wrong(null)],
     ['returns an invalid header value', () => `${hidden}\nx`],
-  ])('and %s fails calls with the reason, and the client goes on', async (_, bad) => {
+  ])('a token provider that %s fails calls with the reason, and the client recovers afterwards', async (_, bad) => {
     let token: () => string = bad;
     const said: unknown[] = [];
     const note = (...args: unknown[]) => void said.push(args);

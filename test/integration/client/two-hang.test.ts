@@ -21,7 +21,7 @@ async function hung(): Promise<string> {
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test('a question is answered by the only member that does not hang', async () => {
+test('a request reaches the only healthy member when the other two hang', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const endpoints = [await hung(), await hung(), ...cluster.endpoints];

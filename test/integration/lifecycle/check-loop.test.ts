@@ -9,7 +9,7 @@ import { runCheckLoop } from '../../../src/lifecycle/check-loop.js';
 const ANSWERS_AT_ONCE =
   "const { parentPort } = require('node:worker_threads'); parentPort.on('message', (it) => parentPort.postMessage(it));";
 
-test('an answer that came while the process stood still is no late one', async () => {
+test('a health check response that arrives while the event loop is blocked does not count as a timeout', async () => {
   const server = new Worker(ANSWERS_AT_ONCE, { eval: true });
   onTestFinished(async () => void (await server.terminate()));
   const runCheck = () =>

@@ -44,7 +44,7 @@ async function answered(line: { socket: Socket; text: () => string }, count: num
   while (answers(line.text()) < count) await once(line.socket, 'data');
 }
 
-test('an idle connection is closed once it was quiet, and the server with it', async () => {
+test('draining closes idle connections after the quiet period and then closes the server', async () => {
   const { server, drain } = await setUp((_, response) => response.end('a'));
   const [used, fresh] = [await open(server), await open(server)];
   used.socket.write(GET);
@@ -54,7 +54,7 @@ test('an idle connection is closed once it was quiet, and the server with it', a
   expect(await fresh.ended).toBe('');
 });
 
-test('a request that comes on an idle connection while the server finishes is answered', async () => {
+test('a request that arrives on an idle connection during a drain still gets a response', async () => {
   const { server, drain } = await setUp((_, response) => response.end('a'));
   const line = await open(server);
   line.socket.write(GET);
@@ -68,7 +68,7 @@ test('a request that comes on an idle connection while the server finishes is an
   await finished;
 });
 
-test('a caller that never pauses is told to go elsewhere and keeps nobody waiting', async () => {
+test('a caller that sends requests back to back gets "Connection: close" and does not delay the drain', async () => {
   const { server, drain } = await setUp((_, response) => response.end('a'));
   const line = await open(server);
   let asked = 0;
@@ -87,7 +87,7 @@ test('a caller that never pauses is told to go elsewhere and keeps nobody waitin
   await drain.finish(QUIET_MS);
 });
 
-test('a request under way is waited for, and its answer is the last of its connection', async () => {
+test('draining waits for an in-flight request and closes its connection after the response', async () => {
   const waiting: ServerResponse[] = [];
   const { server, drain } = await setUp((_, response) => void waiting.push(response));
   const line = await open(server);
@@ -102,7 +102,7 @@ test('a request under way is waited for, and its answer is the last of its conne
   await finished;
 });
 
-test('of requests sent together, each is answered and the last ends the connection', async () => {
+test('draining responds to all pipelined requests and sends "Connection: close" only with the last', async () => {
   const waiting: ServerResponse[] = [];
   const { server, drain } = await setUp((_, response) => void waiting.push(response));
   const line = await open(server);
@@ -119,7 +119,7 @@ test('of requests sent together, each is answered and the last ends the connecti
   await finished;
 });
 
-test('a request of which only a part has come is waited for', async () => {
+test('draining waits for a partially received request', async () => {
   const { server, drain } = await setUp((_, response) => response.end('a'));
   const line = await open(server);
   line.socket.write(GET.slice(0, 20));
@@ -131,7 +131,7 @@ test('a request of which only a part has come is waited for', async () => {
   await finished;
 });
 
-test('what has not ended is cut when somebody says so, whoever holds it', async () => {
+test('cut() force-closes hanging and upgraded connections during a drain', async () => {
   const { server, drain } = await setUp(() => undefined);
   server.on('upgrade', (_request, socket) => socket.write('HTTP/1.1 101 Switching Protocols\r\n'));
   const [hung, upgraded] = [await open(server), await open(server)];
@@ -145,7 +145,7 @@ test('what has not ended is cut when somebody says so, whoever holds it', async 
   await upgraded.ended;
 });
 
-test('connections that were there before it came are closed with the others', async () => {
+test('draining also closes connections opened before the HttpDrain was attached', async () => {
   const { server, drain } = await setUp((_, response) => response.end('a'));
   drain.detach();
   const before = await open(server);
@@ -156,7 +156,7 @@ test('connections that were there before it came are closed with the others', as
   expect(answers(await before.ended)).toBe(1);
 });
 
-test('cutting ends it, too, for what cannot be cut because nobody has seen it come', async () => {
+test('cut() completes a drain even with an untracked upgraded connection that it cannot close', async () => {
   const { server, drain } = await setUp(() => undefined);
   drain.detach();
   server.on('upgrade', (_request, socket) => socket.write('HTTP/1.1 101 Switching Protocols\r\n'));
@@ -170,7 +170,7 @@ test('cutting ends it, too, for what cannot be cut because nobody has seen it co
   expect(server.listening).toBe(false);
 });
 
-test('a server that is let go of again serves as before, and holds nothing of it', async () => {
+test('after detach() the server has no drain listeners and keeps connections alive as before', async () => {
   const { server, drain } = await setUp((_, response) => response.end('a'));
   drain.detach();
   expect(server.listenerCount('request')).toBe(1);
@@ -180,13 +180,13 @@ test('a server that is let go of again serves as before, and holds nothing of it
   expect(isClosing(line.text())).toBe(false);
 });
 
-test('a server that does not listen has nothing to finish', async () => {
+test('draining a server that is not listening completes immediately', async () => {
   await new HttpDrain(createServer()).finish(QUIET_MS);
   expect(isHttpServer(createServer())).toBe(true);
   expect(isHttpServer({ close() {} })).toBe(false);
 });
 
-test('a quiet connection that somebody else ends is there for a request that is on its way', async () => {
+test('during a drain, an idle connection that other code closes stays open for a request in transit', async () => {
   const { server, drain } = await setUp((_, response) => response.end('a'));
   const there = new Set<Socket>();
   server.on('connection', (socket) => there.add(socket));

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { findSimilarNames } from '../../../src/lib/did-you-mean.js';
 
-describe('near names', () => {
-  it('cost little, however many and however long the names', () => {
+describe('did-you-mean suggestions', () => {
+  it('finding suggestions among 100,000 long names takes less than 5 seconds', () => {
     const long = 'n'.repeat(255);
     const names = Array.from({ length: 100_000 }, (_, i) => `${long.slice(0, 245)}${i}`);
     const start = performance.now();

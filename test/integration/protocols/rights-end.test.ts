@@ -36,7 +36,7 @@ async function setUp() {
   return { cluster, ann, server, user, untilThere };
 }
 
-test('a server whose role is taken leaves the roll, and is back by itself once it has it again', async () => {
+test('a server that loses its role is deregistered, and registers again automatically when the role is restored', async () => {
   const { cluster, ann, server, untilThere } = await setUp();
   const client = cluster.connect({ token: server, timeoutMs: WAIT_TIMEOUT_MS });
   const own = await client.register('web', AT, { id: 'a' });
@@ -50,7 +50,7 @@ test('a server whose role is taken leaves the roll, and is back by itself once i
   await untilThere('a');
 });
 
-test('so does one that registered over ZooKeeper’s protocol, though it pings on', async () => {
+test('a server registered over the ZooKeeper protocol is deregistered when it loses its role, despite a live session', async () => {
   const { cluster, ann, user, untilThere } = await setUp();
   const talk = await ZooKeeperWireClient.begin(cluster.members[0]!.zookeeper);
   onTestFinished(() => talk.close());
@@ -63,7 +63,7 @@ test('so does one that registered over ZooKeeper’s protocol, though it pings o
   await untilThere();
 });
 
-test('a view of a service that its caller may not see yet says so, and fills once he may', async () => {
+test('a discovery without read permission reports DENIED, and loads the instances once permission is granted', async () => {
   const { cluster, ann, server } = await setUp();
   await ann.register('db', AT, { id: 'a' });
   await using db = cluster.connect({ token: server, timeoutMs: WAIT_TIMEOUT_MS }).discover('db');
@@ -76,7 +76,7 @@ test('a view of a service that its caller may not see yet says so, and fills onc
   expect((await db.ready()).pick().id).toBe('a');
 });
 
-test('a value that its reader may not read yet says so, and is there once he may', async () => {
+test('a watched value without read permission reports DENIED, and loads once permission is granted', async () => {
   const { cluster, ann, server } = await setUp();
   await ann.create('/config/limits', '1', { parents: true });
   const client = cluster.connect({ token: server, timeoutMs: WAIT_TIMEOUT_MS });
@@ -88,7 +88,7 @@ test('a value that its reader may not read yet says so, and is there once he may
   expect([limits.state, limits.error]).toEqual(['LIVE', undefined]);
 });
 
-test('who waits for a lock is back in line once he may be, and has it when his turn comes', async () => {
+test('a lock waiter that loses permission rejoins the queue when it is restored, and then acquires the lock', async () => {
   const { cluster, ann } = await setUp();
   const { access } = ann.admin;
   await access.setRole('worker', ['read /locks', 'write /locks']);
@@ -105,7 +105,7 @@ test('who waits for a lock is back in line once he may be, and has it when his t
   await (await waiting).release();
 });
 
-test('so is who stands for election, or watches who leads, also when he was never let in before', async () => {
+test('election candidates and observers that are denied at first proceed once permission is granted', async () => {
   const { cluster, ann } = await setUp();
   const { access } = ann.admin;
   await access.setRole('worker', ['read db']);
@@ -127,7 +127,7 @@ test('so is who stands for election, or watches who leads, also when he was neve
   await watching.catch(() => undefined);
 });
 
-test('a server whose token has leaked leaves the roll as if it had gone, not when its session ends', async () => {
+test('replacing a server’s token deregisters it after the grace period instead of the session timeout', async () => {
   const { cluster, ann, server, untilThere } = await setUp();
   const client = cluster.connect({ token: server, timeoutMs: WAIT_TIMEOUT_MS });
   await client.register('web', AT, { id: 'a', sessionTimeoutMs: 600_000, graceMs: 500 });
@@ -137,7 +137,7 @@ test('a server whose token has leaked leaves the roll as if it had gone, not whe
   expect(await ann.admin.departures('web')).toMatchObject([{ reason: 'disconnected' }]);
 });
 
-test('a token that is renewed stays good beside the new one for as long as was said, and a leaked one ends at once', async () => {
+test('a rotated token stays valid for the overlap period, and one replaced without overlap is rejected immediately', async () => {
   const { cluster, ann, server, untilThere } = await setUp();
   const { access } = ann.admin;
   const client = cluster.connect({ token: server, timeoutMs: WAIT_TIMEOUT_MS });

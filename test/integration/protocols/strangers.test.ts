@@ -68,8 +68,8 @@ function askUnread(questions: number): ClientHttp2Stream {
   return stream;
 }
 
-describe('the port for clients', () => {
-  test('full of connections that say nothing, it has a place for whoever calls, and keeps those who did', async () => {
+describe('the client port', () => {
+  test('a client port full of idle connections still accepts new callers and keeps active connections', async () => {
     await start({ maxConnections: 20 });
     await harness.call(services.Cluster.Status, {});
     const flood = Array.from({ length: 60 }, () => dial(harness.address));
@@ -83,7 +83,7 @@ describe('the port for clients', () => {
     expect(connections.opened).toBe(opened);
   });
 
-  test('gives no stream to who has no role', async () => {
+  test('a client without a role cannot open a watch, a subscription or a session stream', async () => {
     await start();
     await enforce();
     for (const [method, request] of [
@@ -100,7 +100,7 @@ describe('the port for clients', () => {
     expect(await talk.items.end()).toMatchObject({ code: status.PERMISSION_DENIED });
   });
 
-  test('keeps little of what strangers send, and all that somebody known does', async () => {
+  test('unauthorized clients get only a small budget for incomplete requests, while authorized clients can send large ones', async () => {
     await start();
     await enforce();
     const refused: unknown[] = [];
@@ -129,7 +129,7 @@ describe('the port for clients', () => {
     await harness.call(services.Tree.Create, { path: '/long', data }, owner);
   });
 
-  test('answers questions about its methods without end, as long as somebody reads', async () => {
+  test('20,000 reflection requests whose responses are never read use bounded memory', async () => {
     await start();
     const before = process.memoryUsage().rss;
     askUnread(20_000);
@@ -138,7 +138,7 @@ describe('the port for clients', () => {
     expect(process.memoryUsage().rss - before).toBeLessThan(100 * 1024 * 1024);
   });
 
-  test('counts the answers that nobody read once, though their readers were cut off', async () => {
+  test('the budget for unread reflection responses stays accurate after their clients disconnect', async () => {
     await start();
     const { connections } = harness.member.service;
     await harness.call(services.Cluster.Status, {});
@@ -158,7 +158,7 @@ describe('the port for clients', () => {
   });
 });
 
-describe('the port for metrics and health', () => {
+describe('the metrics and health port', () => {
   let address: string;
   beforeEach(() => start());
 
@@ -178,14 +178,14 @@ describe('the port for metrics and health', () => {
 
   const ask = (path: string, headers = {}) => fetch(`http://${address}${path}`, { headers });
 
-  test('full of connections that say nothing, it answers probes', async () => {
+  test('the health port responds to liveness probes while it is full of idle connections', async () => {
     await open();
     const flood = Array.from({ length: 2 * HTTP_CONNECTIONS_MAX }, () => dial(address));
     await Promise.all(flood.map((socket) => once(socket, 'connect')));
     expect((await ask('/livez')).status).toBe(200);
   });
 
-  test('shows metrics to who may read the roll, once rules are enforced', async () => {
+  test('/metrics requires permission to read the catalog once RBAC is enforced', async () => {
     await open();
     expect((await ask('/metrics')).status).toBe(200);
     await enforce();
@@ -202,7 +202,7 @@ describe('the port for metrics and health', () => {
     for (const path of ['/livez', '/readyz']) expect((await ask(path)).status).toBe(200);
   });
 
-  test('believes no header that says who somebody is', async () => {
+  test('the metrics port ignores X-Forwarded-For and similar headers for authorization', async () => {
     await open();
     await enforce();
     await setRule({ kind: 'holder', name: 'ip:10.0.0.9', roles: ['admin'] });
@@ -214,7 +214,7 @@ describe('the port for metrics and health', () => {
     expect((await ask('/metrics', forged)).status).toBe(401);
   });
 
-  test('shows them to everybody where its operator says so', async () => {
+  test('/metrics needs no credentials when the operator has made metrics public', async () => {
     await open(true);
     await enforce();
     expect((await ask('/metrics')).status).toBe(200);

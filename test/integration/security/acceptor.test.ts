@@ -43,7 +43,7 @@ const greeted = (port: number): Promise<string> =>
     socket.once('close', () => resolve('nobody'));
   });
 
-test('who begins a handshake and says no more is sent away, and the log may say so', async () => {
+test('a client that stalls during the TLS handshake is disconnected, and the timeout is reported', async () => {
   const port = await open({ timeoutMs: 50 });
   const silent = connect(port, '127.0.0.1').resume();
   silent.write(Buffer.of(0x16, 3, 1));
@@ -51,7 +51,7 @@ test('who begins a handshake and says no more is sent away, and the log may say 
   expect(failures).toEqual(['ERR_TLS_HANDSHAKE_TIMEOUT']);
 });
 
-test('a handshake whose turn came too late is not begun: its client has gone elsewhere', async () => {
+test('a TLS handshake that has waited too long in the queue is dropped without being started', async () => {
   const turnAfter = (ms: number) => (_: Socket, accept: () => void) => {
     accept();
     const until = performance.now() + ms;
@@ -61,7 +61,7 @@ test('a handshake whose turn came too late is not begun: its client has gone els
   expect(await greeted(await open({}, turnAfter(40)))).toBe('welcome');
 });
 
-test('one handshake is all that a connection gets: each costs the member more than its client', async () => {
+test('TLS renegotiation is refused, because each handshake costs the member more than the client', async () => {
   const port = await open({
     onSecureConnection: (socket) => void socket.on('error', () => {}).resume(),
   });

@@ -170,7 +170,7 @@ it.each([
   ['in the next term', 1],
   ['in a term far ahead', 2 ** 31],
   ['in an impossibly high term', 2 ** 52],
-])('a stranger who knows the cluster, %s', async (_when, ahead) => {
+])('messages from an unknown peer that knows the cluster ID, %s, change neither leader nor term', async (_when, ahead) => {
   await expectUnmoved(async () => {
     for (const [i, member] of members.entries()) {
       const { id, term } = selfOf(member);
@@ -179,7 +179,7 @@ it.each([
   });
 });
 
-it('a stranger who speaks in the name of others, and one under the own id', async () => {
+it('a peer that impersonates another member, uses the receiver’s ID or has a wrong cluster epoch has no effect', async () => {
   await expectUnmoved(async () => {
     for (const [i, member] of members.entries()) {
       const { id, term } = selfOf(member);
@@ -196,7 +196,7 @@ it('a stranger who speaks in the name of others, and one under the own id', asyn
   });
 });
 
-it('a member that has lost its mind costs time at most: no absurd term, no lost writes', async () => {
+it('a corrupted member that sends an impossibly high term neither inflates the term nor blocks writes', async () => {
   const before = Math.max(...terms());
   for (const [i, member] of members.entries()) {
     const { id } = selfOf(member);

@@ -258,7 +258,7 @@ async function watch(member: RunningMember, writer: Caller): Promise<Caller> {
   return slow;
 }
 
-test('every metric moves with what it speaks of', async () => {
+test('every member metric changes when the quantity that it measures changes', async () => {
   const members = await start();
   const book = new Book(members);
   await book.scrape(members);

@@ -8,7 +8,7 @@ import { startMember } from '../../../src/server/main.js';
 import { freePorts } from '../../support/ports.js';
 import { getCore, startCluster, until, write } from '../../support/server/real-members.js';
 
-test('two of three decide when one of them has moved, and the third finds it later', async () => {
+test('two of three members form a quorum after one changes its address, and the third learns the address later', async () => {
   const { configs, running } = await startCluster({
     onEnd: (end) => onTestFinished(async () => void (await end())),
   });

@@ -60,13 +60,13 @@ async function live(number: number, id: string, authenticator?: PeerAuthenticato
   await transport.bootstrap({ initialMembers: [], existingCluster });
 }
 
-test('a cluster whose disks were all replaced since is not recovered from an old one', async () => {
+test('recovery from an old data directory is rejected when a replacement member of the cluster is running', async () => {
   await live(2, 'successor');
   await expect(recover()).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r2', addresses[1]!));
   expect(existsSync(join(folder, 'new'))).toBe(false);
 });
 
-test('what a damaged folder knows of the voters counts, though another one is taken', async () => {
+test('recovery checks the voters listed in a damaged data directory even when it recovers from another one', async () => {
   const later = [1, 4, 5].map((number) => ({
     id: number === 1 ? MEMBER : asMemberId(`r${number}`),
     name: `r${number}`,
@@ -83,7 +83,7 @@ test('what a damaged folder knows of the voters counts, though another one is ta
   await expect(recover({ folders })).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r4, r5'));
 });
 
-test('members that hang are not dead', async () => {
+test('recovery is rejected when members accept connections but hang, because they may be alive', async () => {
   for (const address of addresses.slice(1, 3)) {
     const hung = createServer(() => {});
     const { port } = new URL(`http://${address}`);
@@ -93,7 +93,7 @@ test('members that hang are not dead', async () => {
   await expect(recover({ probeTimeoutMs: 200 })).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r2, r3'));
 });
 
-test('one of a minority that wants a proof is told from a living cluster by who has one', async () => {
+test('recovery needs valid peer credentials to tell a surviving minority member from a live cluster', async () => {
   await live(2, 'r2', createSecretAuthenticator('r2'));
   await expect(recover()).rejects.toThrow(
     errorWith('QUORUM_AT_RISK', addresses[1]!, '--join-secret-file'),
@@ -115,7 +115,7 @@ test('one of a minority that wants a proof is told from a living cluster by who 
   );
 });
 
-test('nothing is written into a folder that survives', async () => {
+test('recovery never writes into a surviving data directory', async () => {
   const before = readdirSync(join(folder, 'r1'));
   const out = join(folder, 'r1', 'new');
   await expect(recover({ out })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });

@@ -86,7 +86,7 @@ const recover = (folders: readonly string[], out: string, more: object = {}) =>
     ...more,
   });
 
-test('it is refused while a majority answers, and while a process uses a folder', async () => {
+test('recovery is rejected while a majority responds or while a process is using the data directory', async () => {
   await expect(recover([dataOf('r3')], 'alive')).rejects.toMatchObject({
     code: 'QUORUM_AT_RISK',
     message: mentioning('r1, r2', ' 3 '),
@@ -99,7 +99,7 @@ test('it is refused while a majority answers, and while a process uses a folder'
   expect(readdirSync(folder)).toEqual([]);
 });
 
-test('the furthest log goes on as a cluster of one, and who comes back from before stops for good', async () => {
+test('recovery creates a one-member cluster from the most advanced log, and returning old members stop permanently', async () => {
   const [first] = cluster.running.values();
   await write(first!, '/last');
   const lastRevision = getCore(first!).tree.revision;
@@ -178,7 +178,7 @@ async function nodesOf(out: string): Promise<number> {
   return typeof state === 'string' ? 0 : state.tree.stats.nodes - 1;
 }
 
-test('a damaged state is made again from the log, and a damaged log leaves the state', async () => {
+test('recovery rebuilds a damaged state from the log, and falls back to the checkpoint if the log is damaged', async () => {
   const lostState = await leftBehind('lost-state');
   rmSync(join(lostState, 'current-state.json'));
   for (const name of readdirSync(lostState).filter((each) => each.startsWith('state-')))
@@ -206,7 +206,7 @@ test('a damaged state is made again from the log, and a damaged log leaves the s
   expect((await recover([lostLog, lostState], 'from-both')).taken.folder).toBe(lostState);
 });
 
-test('of a cluster that was recovered before, the latest history counts, and two of them are never mixed', async () => {
+test('recovery prefers the latest cluster epoch and never mixes two epochs of the same generation', async () => {
   const held = (generation: number, mark: string, index: number) =>
     ({
       folder: `${generation}${mark}`,
@@ -224,7 +224,7 @@ test('of a cluster that was recovered before, the latest history counts, and two
   expect(() => rankByLogProgress([one, other])).toThrow(errorWith('WRONG_CLUSTER', '2a', '2b'));
 });
 
-test('folders of two clusters are told apart', async () => {
+test('recovery rejects data directories from two different clusters with WRONG_CLUSTER', async () => {
   const other = await leftBehind('other');
   await expect(recover([other, dataOf('r3')], 'mixed')).rejects.toMatchObject({
     code: 'WRONG_CLUSTER',

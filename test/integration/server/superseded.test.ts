@@ -42,7 +42,7 @@ async function found() {
   return { folder, config, start, members: members as [Member, Member, Member] };
 }
 
-test('a later generation ends the members of the earlier one, restarts included', async () => {
+test('a member of a newer cluster epoch stops the members of the older one, even across restarts', async () => {
   const { config, start, members } = await found();
   const [first, second, third] = members;
   await third.close();
@@ -66,7 +66,7 @@ test('a later generation ends the members of the earlier one, restarts included'
   await left.close();
 });
 
-test('a newcomer that waits while the majority is lost joins the recovered cluster by itself', async () => {
+test('a member waiting to join while the majority is lost joins the recovered cluster automatically', async () => {
   const { folder, config, start, members } = await found();
   const [first, second, third] = members;
   await Promise.all([second.close(), third.close()]);

@@ -11,7 +11,7 @@ import { getCore, startCluster, until, write } from '../../support/server/real-m
 const PATIENCE = 60_000;
 
 test(
-  'all move to new places at once, which the settings of each name',
+  'the cluster recovers when all members move to new addresses at once and each config lists them',
   async () => {
     const { configs, running } = await startCluster({
       onEnd: (end) => onTestFinished(async () => void (await end())),
@@ -48,7 +48,7 @@ test.each([
   { what: 'two members swap addresses while the third is down', to: [1, 0, undefined] },
   { what: 'all three members rotate addresses', to: [1, 2, 0] },
 ])(
-  '$what: each finds all others, and the cluster knows where they are',
+  'when $what, the members find each other and the cluster records their new addresses',
   async ({ to }) => {
     const { configs, running } = await startCluster({
       onEnd: (end) => onTestFinished(async () => void (await end())),

@@ -20,7 +20,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-test('a write that enters at any member is applied everywhere', async () => {
+test('a write submitted to any of three members is applied', async () => {
   const members = await startThree();
   for (const [i, member] of members.entries()) {
     const outcome = await write(member, `/from-${i}`);
@@ -28,7 +28,7 @@ test('a write that enters at any member is applied everywhere', async () => {
   }
 });
 
-test('the members left elect a leader when it leaves, and it catches up when it is back', async () => {
+test('the remaining members elect a new leader when the leader stops, and it catches up after a restart', async () => {
   const { configs, members } = await startThreeWithConfigs();
   await write(members[0]!, '/before');
   const leaderName = members[0]!.service.status().leader;
@@ -41,7 +41,7 @@ test('the members left elect a leader when it leaves, and it catches up when it 
   expect(await write(again, '/after')).toMatchObject({ type: 'outcome' });
 });
 
-test('more than one frame of changes that arrive at a follower at once', async () => {
+test('a follower forwards concurrent writes that together exceed one peer frame', async () => {
   const members = await startThree();
   await write(members[0]!, '/before');
   const follower = members.find(({ service }) => service.status().self.role !== 'leader')!;

@@ -61,7 +61,7 @@ for (const [name, damage, tuning] of [
   ['state', flipState, SHORT_LOG],
   ['state that cannot be opened', spoilState, SHORT_LOG],
 ] as const)
-  test(`a member with a damaged ${name} is refilled, and votes again`, async () => {
+  test(`a member with a damaged ${name} is resynced from the leader and votes again`, async () => {
     const { cluster, sim } = await damagedFollower(damage, tuning);
     await cluster.until('the member is up', () => sim.isUp);
     expect(roleOf(sim)).toBe('quarantined');
@@ -79,7 +79,7 @@ for (const [name, damage, tuning] of [
     expect(cluster.problems).toEqual([]);
   });
 
-test('in quarantine it gives no vote, however long nobody leads', async () => {
+test('a quarantined member grants no vote, however long the cluster has no leader', async () => {
   const { cluster, sim } = await damagedFollower(async (all, one) => {
     for (const other of all.members) if (other !== one) other.stop('kill');
     await flipLog(all, one);
@@ -95,7 +95,7 @@ test('in quarantine it gives no vote, however long nobody leads', async () => {
   expect(cluster.problems).toEqual([]);
 });
 
-test('with two of three damaged the cluster halts, and everyone says so', async () => {
+test('with two of three members damaged, the cluster halts and every member logs quarantine.halted', async () => {
   const cluster = await DamagedCluster.founded(8);
   await cluster.write(100);
   for (const sim of cluster.members) sim.stop('kill');
@@ -112,7 +112,7 @@ test('with two of three damaged the cluster halts, and everyone says so', async 
   expect(halts.map((line) => line.fields)).toEqual([fields, fields, fields]);
 });
 
-test('a quarantine that a crash interrupts goes on at the next start', async () => {
+test('a quarantine interrupted by a crash continues at the next start', async () => {
   const { cluster, sim } = await damagedFollower(flipLog);
   const others = cluster.members.filter((one) => one !== sim);
   for (const other of others) other.stop('kill');
@@ -129,7 +129,7 @@ test('a quarantine that a crash interrupts goes on at the next start', async () 
   expect(cluster.problems).toEqual([]);
 });
 
-test('a member that may have lost a vote does not start, and says how it can come back', async () => {
+test('a member that may have lost a vote record refuses to start and explains how to replace it', async () => {
   const { cluster, sim } = await damagedFollower(flipLastFrame);
   await cluster.until('the member fails to start', () => sim.failure !== undefined);
   expect(sim.failure).toMatchObject({ code: 'CORRUPT' });
@@ -140,7 +140,7 @@ test('a member that may have lost a vote does not start, and says how it can com
   expect(cluster.problems).toEqual([]);
 });
 
-test(`${SEEDS} seeds of damage lose nothing`, async () => {
+test(`${SEEDS} seeds of random disk damage lose no acknowledged write`, async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const random = new SeededRandom(seed);
     const tuning = random.pick([{}, SHORT_LOG]);
@@ -166,7 +166,7 @@ test(`${SEEDS} seeds of damage lose nothing`, async () => {
   }
 });
 
-test('a member that lags is filled though the checkpoint of the leader has rotted under it', async () => {
+test('a lagging member catches up even when the leader’s checkpoint is corrupted on disk', async () => {
   const cluster = await DamagedCluster.founded(9, SHORT_LOG);
   const behind = cluster.members.find((one) => one !== cluster.leader)!;
   behind.stop('kill');

@@ -31,7 +31,7 @@ function followerOf(cluster: DamagedCluster): SimMember {
   return cluster.members.find((one) => one !== cluster.leader)!;
 }
 
-test('a follower whose state differs is fenced and refilled, without any change being made', async () => {
+test('a follower with diverged state is fenced and resynced even while the cluster is idle', async () => {
   const cluster = await founded(3);
   const sim = followerOf(cluster);
   sim.stop('kill');
@@ -51,7 +51,7 @@ test('a follower whose state differs is fenced and refilled, without any change 
   expect([sim.fencings, cluster.problems]).toEqual([1, []]);
 });
 
-test('a leader whose state differs gives up the lead and is refilled', async () => {
+test('a leader with diverged state steps down and is resynced', async () => {
   let led = 0;
   for (let seed = 1; led < 2; seed++) {
     const cluster = await founded(seed);
@@ -72,7 +72,7 @@ test('a leader whose state differs gives up the lead and is refilled', async () 
   }
 });
 
-test('two that differ hand their states to nobody, until an operator takes the wrong one away', async () => {
+test('two members with different digests send no snapshot until an operator stops the diverged one', async () => {
   for (const seed of [1, 2, 3]) {
     const cluster = await founded(seed);
     const [wrong, right, behind] = cluster.members as [SimMember, SimMember, SimMember];
@@ -98,7 +98,7 @@ test('two that differ hand their states to nobody, until an operator takes the w
   }
 });
 
-test('two that differ while the third is away serve nothing until it is back and decides', async () => {
+test('two members with different digests serve nothing until the third returns and breaks the tie', async () => {
   const cluster = await founded(5);
   const [wrong, away] = cluster.members.filter((one) => one !== cluster.leader) as SimMember[];
   const right = cluster.leader!;
@@ -125,7 +125,7 @@ test('two that differ while the third is away serve nothing until it is back and
   expect([wrong!.fencings, right.fencings, cluster.problems]).toEqual([1, 0, []]);
 });
 
-test('what is being fenced when the power fails begins anew at the next start', async () => {
+test('a member that loses power while being fenced still recovers after its next start', async () => {
   for (let steps = 0; steps < 6; steps++) {
     const cluster = await founded(20 + steps);
     const sim = followerOf(cluster);
@@ -147,7 +147,7 @@ test('what is being fenced when the power fails begins anew at the next start', 
   }
 });
 
-test(`${SEEDS} seeds of divergence lose nothing`, async () => {
+test(`${SEEDS} seeds of random state divergence lose no acknowledged write`, async () => {
   let fencings = 0;
   for (let seed = 1; seed <= SEEDS; seed++) {
     const random = new SeededRandom(seed);

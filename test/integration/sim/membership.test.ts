@@ -88,9 +88,9 @@ function disturb(cluster: DamagedCluster, newcomer: SimMember): void {
   world.schedule(forMs, () => each((a, b) => network.heal(a, b)));
 }
 
-describe('disks that are lost', () => {
+describe('lost disks', () => {
   const seeds = Array.from({ length: 12 }, (_, i) => 100 + i);
-  test.each(seeds)('one after the other, with trouble meanwhile: seed %i', async (seed) => {
+  test.each(seeds)('members that lose their disks one at a time are replaced despite other faults: seed %i', async (seed) => {
     const trimming = seed % 2 === 0 ? { checkpointEntries: 20, logRetainedBytes: 0 } : {};
     const cluster = await DamagedCluster.founded(seed, { silentMs: 1_500, ...trimming });
     for (let round = 0; round < 4; round++) {
@@ -115,7 +115,7 @@ describe('disks that are lost', () => {
   });
 });
 
-test('a voter that was away when a member joined follows it, and votes for it (R13)', async () => {
+test('a voter that was down when a member joined votes for that member and follows it (R13)', async () => {
   const cluster = await DamagedCluster.founded(7);
   const [r1, r2, away] = cluster.members as [SimMember, SimMember, SimMember];
   away.stop('kill');
@@ -142,7 +142,7 @@ test('a voter that was away when a member joined follows it, and votes for it (R
   expect(cluster.problems).toEqual([]);
 });
 
-test('a member that was removed while it was away is told, and disturbs nobody', async () => {
+test('a member removed while it was down stops with REMOVED on restart, without raising the term', async () => {
   const cluster = await DamagedCluster.founded(8);
   const [r1, , removed] = cluster.members as [SimMember, SimMember, SimMember];
   removed.stop('kill');
@@ -157,7 +157,7 @@ test('a member that was removed while it was away is told, and disturbs nobody',
   expect(cluster.problems).toEqual([]);
 });
 
-test('a leader that removes itself hands over, and stops', async () => {
+test('a leader that removes itself transfers leadership and stops', async () => {
   const cluster = await DamagedCluster.founded(9);
   const leader = cluster.leader!;
   await act(cluster, 'remove', leader.name);
@@ -167,7 +167,7 @@ test('a leader that removes itself hands over, and stops', async () => {
   expect(cluster.problems).toEqual([]);
 });
 
-test('what would cost the quorum is refused', async () => {
+test('removing a member is rejected with QUORUM_AT_RISK when it would lose the quorum', async () => {
   const cluster = await DamagedCluster.founded(10);
   const leader = cluster.leader!;
   const [one, other] = cluster.members.filter((sim) => sim !== leader) as [SimMember, SimMember];
@@ -187,7 +187,7 @@ test('what would cost the quorum is refused', async () => {
   expect(votersOf(cluster)).toHaveLength(3);
 });
 
-test('of seven that join, two vote when five are to, and the latest learn again when three are', async () => {
+test('with seven learners, raising the voter target to 5 promotes two, and lowering it to 3 demotes them', async () => {
   const cluster = await DamagedCluster.founded(11);
   const newcomers = Array.from({ length: 7 }, (_, i) => cluster.add(`r${i + 4}`));
   for (const newcomer of newcomers) newcomer.start();

@@ -100,7 +100,7 @@ const OUTAGES = (['paused', 'killed'] as const).flatMap((fault) =>
 );
 
 test.each(OUTAGES)(
-  'no instance with a timeout of $sessionTimeoutMs ms leaves after $members were $fault for $outageMs ms',
+  'no instance with a session timeout of $sessionTimeoutMs ms is deregistered after $members were $fault for $outageMs ms',
   async (outage) => {
     expect(await runOutage(outage)).toEqual({ missing: [], states: new Set(['REGISTERED']) });
   },

@@ -87,7 +87,7 @@ class CalmRun {
   }
 }
 
-test('while all is well, everything works, and no call takes long', async () => {
+test('without faults, all simulated SDK programs succeed and no call takes 100 ms', async () => {
   const run = new CalmRun(11);
   await run.begin();
   await run.pass(6_000);
@@ -99,7 +99,7 @@ test('while all is well, everything works, and no call takes long', async () => 
   expect(run.fleet.fence.grants).toBeGreaterThan(5);
 });
 
-test('through the death of the leader every program goes on, and no promise is broken', async () => {
+test('all simulated SDK programs survive the death of the leader without violating a guarantee', async () => {
   const run = new CalmRun(12);
   await run.begin();
   await run.pass(1_500);
@@ -113,7 +113,7 @@ test('through the death of the leader every program goes on, and no promise is b
   expect(run.calls.count).toBeGreaterThan(before + 50);
 });
 
-test('the same seed shows the same programs the same', async () => {
+test('two SDK simulations with the same seed produce identical traces', async () => {
   const hashes = [];
   for (let i = 0; i < 2; i++) {
     const run = new CalmRun(13);
@@ -124,7 +124,7 @@ test('the same seed shows the same programs the same', async () => {
   expect(hashes[0]).toEqual(hashes[1]);
 });
 
-test('a new version gets its users step by step, while callers say how it does', async () => {
+test('a simulated rollout shifts users to the new version in steps, based on callers’ reports', async () => {
   const run = new CalmRun(13);
   await run.begin();
   await run.pass(12_000);

@@ -19,7 +19,7 @@ function* seedsWithThem(): Iterable<number> {
   for (let seed = 1; ; seed++) if (drawSwarm(new World(seed)).clients.has('zookeeper')) yield seed;
 }
 
-test("clients of ZooKeeper's protocol are served through all faults", async () => {
+test('simulated ZooKeeper clients are served despite all injected faults', async () => {
   let runs = 0;
   for (const seed of seedsWithThem()) {
     const { problems, counts } = await runSeed({ seed, ...RUN });

@@ -10,7 +10,7 @@ import {
   setRule,
 } from '../../support/state/guarded.js';
 
-it('a change of the rules of one namespace costs those nothing who have sessions in others', () => {
+it('the cost of previewing an RBAC change in one namespace does not depend on sessions in other namespaces', () => {
   const driver = createEnforcingDriver({ 'cert:web-*': roleBinding('service') });
   driver.checksInvariants = false;
   driver.execute({ kind: 'createNamespace', name: 'shop', ...AUDIT_INFO });

@@ -33,14 +33,14 @@ async function read(socket: Socket, bytes: number): Promise<Buffer> {
   return Buffer.concat(pieces);
 }
 
-test('bytes pass unchanged in both directions', async () => {
+test('LinkProxy forwards bytes unchanged in both directions', async () => {
   const socket = open(await startEcho());
   const sent = Buffer.alloc(300_000, 'abcdefg');
   socket.write(sent);
   expect((await read(socket, sent.length)).equals(sent)).toBe(true);
 });
 
-test('closing ends all connections, and new ones pass', async () => {
+test('LinkProxy.closeConnections closes existing connections and still accepts new ones', async () => {
   const proxy = await startEcho();
   const socket = open(proxy);
   socket.write('a');
@@ -52,7 +52,7 @@ test('closing ends all connections, and new ones pass', async () => {
   expect((await read(next, 1)).toString()).toBe('b');
 });
 
-test('refusing turns new connections away until healed', async () => {
+test('LinkProxy.refuse rejects new connections until heal is called', async () => {
   const proxy = await startEcho();
   proxy.refuse();
   const refused = open(proxy);
@@ -64,7 +64,7 @@ test('refusing turns new connections away until healed', async () => {
   expect((await read(socket, 1)).toString()).toBe('a');
 });
 
-test('a black hole lets nothing through and closes nothing; healed, all arrives in order', async () => {
+test('LinkProxy.blackhole holds all data without closing connections, and delivers it in order after heal', async () => {
   const proxy = await startEcho();
   const socket = open(proxy);
   socket.write('a');
@@ -84,7 +84,7 @@ test('a black hole lets nothing through and closes nothing; healed, all arrives 
   expect((await read(other, 1)).toString()).toBe('x');
 });
 
-test('a delay keeps the order', async () => {
+test('LinkProxy.delay preserves the order of bytes', async () => {
   const proxy = await startEcho();
   proxy.delay(1, 5);
   const socket = open(proxy);
@@ -95,7 +95,7 @@ test('a delay keeps the order', async () => {
   expect(performance.now() - start).toBeGreaterThanOrEqual(2);
 });
 
-test('one bit of one byte of one direction is flipped, of the next connection only', async () => {
+test('LinkProxy.flipByteAt flips one bit in one direction of the next connection only', async () => {
   const proxy = await startEcho();
   proxy.flipByteAt(3);
   const socket = open(proxy);
@@ -111,7 +111,7 @@ test('one bit of one byte of one direction is flipped, of the next connection on
   expect((await read(next, 6)).toString()).toBe('aaaaaa');
 });
 
-test('bits are flipped all along every new connection, about so many', async () => {
+test('LinkProxy.flipWithinEvery flips bits throughout a connection until heal is called', async () => {
   const proxy = await startEcho();
   proxy.flipWithinEvery(1_000);
   const socket = open(proxy);
@@ -123,7 +123,7 @@ test('bits are flipped all along every new connection, about so many', async () 
   expect((await read(socket, 10_000)).every((byte) => byte === 97)).toBe(true);
 });
 
-test('a cut lets exactly so many bytes through and closes', async () => {
+test('LinkProxy.cutAt closes the connection after exactly the given number of bytes', async () => {
   const proxy = await startEcho();
   proxy.cutAt(4, 'toClient');
   const socket = open(proxy);
@@ -135,7 +135,7 @@ test('a cut lets exactly so many bytes through and closes', async () => {
   expect(Buffer.concat(pieces).toString()).toBe('abcd');
 });
 
-test('a seed gives the same chance again', () => {
+test('randomFrom returns the same sequence for the same seed', () => {
   const draw = (seed: number) => Array.from({ length: 5 }, createSeededRandom(seed));
   expect(draw(7)).toEqual(draw(7));
   expect(draw(7)).not.toEqual(draw(8));

@@ -46,7 +46,7 @@ async function untilText(got: { text: string }, wanted: string): Promise<void> {
   while (got.text !== wanted) await sleep(5);
 }
 
-test('bytes pass unchanged, and so does the end of a connection', async () => {
+test('RigLinks forwards bytes unchanged and propagates a half-close', async () => {
   const { place } = await startEcho();
   const socket = open(place);
   const got = collect(socket);
@@ -56,7 +56,7 @@ test('bytes pass unchanged, and so does the end of a connection', async () => {
   expect(got.text).toBe(sent);
 });
 
-test('one direction held: what is sent arrives, and the answer comes when it is let go', async () => {
+test('RigLinks holds back responses in one direction and delivers them when the rule is removed', async () => {
   const { links, place } = await startEcho();
   const socket = open(place);
   const got = collect(socket);
@@ -70,7 +70,7 @@ test('one direction held: what is sent arrives, and the answer comes when it is 
   await untilText(got, '12');
 });
 
-test('what is held back does not tell that the other side has gone', async () => {
+test('RigLinks does not propagate a disconnect while the link is held', async () => {
   const { links, place } = await startEcho();
   const socket = open(place);
   socket.write('1');
@@ -89,7 +89,7 @@ test('what is held back does not tell that the other side has gone', async () =>
   while (links.connections > 0) await sleep(5);
 });
 
-test('a connection ends in front of the byte that was named, and a new one passes', async () => {
+test('RigLinks cuts a connection at the given byte offset, and a new connection is unaffected', async () => {
   const { links, place } = await startEcho();
   const socket = open(place);
   const got = collect(socket);
@@ -103,7 +103,7 @@ test('a connection ends in front of the byte that was named, and a new one passe
   await untilText(after, '67890');
 });
 
-test('rules add up, and each goes by itself', async () => {
+test('RigLinks rules combine, and each can be removed independently', async () => {
   const { links, place } = await startEcho();
   const slow = links.addRule([['a', 'b']], { delayMs: [60, 60] });
   const held = links.addRule([['a', 'b']], { isHeld: true });
@@ -121,7 +121,7 @@ test('rules add up, and each goes by itself', async () => {
   slow();
 });
 
-test('refused and unknown callers are turned away, and who cuts is told how many', async () => {
+test('RigLinks rejects new connections on a refused link, and cut returns the number of connections closed', async () => {
   const { links, place } = await startEcho();
   const socket = open(place);
   socket.write('1');

@@ -61,14 +61,14 @@ function ask(endpoint: string, timeoutMs: number): Promise<{ readonly name: stri
   });
 }
 
-test('any gRPC client reaches every member', async () => {
+test('a plain gRPC client can reach every member of a test cluster', async () => {
   for (const { name, endpoint } of cluster.members) {
     expect(await ask(endpoint, 2_000)).toMatchObject({ name });
   }
 });
 
 describe('kill and restart', () => {
-  test('a registered service keeps its place when the leader is killed', async () => {
+  test('registered instances keep their order and incarnation when the leader is killed', async () => {
     const roll = cluster.connect();
     const first = await roll.register('web', WEB);
     const second = await roll.register('web', { address: '10.0.0.2', port: 81 });
@@ -84,7 +84,7 @@ describe('kill and restart', () => {
     );
   });
 
-  test('a killed member comes back at its endpoint, with what was acknowledged', async () => {
+  test('a killed test member restarts at the same endpoint with all acknowledged writes', async () => {
     const roll = cluster.connect();
     const name = await aFollower();
     const { endpoint } = memberOf(name);
@@ -99,7 +99,7 @@ describe('kill and restart', () => {
     expect(await there.get('/meanwhile')).toBeDefined();
   });
 
-  test('nothing acknowledged is lost when all members are killed and restarted', async () => {
+  test('no acknowledged write is lost when all test members are killed and restarted', async () => {
     const roll = cluster.connect();
     const paths = Array.from({ length: 50 }, (_, i) => `/n${i}`);
     await Promise.all(paths.map((path) => roll.create(path)));
@@ -111,7 +111,7 @@ describe('kill and restart', () => {
     expect(nodes.map(({ path }) => path)).toEqual(expect.arrayContaining(paths));
   });
 
-  test('acts that come at once are done one after the other', async () => {
+  test('concurrent kill and restart calls on a test member are applied in order', async () => {
     const name = await aFollower();
     await Promise.all([cluster.kill(name), cluster.restart(name), cluster.restart(name)]);
     expect(await ask(memberOf(name).endpoint, 2_000)).toMatchObject({ name });
@@ -119,7 +119,7 @@ describe('kill and restart', () => {
     expect(memberOf(name).state).toBe('killed');
   });
 
-  test('without a majority a write fails and says whether it was applied', async () => {
+  test('a write without a majority fails with an error that includes its outcome', async () => {
     const [survivor, ...others] = cluster.members.map(({ name }) => name) as [string, string];
     const roll = clientOf(survivor);
     await roll.ready();
@@ -133,7 +133,7 @@ describe('kill and restart', () => {
 });
 
 describe('partition, isolate and heal', () => {
-  test('a view turns STALE when its member is cut off, keeps its list, and is LIVE after', async () => {
+  test('a discovery turns STALE and keeps its instances while its member is isolated, and is LIVE after heal', async () => {
     const name = await aFollower();
     await cluster.connect().register('web', WEB);
     const view = clientOf(name).discover('web');
@@ -147,7 +147,7 @@ describe('partition, isolate and heal', () => {
     expect(view.instances.map(({ port }) => port)).toEqual([80]);
   });
 
-  test('the majority goes on without the leader that is cut off from it', async () => {
+  test('the majority elects a new leader and accepts writes when the leader is partitioned away', async () => {
     const leader = await cluster.leader();
     const others = cluster.members.map(({ name }) => name).filter((name) => name !== leader);
     cluster.partition([leader], others);
@@ -160,7 +160,7 @@ describe('partition, isolate and heal', () => {
     expect(await clientOf(leader).get('/new')).toBeDefined();
   });
 
-  test('members that may not talk still serve the clients that reach them', async () => {
+  test('two followers partitioned from each other still serve their clients', async () => {
     const roll = cluster.connect();
     const leader = await cluster.leader();
     const [one, other] = cluster.members.filter(({ name }) => name !== leader);
@@ -171,7 +171,7 @@ describe('partition, isolate and heal', () => {
 });
 
 describe('pause and resume', () => {
-  test('a paused leader answers nothing; another leads, and no registration is lost', async () => {
+  test('a paused leader stops responding, another member takes over, and no registration is lost', async () => {
     const roll = cluster.connect();
     const registration = await roll.register('web', WEB);
     const leader = await cluster.leader();
@@ -187,7 +187,7 @@ describe('pause and resume', () => {
     expect((await roll.instances('web')).instances).toHaveLength(1);
   });
 
-  test('connections to a paused member stay open, and what they carry arrives after it', async () => {
+  test('connections to a paused member stay open, and pending requests complete after resume', async () => {
     const name = await aFollower();
     const client = clientOf(name);
     await client.ready();
@@ -203,7 +203,7 @@ describe('pause and resume', () => {
     expect((await read)?.path).toBe('/');
   });
 
-  test('a paused member has not seen what it was told late, and catches up', async () => {
+  test('a watch on a paused member receives the missed change after resume, without a new snapshot', async () => {
     const name = await aFollower();
     const watch = clientOf(name).watch('/', { scope: 'children' });
     const seen: WatchEvent[] = [];
@@ -220,7 +220,7 @@ describe('pause and resume', () => {
     expect(seen.filter(({ type }) => type === 'snapshot')).toHaveLength(1);
   });
 
-  test('a client moves away from a member that hangs, with the same session', async () => {
+  test('a client fails over from a paused member and keeps its session', async () => {
     const roll = cluster.connect();
     const session = await roll.session({ timeoutMs: 4_000 });
     await session.create('/mine', '', { kind: 'ephemeral' });

@@ -46,7 +46,7 @@ async function added(before: readonly string[]): Promise<string[]> {
   }
 }
 
-test('three members start in under a second', async () => {
+test('a test cluster of three members starts in under a second', async () => {
   // Take the best of three runs, because other work shares the CPU with the tests.
   const times: number[] = [];
   for (let i = 0; i < 3; i++) {
@@ -58,7 +58,7 @@ test('three members start in under a second', async () => {
   expect(Math.min(...times)).toBeLessThan(START_MS_MAX);
 });
 
-test.each([1, 3, 5] as const)('each of %i members answers at once', async (members) => {
+test.each([1, 3, 5] as const)('every member of a test cluster of %i serves requests immediately after startup', async (members) => {
   const cluster = await start({ members });
   const roll = cluster.connect();
   await roll.create('/greeting', 'hello');
@@ -74,7 +74,7 @@ test.each([1, 3, 5] as const)('each of %i members answers at once', async (membe
   expect(cluster.members.find(({ name }) => name === leader)?.state).toBe('leader');
 });
 
-test('several clusters live in one process and know nothing of each other', async () => {
+test('several test clusters in one process are independent of each other', async () => {
   const [one, other] = await Promise.all([start(), start()]);
   const [here, there] = [one.connect(), other.connect()];
   await here.create('/only-here');
@@ -84,7 +84,7 @@ test('several clusters live in one process and know nothing of each other', asyn
   expect((await here.status()).clusterId).not.toBe((await there.status()).clusterId);
 });
 
-test('equal seeds draw alike, over the whole range', () => {
+test('createSeededRandom repeats its sequence for equal seeds and covers the whole range', () => {
   const draw = (seed: number) => {
     const random = createSeededRandom(seed);
     return Array.from({ length: 1_000 }, () => random.below(10));
@@ -94,7 +94,7 @@ test('equal seeds draw alike, over the whole range', () => {
   expect(new Set(draw(7))).toEqual(new Set([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]));
 });
 
-test('nothing stays behind: no socket, timer, listener or handle', async () => {
+test('a closed test cluster leaves no socket, timer, listener or handle behind', async () => {
   const events = ['SIGTERM', 'SIGINT', 'exit', 'beforeExit', 'uncaughtException'];
   const listeners = () => events.map((event) => process.listenerCount(event));
   const [before, listenersBefore] = [resources(), listeners()];
@@ -118,7 +118,7 @@ test('nothing stays behind: no socket, timer, listener or handle', async () => {
   expect(listeners()).toEqual(listenersBefore);
 });
 
-test('it closes soon when no quorum is left to take leave of', async () => {
+test('a test cluster closes promptly even when it has no quorum', async () => {
   const cluster = await start();
   const roll = cluster.connect();
   await roll.register('web', { address: '10.0.0.1', port: 80 });
@@ -128,7 +128,7 @@ test('it closes soon when no quorum is left to take leave of', async () => {
   expect(performance.now() - startedMs).toBeLessThan(FAREWELL_MS_MAX);
 });
 
-test('it closes although a client has closed its connection by half, and never the rest', async () => {
+test('a test cluster closes promptly even when a client keeps a half-open connection', async () => {
   const cluster = await startTestCluster({ members: 1 });
   const [host, port] = cluster.endpoints[0]!.split(':') as [string, string];
   const half = connectTcp({ host, port: Number(port), allowHalfOpen: true });
@@ -142,7 +142,7 @@ test('it closes although a client has closed its connection by half, and never t
   expect(performance.now() - startMs).toBeLessThan(CLOSING_MS_MAX);
 });
 
-test('wrong names and numbers are refused with what is there', async () => {
+test('a test cluster rejects unknown member names and invalid sizes, listing the valid values', async () => {
   const cluster = await start({ members: 1 });
   const unknown = { code: 'INVALID_ARGUMENT', message: mentioning('r1') };
   expect(() => cluster.pause('r2')).toThrow(expect.objectContaining(unknown));

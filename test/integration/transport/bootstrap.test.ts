@@ -47,8 +47,8 @@ async function openAll(names: string): Promise<[SocketTransport[], InitialMember
   return [transports, initialMembers];
 }
 
-describe('founding meeting', () => {
-  it('gives all founders the same cluster id, whatever the order of their lists', async () => {
+describe('cluster bootstrap', () => {
+  it('bootstrap gives all initial members the same cluster ID, regardless of the order of their member lists', async () => {
     const [transports, initialMembers] = await openAll('abc');
     const reversed = [...initialMembers].reverse();
     const founded = await Promise.all(
@@ -69,13 +69,13 @@ describe('founding meeting', () => {
     }
   });
 
-  it('founds a cluster of one without asking anybody', async () => {
+  it('a single initial member bootstraps a cluster without contacting any peer', async () => {
     const [[alone], initialMembers] = await openAll('a');
     const founded = await alone!.bootstrap({ initialMembers });
     expect(founded.founders.map(({ name }) => name)).toEqual(['a']);
   });
 
-  it('founds nothing before the last initial member is there', async () => {
+  it('bootstrap does not complete until the last initial member is up', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
     const c = await open('c');
     const address = c.address;
@@ -93,7 +93,7 @@ describe('founding meeting', () => {
     for (const result of await Promise.all(waiting)) expect(result.history).toEqual(last.history);
   });
 
-  it('comes to its end where every answer takes longer than the first questions wait', async () => {
+  it('bootstrap completes on a network where every response takes longer than the initial request timeout', async () => {
     const [transports, members] = await openAll('abc');
     const slow = async ({ name, peerAddress }: InitialMember): Promise<InitialMember> => {
       const proxy = await FaultProxy.start({ target: peerAddress });
@@ -107,7 +107,7 @@ describe('founding meeting', () => {
     expect(new Set(founded.map(({ history }) => history.lineage)).size).toBe(1);
   });
 
-  it('lets a founder that lost only the cluster id adopt it from the others', async () => {
+  it('an initial member that lost only the cluster ID adopts it from the other members', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
     const [first] = await Promise.all([
       a!.bootstrap({ initialMembers }),
@@ -119,7 +119,7 @@ describe('founding meeting', () => {
     expect(adopted).toEqual(first);
   });
 
-  it('refuses a member whose disk is empty when the cluster exists', async () => {
+  it('bootstrap rejects a member with an empty disk when the cluster already exists', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
     await Promise.all([a!.bootstrap({ initialMembers }), b!.bootstrap({ initialMembers })]);
     await b!.close();
@@ -130,7 +130,7 @@ describe('founding meeting', () => {
     });
   });
 
-  it('lets an emptied founder join where it may, before and after the others have met', async () => {
+  it('an initial member with an empty disk rejoins the existing cluster when --join is set', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
     const joinVia = initialMembers.map(({ peerAddress }) => peerAddress);
     const terms = { initialMembers, joinVia };
@@ -140,7 +140,7 @@ describe('founding meeting', () => {
     expect(await emptied.bootstrap(terms)).toEqual(first);
   });
 
-  it('lets founders that were all emptied join whoever is left, and found nothing beside it', async () => {
+  it('initial members that all lost their disks join the surviving member instead of bootstrapping a new cluster', async () => {
     const [[left], members] = await openAll('c');
     const { history } = await left!.bootstrap({ initialMembers: members });
     const [emptied, initialMembers] = await openAll('ab');
@@ -149,7 +149,7 @@ describe('founding meeting', () => {
     for (const founded of await Promise.all(met)) expect(founded.history).toEqual(history);
   });
 
-  it('founds nothing while a member behind --join is down: it may belong to a cluster', async () => {
+  it('bootstrap waits while a member listed in --join is down, because it may belong to an existing cluster', async () => {
     const [[left], members] = await openAll('c');
     const existingCluster = await left!.bootstrap({ initialMembers: members });
     const [{ peerAddress }] = members as [InitialMember];
@@ -163,14 +163,14 @@ describe('founding meeting', () => {
     expect(before).toBe('waits');
   });
 
-  it('founds a cluster once whoever it may join has said that there is none', async () => {
+  it('bootstrap creates a cluster once the members listed in --join report that none exists', async () => {
     const [[a, newcomer], [first, second]] = await openAll('ab');
     const met = a!.bootstrap({ initialMembers: [first!], joinVia: [second!.peerAddress] });
     const joined = newcomer!.bootstrap({ initialMembers: [], joinVia: [first!.peerAddress] });
     expect(await joined).toEqual(await met);
   });
 
-  it('begins with the newest cluster version that all founders know, and tells later ones', async () => {
+  it('a new cluster starts at the highest version that all initial members support, and reports it to joining members', async () => {
     const [members, initialMembers] = await openAll('abc');
     const known = [12, 11, 13];
     const founded = await Promise.all(
@@ -184,7 +184,7 @@ describe('founding meeting', () => {
     });
   });
 
-  it('asks nobody when the disk knows the cluster, and answers the others', async () => {
+  it('a member with a stored cluster identity skips bootstrap and shares that identity with the others', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
     const existingCluster = {
       history: { lineage: computeClusterId([]), generation: 3, mark: 'ab' },
@@ -198,7 +198,7 @@ describe('founding meeting', () => {
     expect(await b!.bootstrap({ initialMembers })).toEqual(existingCluster);
   });
 
-  it('says where two lists of initial members differ', async () => {
+  it('bootstrap fails and names the difference when two lists of initial members disagree', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
     const other = [...initialMembers, { name: 'c', peerAddress: '127.0.0.1:1' }];
     const results = await Promise.allSettled([
@@ -213,7 +213,7 @@ describe('founding meeting', () => {
     }
   });
 
-  it('notices a wrong name at an address, its own address, and its own absence', async () => {
+  it('bootstrap rejects a member list with a wrong name, the member’s own address under another name, or no entry for it', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
     void b!.bootstrap({ initialMembers }).catch(() => {});
     const wrong = [initialMembers[0]!, { name: 'x', peerAddress: initialMembers[1]!.peerAddress }];
@@ -229,7 +229,7 @@ describe('founding meeting', () => {
     await expect(d.bootstrap({ initialMembers })).rejects.toMatchObject(invalid);
   });
 
-  it('founds and joins no cluster that is called otherwise', async () => {
+  it('a member neither bootstraps nor joins a cluster that has a different name', async () => {
     const [[a], initialMembers] = await openAll('a');
     const other = await open('b', memberId('b'), '127.0.0.1:0', { cluster: 'staging' });
     const both = [...initialMembers, { name: 'b', peerAddress: other.address }];
@@ -243,7 +243,7 @@ describe('founding meeting', () => {
     await expect(joining).rejects.toMatchObject(named);
   });
 
-  it('tells a new member which cluster it joins', async () => {
+  it('a joining member learns the cluster identity from an existing member', async () => {
     const [[a], initialMembers] = await openAll('a');
     const founded = await a!.bootstrap({ initialMembers });
     const joiner = await open('n');
@@ -251,7 +251,7 @@ describe('founding meeting', () => {
     expect(await joiner.bootstrap({ initialMembers: [], joinVia })).toEqual(founded);
   });
 
-  it('waits while members of two clusters answer, and joins the one that is left', async () => {
+  it('a joining member waits while two different clusters respond, and joins the one that remains', async () => {
     const [[old], [first]] = await openAll('a');
     await old!.bootstrap({ initialMembers: [first!] });
     const [[restored], [second]] = await openAll('b');
@@ -272,7 +272,7 @@ describe('founding meeting', () => {
     }
   });
 
-  it('joins the cluster that was recovered, not what is left from before', async () => {
+  it('a joining member chooses the recovered cluster epoch over the older one', async () => {
     const [members, initialMembers] = await openAll('ab');
     const lineage = computeClusterId([]);
     const histories = [1, 2].map((generation) => ({ lineage, generation, mark: '' }));
@@ -287,7 +287,7 @@ describe('founding meeting', () => {
     expect(history).toEqual(histories[1]);
   });
 
-  it('can be called off, and ends when the transport closes', async () => {
+  it('bootstrap fails with ABORTED when it is cancelled or the transport closes', async () => {
     const [[a, b]] = await openAll('ab');
     const nobody = (name: string) => [
       { name, peerAddress: '127.0.0.1:1' },
@@ -302,8 +302,8 @@ describe('founding meeting', () => {
   });
 });
 
-describe('listening for peers', () => {
-  it('says that a port is taken, with the address', async () => {
+describe('the peer listener', () => {
+  it('opening a peer listener on a port in use fails with the address in the error', async () => {
     const first = await open('a');
     await expect(open('b', memberId('b'), first.address)).rejects.toMatchObject({
       code: 'UNAVAILABLE',
@@ -312,15 +312,15 @@ describe('listening for peers', () => {
     });
   });
 
-  it('refuses an address that is none', async () => {
+  it('opening a peer listener on a malformed address fails with INVALID_ARGUMENT', async () => {
     await expect(open('a', memberId('a'), 'nowhere')).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
     });
   });
 });
 
-describe('lists of founders', () => {
-  it('differ by name and by address, not by order', () => {
+describe('initial member lists', () => {
+  it('initial member lists are compared by name and address, ignoring order', () => {
     const a = { name: 'a', peerAddress: 'h:1' };
     const b = { name: 'b', peerAddress: 'h:2' };
     expect(describeDifference([a, b], [b, a])).toBeUndefined();
@@ -332,7 +332,7 @@ describe('lists of founders', () => {
     );
   });
 
-  it('give another cluster id when one id changes', () => {
+  it('the cluster ID depends on the initial members’ IDs but not on their addresses', () => {
     const list = (id: string) => [{ id: asMemberId(id), name: 'a', peerAddress: 'h:1' }];
     expect(computeClusterId(list('1'))).not.toBe(computeClusterId(list('2')));
     expect(computeClusterId(list('1'))).toBe(

@@ -49,7 +49,7 @@ async function crowd(address: string, count: number): Promise<{ readonly size: n
   return sessions;
 }
 
-it('keeps its members and few others, however many come', async () => {
+it('a flood of connections to the peer port is capped, while existing and new peers stay connected', async () => {
   const [a, b, c] = [await open('a'), await open('b'), await open('c')];
   const places = { a, b, c };
   const peers = Object.entries(places).map(([name, { transport }]) => {

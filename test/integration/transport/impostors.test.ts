@@ -28,7 +28,7 @@ import {
   TlsCluster,
 } from '../../support/transport/support.js';
 
-describe('a member whose certificate is good for its name alone', () => {
+describe('a peer whose certificate is valid only for its own name', () => {
   const cluster = new TlsCluster();
   /** Creates an authenticator with the certificate of b and the member ID of `name`. */
   const impostorOf = async (name: string): Promise<PeerAuthenticator> =>
@@ -42,7 +42,7 @@ describe('a member whose certificate is good for its name alone', () => {
     ['before', true],
     ['after', false],
   ])(
-    'does not speak with the id of another, which is known there %s it comes',
+    'a peer cannot use another member’s ID when the listener learns that ID %s the peer connects',
     async (_when, isKnown) => {
       const a = await startTransport('a', await cluster.createAuthenticator('a'));
       const peers = [{ id: memberId('c'), name: 'c', peerAddress: '127.0.0.1:1' }];
@@ -60,7 +60,7 @@ describe('a member whose certificate is good for its name alone', () => {
     },
   );
 
-  it('does not answer with the id of another at its address', async () => {
+  it('a dialing member rejects a listener that presents another member’s ID with its own certificate', async () => {
     // Completes the handshake with a peer that dialed a different member, which a real member would
     // never do.
     const answerAs = async (connection: Socket): Promise<void> => {
@@ -92,7 +92,7 @@ describe('a member whose certificate is good for its name alone', () => {
   });
 });
 
-it('only who is known under its name is handed the state', async () => {
+it('a checkpoint is served only to an authenticated peer that is a known member', async () => {
   const a = await startTransport('a', createSecretAuthenticator('a'));
   const fetch = async (name: string) => {
     const member = await startTransport(name, createSecretAuthenticator(name));
@@ -111,7 +111,7 @@ it('only who is known under its name is handed the state', async () => {
   expect(a.recorder.requests).toHaveLength(1);
 });
 
-it('an old disk learns that its member was removed, though others answer at all addresses that it knows', async () => {
+it('a member with an old disk learns that it was removed, even when other members now use all addresses it knows', async () => {
   const [old, successor] = [await startTransport('a'), await startTransport('c')];
   successor.recorder.rememberedPositions.set(old.id, {
     term: asTerm(0),
@@ -123,7 +123,7 @@ it('an old disk learns that its member was removed, though others answer at all 
   await until(() => expect(old.recorder.reminders).toMatchObject([{ isRemoved: true }]));
 });
 
-it('whoever has the address of a dead member cannot pass on a proof that was meant for that one', async () => {
+it('a relay at a dead member’s address cannot forward a credential meant for that member to another one', async () => {
   const [a, b] = [
     await startTransport('a', createSecretAuthenticator('a')),
     await startTransport('b', createSecretAuthenticator('b')),
@@ -139,7 +139,7 @@ it('whoever has the address of a dead member cannot pass on a proof that was mea
   await expect(state.next()).rejects.toThrow(why);
 });
 
-it('a rehearsal under another name, at the address of a dead member, ends nobody', () => {
+it('a recovery drill under another cluster name does not supersede the live cluster’s epoch', () => {
   const hello = (generation: number, cluster?: string) => ({
     history: { ...initialEpoch(CLUSTER), generation },
     memberId: memberId('a'),
@@ -153,7 +153,7 @@ it('a rehearsal under another name, at the address of a dead member, ends nobody
   expect(isOutdated(hello(1, 'rollcall'), hello(2))).toBe(true);
 });
 
-it('who is refused again and again is named once, and another reason at its time', async () => {
+it('repeated peer rejections are logged once per minute, and new reasons are rate-limited', async () => {
   const log = new RejectionLogThrottle();
   const times = Array.from({ length: 120 }, (_, second) => second * 1_000);
   const told = times.filter((now) => log.shouldLog({ peer: `10.0.0.9:${now}`, reason: 'x' }, now));
@@ -163,7 +163,7 @@ it('who is refused again and again is named once, and another reason at its time
   expect(log.shouldLog({ peer: '10.0.0.8:1', reason: 'y' }, 121_500)).toBe(true);
 });
 
-it('a stranger fills no log with its last word', async () => {
+it('the close reason from an unauthenticated peer is truncated before it is logged', async () => {
   const a = await startTransport('a', createSecretAuthenticator('a'));
   const link = new RawLink(a.peerAddress);
   link.send(encodeEnd({ reason: 'x'.repeat(30_000), isRefused: true }));

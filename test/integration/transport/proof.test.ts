@@ -59,12 +59,12 @@ const errorAt = (address: string, prover?: PeerAuthenticator) =>
     (error) => redact(String(error), { address, date: CERTIFICATE_DATE }),
   );
 
-describe('a port where a secret is wanted', () => {
+describe('a peer port that requires a join secret', () => {
   it.each([
     ['a peer with a different secret', createSecretAuthenticator('b', { secret: 'another secret' })],
     ['a member of another cluster', createSecretAuthenticator('b', { cluster: 'staging' })],
     ['a peer without a secret', undefined],
-  ])('refuses %s, and both say why', async (_who, prover) => {
+  ])('a peer port with a join secret rejects %s, and both sides log the reason', async (_who, prover) => {
     const a = await startTransport('a', createSecretAuthenticator('a'));
     const b = await startTransport('b', prover);
     b.transport.setPeers([a]);
@@ -77,7 +77,7 @@ describe('a port where a secret is wanted', () => {
     expect(a.recorder.received).toEqual([]);
   });
 
-  it('tells a member with a secret that the other one has none', async () => {
+  it('a member with a join secret is notified when its peer has none', async () => {
     const a = await startTransport('a');
     const b = await startTransport('b', createSecretAuthenticator('b'));
     b.transport.setPeers([a]);
@@ -92,7 +92,7 @@ describe('a port where a secret is wanted', () => {
     [undefined, 'accept'],
     ['accept', 'accept'],
     ['accept', 'require'],
-  ] as const)('lets members get it one by one: %s beside %s', async (before, after) => {
+  ] as const)('a join secret can be rolled out one member at a time: mode %s connects with mode %s', async (before, after) => {
     const a = await startTransport('a', before && createSecretAuthenticator('a', { mode: before }));
     const b = await startTransport('b', createSecretAuthenticator('b', { mode: after }));
     a.transport.setPeers([b]);
@@ -108,7 +108,7 @@ describe('a port where a secret is wanted', () => {
     expect([...a.logMessages, ...b.logMessages].join('')).toBe('');
   });
 
-  it('lets nobody in who has another secret, but while none is required, and says so', async () => {
+  it('a peer with the wrong join secret is admitted with a warning in accept mode, and rejected in require mode', async () => {
     const problems: string[] = [];
     const a = await startTransport(
       'a',
@@ -125,7 +125,7 @@ describe('a port where a secret is wanted', () => {
     await expect(askAt(strict.peerAddress, other)).rejects.toThrow(problems[0]);
   });
 
-  it('takes nobody for proven who is let in without a proof', async () => {
+  it('a peer admitted with the wrong join secret in accept mode is not treated as authenticated', async () => {
     const [host, port] = (
       await startTransport('a', createSecretAuthenticator('a', { mode: 'accept' }))
     ).peerAddress.split(':');
@@ -140,7 +140,7 @@ describe('a port where a secret is wanted', () => {
     ).toBe(undefined);
   });
 
-  it('answers whoever looks whether it lives, without a word in its log', async () => {
+  it('a connection that only probes the peer port and closes is not logged', async () => {
     const a = await startTransport('a', createSecretAuthenticator('a'));
     const link = new RawLink(a.peerAddress);
     link.close();
@@ -149,14 +149,14 @@ describe('a port where a secret is wanted', () => {
     expect(a.logMessages).toEqual([]);
   });
 
-  it('is not taken for silence by whoever has no proof', async () => {
+  it('a probe without credentials sees a peer port with a join secret as closing the connection, not as unresponsive', async () => {
     const a = await startTransport('a', createSecretAuthenticator('a'));
     expect(await probeMember(a)).toBe('closed');
     expect(await isMemberRunning(a)).toBe(false);
     expect(await isMemberRunning(a, createSecretAuthenticator('b'))).toBe(true);
   });
 
-  it('is reached through a network that damages a proof', async () => {
+  it('a peer reconnects successfully after the network corrupts its authentication handshake', async () => {
     const a = await startTransport('a', createSecretAuthenticator('a'));
     const b = await startTransport('b', createSecretAuthenticator('b'));
     const proxy = await FaultProxy.start({ target: a.peerAddress });
@@ -168,7 +168,7 @@ describe('a port where a secret is wanted', () => {
     await until(() => expect(a.recorder.connects).toEqual([b.id]));
   });
 
-  it('hears why a proven link ends', async () => {
+  it('an authenticated peer receives the reason when its link is closed', async () => {
     const b = await startTransport('b', createSecretAuthenticator('b'));
     const links: RawLink[] = [];
     const port = createServer(async (connection) => {
@@ -185,7 +185,7 @@ describe('a port where a secret is wanted', () => {
     expect((await links[0]!.ended).reason).toMatchInlineSnapshot(`"the member closed its link"`);
   });
 
-  it('does not wait for ever for a proof', async () => {
+  it('peer authentication times out and closes the socket when the other side never responds', async () => {
     const silent = createServer(() => {});
     await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
     onTestFinished(() => void silent.close());
@@ -197,7 +197,7 @@ describe('a port where a secret is wanted', () => {
   });
 });
 
-describe('a port with TLS', () => {
+describe('a peer port with TLS', () => {
   const cluster = new TlsCluster();
   const strangers = new TlsCluster();
 
@@ -223,13 +223,13 @@ describe('a port with TLS', () => {
     expect(a.recorder.connects).toEqual([]);
   }
 
-  it('refuses a certificate of another CA', async () => {
+  it('a TLS peer port rejects a certificate from another CA', async () => {
     const prover = cluster.createAuthenticatorWith('b', await strangers.createSource('b'));
     // Neither side trusts the other, so the reason may name either member.
     await isRefused(prover, { name: /\b[ab]\b(?! CA)/g });
   });
 
-  it("refuses another member's certificate, and one of another cluster", async () => {
+  it('a TLS peer port rejects another member’s certificate and a certificate for another cluster', async () => {
     const other = await cluster.createSource('b', await cluster.certificate('c'));
     await isRefused(cluster.createAuthenticatorWith('b', other));
     const staging = await cluster.certificate('b', { cluster: 'staging' });
@@ -237,7 +237,7 @@ describe('a port with TLS', () => {
     await isRefused(foreign);
   });
 
-  it('refuses a client of the cluster itself', async () => {
+  it('a TLS peer port rejects a client certificate issued by the cluster’s own CA', async () => {
     const { authority, name } = cluster;
     const web = await issueClientCertificate(await authority, 'b', { cluster: name });
     const prover = cluster.createAuthenticatorWith('b', await cluster.createSource('b', web));
@@ -247,7 +247,7 @@ describe('a port with TLS', () => {
     );
   });
 
-  it("refuses a client's certificate, whose CA is trusted", async () => {
+  it('a TLS peer port rejects a client certificate from another trusted CA', async () => {
     const clients = createAuthority('clients');
     const { certificate: cert, key } = clients.issue('b');
     const both = `${(await cluster.authority).cert}\n${clients.certificate}`;
@@ -267,12 +267,12 @@ describe('a port with TLS', () => {
     );
   });
 
-  it('refuses a certificate that has ended', async () => {
+  it('a TLS peer port rejects an expired certificate', async () => {
     const ended = await cluster.createSource('b', await cluster.certificate('b', { days: -1 }));
     await isRefused(cluster.createAuthenticatorWith('b', ended));
   });
 
-  it('refuses whoever comes without TLS, and is understood by whoever has it alone', async () => {
+  it('a TLS mismatch between peers is rejected in both directions with a clear reason', async () => {
     await isRefused(undefined);
     await isRefused(createSecretAuthenticator('b'));
     const a = await startTransport('a');
@@ -286,7 +286,7 @@ describe('a port with TLS', () => {
     );
   });
 
-  it('stays open for members, however many begin a handshake and leave it', async () => {
+  it('a TLS peer port stays available to members during a flood of stalled handshakes', async () => {
     const a = await startTransport('a', await cluster.createAuthenticator('a'));
     const b = await startTransport('b', await cluster.createAuthenticator('b'));
     b.transport.setPeers([a]);
@@ -309,7 +309,7 @@ describe('a port with TLS', () => {
     await until(() => expect(a.recorder.connects).toEqual([b.id, c.id]));
   });
 
-  it('takes new certificates for new links, and goes on with those that are', async () => {
+  it('reloaded certificates apply to new peer links, and existing links stay up', async () => {
     const source = await cluster.createSource('a');
     const a = await startTransport('a', cluster.createAuthenticatorWith('a', source));
     const b = await startTransport('b', await cluster.createAuthenticator('b'));
@@ -330,7 +330,7 @@ describe('a port with TLS', () => {
     ['accept', 'prefer'],
     ['prefer', 'prefer'],
     ['prefer', 'require'],
-  ] as const)('lets members change to it one by one: %s beside %s', async (before, after) => {
+  ] as const)('peer TLS can be rolled out one member at a time: mode %s connects with mode %s', async (before, after) => {
     const a = await startTransport('a', before && (await cluster.createAuthenticator('a', before)));
     const b = await startTransport('b', await cluster.createAuthenticator('b', after));
     a.transport.setPeers([b]);
@@ -354,7 +354,7 @@ it.each([
       return (name: string) => cluster.createAuthenticator(name);
     })(),
   ],
-])('a member that has proven itself by %s speaks for no other', async (_by, create) => {
+])('a peer authenticated by %s cannot act as another member', async (_by, create) => {
   const [a, prover] = [await startTransport('a', await create('a')), await create('b')];
   const [host, port] = a.peerAddress.split(':');
   const { socket } = await prover.dial(connect(Number(port), host));
@@ -369,7 +369,7 @@ it.each([
   await expect(asked).rejects.toThrow(reason);
 });
 
-it('survives bytes of any kind, and connections that break anywhere', async () => {
+it('an authenticating peer port survives random bytes and connections that break at any point', async () => {
   const cluster = new TlsCluster();
   const ports = [
     await startTransport('a', createSecretAuthenticator('a')),
@@ -403,7 +403,7 @@ it('survives bytes of any kind, and connections that break anywhere', async () =
   expect(await askAt(ports[1]!.peerAddress, prover)).toMatchObject({ name: 'a' });
 });
 
-describe('a proof', () => {
+describe('a join secret proof', () => {
   const introduce = (name: string, nonce: number) =>
     encodeIntroduction({
       cluster: 'rollcall',
@@ -417,7 +417,7 @@ describe('a proof', () => {
   const secret = Buffer.from('secret');
   const proof = computeSecretProof(secret, 'dialing', both);
 
-  it('fits one secret, one connection, one pair and one direction', () => {
+  it('a join secret proof is valid for only one secret, connection, pair of members and direction', () => {
     expect(proofsMatch(computeSecretProof(secret, 'dialing', { ...both }), proof)).toBe(true);
     const others = [
       computeSecretProof(Buffer.from('other'), 'dialing', both),

@@ -43,7 +43,7 @@ async function startStallingPeer(): Promise<{ port: number; link: () => RawLink 
   return { port: (server.address() as AddressInfo).port, link: () => link! };
 }
 
-it('sends a heartbeat ahead of megabytes that wait for a slow peer', async () => {
+it('a heartbeat overtakes megabytes of messages that are queued for a slow peer', async () => {
   const peer = await startStallingPeer();
   const transport = await createSocketTransport({
     listen: '127.0.0.1:0',

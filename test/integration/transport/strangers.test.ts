@@ -61,7 +61,7 @@ describe('the peer port', () => {
     ['without a cluster epoch', { history: undefined }],
     ['with another protocol version', { protocolVersion: PEER_PROTOCOL_VERSION + 1 }],
     ['with the ID of the listening member', { memberId: memberId('a') }],
-  ])('refuses a member %s', async (_who, change) => {
+  ])('the peer port rejects a member %s', async (_who, change) => {
     transport.start(recorder);
     const end = await converse([hello(change), messages()]);
     expect(end.isRefused).toBe(true);
@@ -70,19 +70,19 @@ describe('the peer port', () => {
     expect(recorder.connects).toEqual([]);
   });
 
-  it('delivers nothing without a hello', async () => {
+  it('the peer port rejects messages that are sent before a hello', async () => {
     transport.start(recorder);
     expect((await converse([messages()])).isRefused).toBe(true);
     expect(recorder.received).toEqual([]);
   });
 
-  it('is not ready before the start', async () => {
+  it('the peer port closes links as not ready before the transport is started', async () => {
     const end = await converse([hello({}), messages()]);
     expect(end.isRefused).toBe(false);
     expect(end.reason).toMatchInlineSnapshot(`"the member is not ready"`);
   });
 
-  it('keeps one link of a member: the newest', async () => {
+  it('the peer port keeps only the newest link from each member', async () => {
     transport.start(recorder);
     const first = converse([hello({})]);
     await until(() => expect(recorder.connects).toHaveLength(1));
@@ -97,7 +97,7 @@ describe('the peer port', () => {
     await until(() => expect(recorder.received).toHaveLength(1));
   });
 
-  it('survives bytes of any kind, before and after the hello', async () => {
+  it('the peer port survives random bytes before and after the hello', async () => {
     transport.start(recorder);
     recorder.receive = () => {};
     const anyFrames = fc.array(fc.uint8Array({ maxLength: 200 }), { minLength: 1, maxLength: 4 });
@@ -113,7 +113,7 @@ describe('the peer port', () => {
     await until(() => expect(recorder.connects).toContain(memberId('c')));
   });
 
-  it('serves no checkpoint to another cluster', async () => {
+  it('the peer port refuses to serve a checkpoint to another cluster', async () => {
     transport.start(recorder);
     const { path, requestSerialize, responseDeserialize } = PEER_SERVICE.FetchCheckpoint;
     const request = {
@@ -140,7 +140,7 @@ describe('the peer port', () => {
     expect(recorder.requests).toEqual([]);
   });
 
-  it('takes no question that is longer than a founder could ask', async () => {
+  it('the peer port rejects an oversized bootstrap request with RESOURCE_EXHAUSTED', async () => {
     const { path, requestSerialize, responseDeserialize } = PEER_SERVICE.Bootstrap;
     const founder = { name: 'x'.repeat(1_000), id: 'x', peerAddress: 'x:1' };
     const nobody = { name: 'b', memberId: 'b', clusterId: '', protocolVersion: 1, generation: 1 };

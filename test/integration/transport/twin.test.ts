@@ -47,7 +47,7 @@ function speak(answers: boolean): RawLink {
 const isGreeted = ({ receivedKinds }: RawLink): boolean => receivedKinds.includes('hello');
 const something = (): Buffer[] => messageFrames([forward(1)]);
 
-it('a second process is refused while the first answers, and nothing of it is heard', async () => {
+it('a second process with the same member ID is rejected while the first responds, and its messages are dropped', async () => {
   const first = speak(true);
   await until(() => expect(isGreeted(first)).toBe(true));
   const second = speak(true);
@@ -59,7 +59,7 @@ it('a second process is refused while the first answers, and nothing of it is he
   await until(() => expect(recorder.received).not.toEqual([]));
 });
 
-it('one that returns takes over from a stream that nobody answers on', async () => {
+it('a restarted member takes over from its previous link when that link no longer responds', async () => {
   const lost = speak(false);
   await until(() => expect(isGreeted(lost)).toBe(true));
   const back = speak(true);
@@ -69,7 +69,7 @@ it('one that returns takes over from a stream that nobody answers on', async () 
   await until(() => expect(recorder.received).not.toEqual([]));
 });
 
-it('the process at the address of the member takes its place back from a stranger that answers', async () => {
+it('the process at a member’s configured address takes over from a responsive impostor with the same ID', async () => {
   const self = { id: memberId('b'), name: 'b' };
   const member = await createSocketTransport({ listen: '127.0.0.1:0', self, logger: silentLogger });
   onTestFinished(() => member.close());

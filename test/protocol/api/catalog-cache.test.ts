@@ -41,7 +41,7 @@ afterAll(async () => {
 const idsOf = (set: { readonly instances: readonly { readonly id: string }[] }) =>
   set.instances.map(({ id }) => id);
 
-test('a reader who waits is told of the next change, and of that alone', async () => {
+test('a blocking query returns on the next change of its service, and ignores other services', async () => {
   const first = await rolls.read('web', READER);
   expect(first).toMatchObject({ instances: [], lastChangeRevision: 1 });
   const coming = rolls.waitForChange('web', READER, { after: first.lastChangeRevision, ...LONG });
@@ -61,7 +61,7 @@ test('a reader who waits is told of the next change, and of that alone', async (
   expect(left.since(left.lastChangeRevision)).toEqual([]);
 });
 
-test('a leader who is back is no news: a thousand who wait would all be told what they know', async () => {
+test('a blocking query is not woken when the member regains its leader and nothing has changed', async () => {
   const sinks: Sink[] = [];
   const member = harness.member.service;
   const attach: Service['attach'] = (options, sink) => {
@@ -96,7 +96,7 @@ test('a leader who is back is no news: a thousand who wait would all be told wha
   expect(idsOf(await coming)).toEqual(['a']);
 });
 
-test('what a session had goes in one answer', async () => {
+test('all instances of a revoked session disappear in a single blocking query response', async () => {
   const server = connect(harness.address);
   for (const id of ['a', 'b', 'c'])
     await server.register('pool', { port: 1, address: '10.0.0.1' }, { id });
@@ -111,7 +111,7 @@ test('what a session had goes in one answer', async () => {
   await server.close();
 });
 
-test('a change that nobody has, and one of elsewhere, are answered at once', async () => {
+test('a blocking query with an outdated or future index returns immediately', async () => {
   const now = await rolls.read('web', READER);
   for (const after of [now.lastChangeRevision - 1, now.lastChangeRevision + 1_000_000])
     expect(await rolls.waitForChange('web', READER, { after, ...LONG })).toMatchObject({
@@ -120,7 +120,7 @@ test('a change that nobody has, and one of elsewhere, are answered at once', asy
   expect(now.since(now.lastChangeRevision + 1_000_000)).toBeUndefined();
 });
 
-test('when the time is over, or the reader gone, the set comes as it is', async () => {
+test('a blocking query returns the unchanged instances when it times out or is aborted', async () => {
   const { lastChangeRevision } = await rolls.read('web', READER);
   expect(
     await rolls.waitForChange('web', READER, { after: lastChangeRevision, waitMs: 20 }),
@@ -135,7 +135,7 @@ test('when the time is over, or the reader gone, the set comes as it is', async 
   });
 });
 
-test('a service of thousands is read in pieces, and what changes meanwhile is in it', async () => {
+test('a service with 2,000 instances is loaded in chunks and includes changes made during the load', async () => {
   await roll.create('/services/large', '', { parents: true });
   const ids = Array.from({ length: 2_000 }, (_, i) => `i${i}`);
   const dataOf = (id: string) => JSON.stringify({ name: 'large', id, address: 'h', port: 1 });
@@ -154,11 +154,11 @@ test('a service of thousands is read in pieces, and what changes meanwhile is in
   expect(idsOf(set)).toEqual(expected);
 });
 
-test('a service that can have no such name is refused', async () => {
+test('reading a service with an invalid name fails with INVALID_ARGUMENT', async () => {
   await expect(rolls.read('a/b', READER)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
 });
 
-test('all services are shown at one revision, and whoever waits is told of any change', async () => {
+test('readAll returns all services at one revision, and its blocking query returns on any change', async () => {
   const server = connect(harness.address);
   for (const service of ['all-a', 'all-b'])
     await server.register(service, { port: 1, address: '10.0.0.1' }, { id: 'x' });
@@ -186,7 +186,7 @@ test('all services are shown at one revision, and whoever waits is told of any c
  * Regression test: two clients that alternately polled every ten seconds looked like one client
  * that polls every five, so a server shut down before the second client had seen it deregister.
  */
-test('each reader who polls is taken to be as slow as he is, though others ask in between', async () => {
+test('the polling interval is measured per client, even when several clients poll alternately', async () => {
   const { service } = harness.member;
   const heard: number[] = [];
   let nowMs = 0;
@@ -221,7 +221,7 @@ test('each reader who polls is taken to be as slow as he is, though others ask i
   expect(heard).toHaveLength(2);
 });
 
-test('what an access list hides from a reader is in no list of all services either', async () => {
+test('readAll omits an instance whose ACL hides it from the reader', async () => {
   const owner = [{ scheme: 'digest', id: 'ann:x', permissions: 31 }];
   for (const id of ['open', 'hidden'])
     await roll.register('listed', { port: 1, address: '10.0.0.1' }, { id });
@@ -237,7 +237,7 @@ test('what an access list hides from a reader is in no list of all services eith
  * A load balancer spreads one client's queries over all members. If each member had its own index,
  * that client's blocking queries would never block.
  */
-test('the index of all services is the same for whoever begins to read', async () => {
+test('the catalog-wide index is the same in a newly created cache as in a long-running one', async () => {
   const given = {
     service: harness.member.service,
     onFault: createFaultHandler(NOOP_LOGGER),
@@ -261,7 +261,7 @@ test('the index of all services is the same for whoever begins to read', async (
   await agreed();
 });
 
-test('reads of unknown names keep a bounded number of watches, and evict no blocking query', async () => {
+test('reads of unknown services keep a bounded number of watches, and evict no blocking query', async () => {
   const member = harness.member.service;
   let [opened, closed] = [0, 0];
   const attach: Service['attach'] = (options, sink) => {

@@ -23,7 +23,7 @@ async function serve(): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test('what comes back is a Response as from fetch', async () => {
+test('fetchDirectly returns a standard Response with status, headers and body', async () => {
   const url = await serve();
   const signal = AbortSignal.timeout(WAIT_TIMEOUT_MS);
   const answer = await fetchDirectly(`${url}/404`, { method: 'PUT', body: 'text', signal });
@@ -34,7 +34,7 @@ test('what comes back is a Response as from fetch', async () => {
   expect((await fetchDirectly(`${url}/204`, { signal })).body).toBeNull();
 });
 
-test('a refused connection and an abort reject', async () => {
+test('fetchDirectly rejects when the connection is refused or the request is aborted', async () => {
   const signal = AbortSignal.timeout(WAIT_TIMEOUT_MS);
   await expect(fetchDirectly('http://127.0.0.1:9/', { signal })).rejects.toMatchObject({
     code: 'ECONNREFUSED',

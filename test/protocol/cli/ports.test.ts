@@ -23,28 +23,28 @@ function listen(port: number): Promise<void> {
   return new Promise((resolve) => server!.listen(port, HOST, resolve));
 }
 
-it('finds a port that can be bound', async () => {
+it('findFreePort returns an unused port that can be bound', async () => {
   const port = await findFreePort();
   expect(await acceptsConnections(HOST, port)).toBe(false);
   await listen(port);
   expect(await acceptsConnections(HOST, port)).toBe(true);
 });
 
-it('resolves as soon as somebody listens', async () => {
+it('untilAccepting resolves as soon as a server listens on the port', async () => {
   const port = await findFreePort();
   const waiting = waitForOpenPort([HOST], port, new AbortController().signal);
   await listen(port);
   expect(await waiting).toBe(HOST);
 });
 
-it('is content with one of several hosts', async () => {
+it('untilAccepting resolves when any one of several hosts accepts connections', async () => {
   const port = await findFreePort();
   await listen(port);
   const signal = new AbortController().signal;
   expect(await waitForOpenPort(['host.invalid', HOST], port, signal)).toBe(HOST);
 });
 
-it('gives up when told to', async () => {
+it('untilAccepting resolves to undefined when it is aborted', async () => {
   const controller = new AbortController();
   const waiting = waitForOpenPort([HOST], await findFreePort(), controller.signal);
   controller.abort();

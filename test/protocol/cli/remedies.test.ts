@@ -7,8 +7,8 @@ import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 
 const WHERE = '127.0.0.1:8655';
 
-describe('failures on the command line', () => {
-  it('selects the hint for an expired token by the reason that the member sends', async () => {
+describe('CLI error hints', () => {
+  it('the CLI shows the expired-token hint when the member returns the reason TOKEN_EXPIRED', async () => {
     await using cluster = await startTestCluster({ members: 1 });
     const { access } = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS }).admin;
     const token = await access.createToken('old', { roles: ['caller'], ttlMs: 1 });

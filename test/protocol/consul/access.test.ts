@@ -70,7 +70,7 @@ afterAll(async () => {
 });
 
 test.each(ROUTES.map(({ verb, path }) => [verb, path]))(
-  '%s %s without a token is refused unless it is public, whether the service exists or not',
+  '%s %s without a token gets 403 unless it is public, whether or not the service exists',
   async (verb, path) => {
     for (const query of ['', '?ns=staging']) {
       const [present, absent] = await Promise.all(
@@ -82,7 +82,7 @@ test.each(ROUTES.map(({ verb, path }) => [verb, path]))(
   },
 );
 
-test('the agent lists only the services on which the token has a permission', async () => {
+test('the Consul agent API lists only the services on which the token has a permission', async () => {
   expect(await keysOf('GET /v1/agent/services', 'admin')).toEqual(['Shop', 'db', 'web']);
   expect(await keysOf('GET /v1/agent/services', 'reader')).toEqual(['Shop', 'web']);
   expect(await keysOf('GET /v1/agent/services', 'web')).toEqual(['web']);
@@ -90,7 +90,7 @@ test('the agent lists only the services on which the token has a permission', as
 });
 
 test.each(['services', 'checks'])(
-  '/v1/agent/%s is refused in a namespace where the token has no role',
+  '/v1/agent/%s returns 403 in a namespace where the token has no role',
   async (list) => {
     expect(await statusOf(`GET /v1/agent/${list}?ns=staging`, 'web')).toBe(403);
     expect(await keysOf(`GET /v1/agent/${list}?ns=staging`, 'admin')).toHaveLength(1);
@@ -113,7 +113,7 @@ test.each([
 });
 
 test.each(['/eureka/apps', '/v1/health/service', '/v1/catalog/service'])(
-  '%s/NAME authorizes the registered spelling of a name',
+  '%s/NAME authorizes against the registered spelling of a case-insensitive service name',
   async (path) => {
     for (const name of ['WEB', 'SHOP', 'shop'])
       expect([name, await statusOf(`GET ${path}/${name}`, 'reader')]).toEqual([name, 200]);
@@ -127,7 +127,7 @@ test.each(['/eureka/apps', '/v1/health/service', '/v1/catalog/service'])(
   },
 );
 
-test('a token with only `register` manages its own registration beside those of others', async () => {
+test('a token with only `register` can update and deregister its own Consul registration', async () => {
   const states = async () => (await admin.instances('web')).instances.map(({ state }) => state);
   for (const [request, expected] of [
     ['check/pass/service:web', ['UP']],

@@ -24,7 +24,7 @@ const register = (body: object) => put('/v1/agent/service/register', body);
 const instancesOf = async (service: string) => (await consul.client.instances(service)).instances;
 const service = async (name: string) => (await consul.request(`/v1/health/service/${name}`)).body;
 
-test('what is registered comes back as it was sent, and the roll has it for all others', async () => {
+test('a Consul registration reads back as it was sent, and appears in the catalog for other clients', async () => {
   const sent = {
     ID: 'web/1',
     Name: 'web',
@@ -57,7 +57,7 @@ test('what is registered comes back as it was sent, and the roll has it for all 
 });
 
 test.each([{ TTL: '20s', Status: 'passing' }, undefined])(
-  'who registers the same again, as registrators do, wakes nobody: %j',
+  'repeating an identical Consul registration does not change the index (check: %j)',
   async (Check) => {
     const name = Check ? 'again-checked' : 'again';
     const body = { Name: name, ID: 'a/b', Port: 1, ...(Check && { Check }) };
@@ -70,7 +70,7 @@ test.each([{ TTL: '20s', Status: 'passing' }, undefined])(
   },
 );
 
-test('who registers on the machine of a member and names no address is found there by others, too', async () => {
+test("a Consul registration from localhost without an address gets the member's advertised address", async () => {
   const spread = await ConsulHarness.start({ clientAddress: '10.0.0.9:8655' });
   onTestFinished(() => spread.stop());
   for (const [Name, more] of Object.entries({ plain: {}, checked: { Check: { TTL: '20s' } } })) {
@@ -81,7 +81,7 @@ test('who registers on the machine of a member and names no address is found the
   }
 });
 
-test('who says that he can take ten times as much is called ten times as often as one who says nothing', async () => {
+test('a Consul registration with weight 10 gets ten times the weight of one without a weight', async () => {
   await register({ Name: 'weighed', ID: 'a', Port: 1 });
   await register({ Name: 'weighed', ID: 'b', Port: 2, Weights: { Passing: 10, Warning: 1 } });
   const [a, b] = (await service('weighed')).map(
@@ -90,7 +90,7 @@ test('who says that he can take ten times as much is called ten times as often a
   expect(b / a).toBe(10);
 });
 
-test('who registers again stays as well as he was, and in maintenance, as in Consul', async () => {
+test('registering again through the Consul API keeps the check status and maintenance mode', async () => {
   const body = { Name: 'repeats', Port: 1, Check: { TTL: LASTING } };
   const status = async () => (await service('repeats'))[0].Checks[0].Status;
   await register(body);
@@ -103,7 +103,7 @@ test('who registers again stays as well as he was, and in maintenance, as in Con
   expect((await service('repeats'))[0].Checks[0]).toMatchObject({ Output: 'DOWN: disk' });
 });
 
-test('names of fields in small letters do as well, and a check begins critical', async () => {
+test('a Consul registration accepts lowercase field names, and its TTL check starts as critical', async () => {
   await register({ name: 'small', id: 'a', port: 1, check: { ttl: LASTING }, tags: null });
   const status = async () => (await service('small'))[0].Checks[0].Status;
   expect(await status()).toBe('critical');
@@ -115,7 +115,7 @@ test('names of fields in small letters do as well, and a check begins critical',
   expect(await status()).toBe('passing');
 });
 
-test('who was silent for too long is gone, and back as soon as he says that he lives', async () => {
+test('a Consul instance is removed when its TTL expires, and returns when its check passes again', async () => {
   await register({ Name: 'silent', Port: 1, Check: { TTL: '40s', Status: 'passing' } });
   await consul.harness.time.advance(42_000);
   await expect.poll(() => service('silent')).toEqual([]);
@@ -125,7 +125,7 @@ test('who was silent for too long is gone, and back as soon as he says that he l
   expect((await put('/v1/agent/check/pass/service:silent')).status).toBe(500);
 });
 
-test('a service without a check stays until it is deregistered, and deregistering it again is no error', async () => {
+test('a Consul service without a check stays until deregistered, and deregistering twice is no error', async () => {
   await register({ Name: 'plain', Port: 1 });
   expect(await instancesOf('plain')).toMatchObject([{ state: 'UP' }]);
   for (let i = 0; i < 2; i++)
@@ -134,7 +134,7 @@ test('a service without a check stays until it is deregistered, and deregisterin
 });
 
 test.each([{ TTL: '20s', Status: 'passing' }, undefined])(
-  'in maintenance nobody is sent there, though it says that it lives: %j',
+  'a Consul instance in maintenance mode is critical even while its check passes (check: %j)',
   async (Check) => {
     await register({ Name: 'kept-away', Port: 1, ...(Check && { Check }) });
     const path = '/v1/agent/service/maintenance/kept-away';
@@ -159,12 +159,12 @@ test.each([
   [{ Name: 'a', Port: 1, Tags: 'x' }, ['Tags']],
   [{ Name: 'a', Port: 1, Check: { TTL: 'soon' } }, ['TTL', 'soon']],
   [[], ['JSON']],
-])('%j is refused', async (body, mentions) => {
+])('the invalid Consul registration %j is rejected with 400', async (body, mentions) => {
   const { status, body: said } = await register(body);
   expect([status, said]).toEqual([400, mentioning(...mentions)]);
 });
 
-test('a page of a web site may register nothing', async () => {
+test('a Consul registration with a cross-site Origin header is rejected with 403', async () => {
   const headers = { origin: 'https://example.org' };
   const body = JSON.stringify({ Name: 'page', Port: 1 });
   const path = '/v1/agent/service/register';

@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 afterAll(() => consul.stop());
 
-test('a cluster where nobody has registered yet says so, with an index to wait by', async () => {
+test('the Consul API returns an empty service list with a valid index when nothing is registered', async () => {
   const { status, index, body } = await consul.request('/v1/catalog/services?stale=&wait=120000ms');
   expect([status, body]).toEqual([200, {}]);
   expect(index).toBeGreaterThanOrEqual(1);
@@ -27,7 +27,7 @@ const idsOf = ({ body }: ConsulResponse): string[] =>
 const put = (service: string, id: string, more: object = {}) =>
   consul.client.register(service, { port: 8080, address: '10.0.0.1', ...more }, { id });
 
-test("an instance has all that Consul's programs read", async () => {
+test('the Consul health and catalog endpoints return all instance fields that Consul clients read', async () => {
   await put('web', 'a', { tags: { version: '2', canary: '' }, zone: 'z1', weight: 0 });
   const { status, headers, index, body } = await consul.request('/v1/health/service/web');
   expect([status, headers.get('content-type')]).toEqual([200, 'application/json']);
@@ -52,7 +52,7 @@ test("an instance has all that Consul's programs read", async () => {
   ]);
 });
 
-test('a question with an index waits for the next change of that service alone', async () => {
+test('a Consul blocking query returns on the next change of its service, and ignores other services', async () => {
   const a = await put('waits', 'a');
   const { index } = await consul.request('/v1/health/service/waits');
   const next = consul.request(`/v1/health/service/waits?index=${index}&wait=60000ms&stale=`);
@@ -69,7 +69,7 @@ test('a question with an index waits for the next change of that service alone',
   expect(idsOf(ahead)).toEqual(['b']);
 });
 
-test('who ends with all of its instances leaves them in one answer: the next index is known already', async () => {
+test('all instances of a closed client disappear in a single Consul blocking query response', async () => {
   const process = connect(consul.harness.address);
   for (const id of ['a', 'b', 'c'])
     await process.register('whole', { port: 1, address: '10.0.0.1' }, { id });
@@ -81,7 +81,7 @@ test('who ends with all of its instances leaves them in one answer: the next ind
   expect(idsOf(await next)).toEqual([]);
 });
 
-test('an offer of another protocol is passed over, as Spring makes it with each request', async () => {
+test('the Consul API ignores an h2c upgrade offer, which Spring sends with every request', async () => {
   const upgrade = { connection: 'Upgrade, HTTP2-Settings', upgrade: 'h2c', 'http2-settings': 'AA' };
   const request = get(`${consul.base}/v1/status/leader`, { headers: upgrade });
   const [response] = await once(request, 'response');
@@ -91,7 +91,7 @@ test('an offer of another protocol is passed over, as Spring makes it with each 
   ]);
 });
 
-test('a service that is not there is an empty list with an index, and wakes who waits when it comes', async () => {
+test('an unknown service returns an empty list with an index, and a blocking query returns once it appears', async () => {
   const none = await consul.request('/v1/health/service/later');
   expect([none.status, none.body]).toEqual([200, []]);
   expect(none.index).toBeGreaterThanOrEqual(1);
@@ -100,7 +100,7 @@ test('a service that is not there is an empty list with an index, and wakes who 
   expect(idsOf(await next)).toEqual(['a']);
 });
 
-test('the list of services wakes at any change', async () => {
+test('a blocking query on the Consul service list returns on any catalog change', async () => {
   await put('listed', 'a', { tags: { one: '' } });
   const first = await consul.request('/v1/catalog/services');
   expect(first.body.listed).toEqual(['one']);
@@ -111,7 +111,7 @@ test('the list of services wakes at any change', async () => {
   expect(checks.body.map((check: { ServiceID: string }) => check.ServiceID)).toContain('b');
 });
 
-test('passing, tags and capitals mean what they mean in Consul', async () => {
+test('the passing and tag filters, and case-insensitive service names, work as in Consul', async () => {
   await put('chosen', 'up', { tags: { version: '2' } });
   await put('chosen', 'drains', { state: 'DRAINING', tags: { version: '2', b: '' } });
   const ask = async (query: string) => idsOf(await consul.request(`/v1/health/service/${query}`));
@@ -130,13 +130,13 @@ test.each([
   ['/v1/kv/config/app,dev/?recurse', 501, ['--zookeeper', '/api']],
   ['/v1/session/list', 501, ['--zookeeper', '/api']],
   ['/v1/query', 501, ['GET /v1/query']],
-])('%s is refused with %i', async (path, status, mentions) => {
+])('the Consul request %s is rejected with status %i', async (path, status, mentions) => {
   const said = await consul.request(path);
   expect([said.status, said.body]).toEqual([status, mentioning(...mentions)]);
   expect(said.body).toMatchSnapshot();
 });
 
-test('what is asked of the agent itself', async () => {
+test('the Consul API serves agent info, the leader, datacenters and nodes', async () => {
   expect((await consul.request('/v1/agent/self')).body.Config.Datacenter).toBe('dc1');
   expect((await consul.request('/v1/status/leader')).body).toMatch(/^127\.0\.0\.1:8300$/);
   expect((await consul.request('/v1/catalog/datacenters')).body).toEqual(['dc1']);

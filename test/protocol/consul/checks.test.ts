@@ -21,7 +21,7 @@ const becomes = (name: string, wanted: string) =>
   runChecksUntil(consul, () => checkStatus(consul, name), wanted);
 
 test.each(['HTTP', 'TCP'])(
-  'a server is passing while it answers by %s, and critical else',
+  'a Consul %s check is passing while the server responds, and critical otherwise',
   async (kind) => {
     const { server, port } = await serve((_, response) => response.end());
     const place = kind === 'HTTP' ? `http://127.0.0.1:${port}/health` : `127.0.0.1:${port}`;
@@ -40,7 +40,7 @@ test.each(['HTTP', 'TCP'])(
 test.each([
   ['times out makes the instance a suspect', 'silent', { state: 'UP', suspect: true }],
   ['gets connection refused marks the instance DOWN', 'refusing', { state: 'DOWN', suspect: undefined }],
-])('an HTTP check that %s', async (_, Name, expected) => {
+])('a Consul HTTP check that %s', async (_, Name, expected) => {
   // Below the `minimumHealthy` threshold, even a single suspect is listed.
   await consul.client.admin.setService(Name, { minimumHealthy: 50 });
   let isResponding = true;
@@ -60,7 +60,7 @@ test.each([
   expect(await read()).toEqual(expected);
 });
 
-test('a redirection is not followed', async () => {
+test('a Consul HTTP check does not follow redirects', async () => {
   let visits = 0;
   const inner = await serve((_, response) => response.end(String(++visits)));
   let asked = 0;
@@ -83,12 +83,12 @@ test.each([
   [{ HTTP: 'http://127.0.0.1/', Method: 'DELETE' }, ['GET', 'Method']],
   [{ HTTP: 'http://127.0.0.1/', Header: { a: ['b'] } }, ['GET', 'Header']],
   [{ HTTP: 'http://127.0.0.1/', Interval: 'soon' }, ['Interval', 'soon']],
-])('%j is refused', async (check, mentions) => {
+])('a Consul registration with the disallowed or invalid check %j is rejected with 400', async (check, mentions) => {
   const said = await register({ Name: 'refused', Port: 1, Check: { Interval: '10s', ...check } });
   expect([said.status, said.body]).toEqual([400, mentioning(...mentions)]);
 });
 
-test('members look at the default namespace alone, and say so to whoever names another, or belongs to it', async () => {
+test('a Consul TCP check outside the default namespace is rejected, whether selected by ?ns or by token', async () => {
   await consul.client.admin.createNamespace('team');
   const owner = connect(consul.harness.address, { namespace: 'team' });
   onTestFinished(() => owner.close());
@@ -107,7 +107,7 @@ test('members look at the default namespace alone, and say so to whoever names a
   }
 });
 
-test('where rules are enforced, members look after whoever may register', async () => {
+test('in enforce mode, members run Consul checks only for tokens that may register the service', async () => {
   const guarded = await ConsulHarness.start({ checks: '127.0.0.1' });
   onTestFinished(() => guarded.stop());
   const founder = connect(guarded.harness.address);
@@ -142,7 +142,7 @@ test('where rules are enforced, members look after whoever may register', async 
   await becomes('passing');
 });
 
-test('where clouds tell machines their secrets members go only if it is named exactly', () => {
+test('the check allowlist permits the cloud metadata address only if it is listed exactly', () => {
   const metadata = '169.254.169.254';
   expect(new CheckAllowlist('169.254.0.0/16,0.0.0.0/0').has(metadata)).toBe(false);
   expect(new CheckAllowlist('169.254.0.0/16').has('169.254.1.1')).toBe(true);

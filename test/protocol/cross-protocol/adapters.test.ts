@@ -62,10 +62,10 @@ async function resolve(name: string) {
   return answers.map((answer) => (answer as { data: string }).data).sort();
 }
 
-describe('an instance with weight 0 beside a weighted one', () => {
+describe('an instance with weight 0 in a service that also has a weighted instance', () => {
   const critical = { ServiceID: '2', Status: 'critical', Output: mentioning('weight 0') };
 
-  test('is critical in Consul, with the reason', async () => {
+  test('Consul reports an instance with weight 0 as critical and gives the reason', async () => {
     expect(await get(CONSUL, '/v1/health/service/weights')).toMatchObject([
       { Checks: [{ Status: 'passing', Output: '' }] },
       { Checks: [critical] },
@@ -73,11 +73,11 @@ describe('an instance with weight 0 beside a weighted one', () => {
     expect(await get(CONSUL, '/v1/health/state/critical')).toMatchObject([critical]);
   });
 
-  test.each(['health', 'catalog'])('is absent from %s/service?passing', async (endpoint) => {
+  test.each(['health', 'catalog'])('Consul omits an instance with weight 0 from %s/service?passing', async (endpoint) => {
     expect(await get(CONSUL, `/v1/${endpoint}/service/weights?passing`)).toHaveLength(1);
   });
 
-  test('receives traffic from a caller that selects it by its tag', async () => {
+  test('an instance with weight 0 receives traffic from a caller that selects it by tag', async () => {
     expect(await get(CONSUL, '/v1/health/service/weights?passing&tag=spare=yes')).toHaveLength(1);
     expect(await get(REST, '/api/v1/services/weights/pick?tag=spare=yes')).toMatchObject({
       id: '2',
@@ -85,7 +85,7 @@ describe('an instance with weight 0 beside a weighted one', () => {
     expect(await resolve('spare-yes.weights')).toEqual(['10.0.0.2']);
   });
 
-  test('is OUT_OF_SERVICE in Eureka, also in the hash code', async () => {
+  test('Eureka reports an instance with weight 0 as OUT_OF_SERVICE, including in apps__hashcode', async () => {
     const out = { instanceId: '2', status: 'OUT_OF_SERVICE' };
     const { application } = await get(EUREKA, '/eureka/apps/WEIGHTS');
     expect(application.instance).toMatchObject([{ status: 'UP' }, out]);
@@ -95,8 +95,8 @@ describe('an instance with weight 0 beside a weighted one', () => {
   });
 });
 
-describe('the version at 0 % of a split', () => {
-  test('is not passing in Consul and not UP in Eureka', async () => {
+describe('a version with 0 % of a traffic split', () => {
+  test('a version with 0 % of a traffic split is not passing in Consul and not UP in Eureka', async () => {
     const passing: { ServiceName: string }[] = await get(CONSUL, '/v1/health/state/passing');
     expect(passing.filter(({ ServiceName }) => ServiceName === 'split')).toMatchObject([
       { ServiceID: '1' },
@@ -104,7 +104,7 @@ describe('the version at 0 % of a split', () => {
     expect((await get(EUREKA, '/eureka/apps/SPLIT/2')).instance.status).toBe('OUT_OF_SERVICE');
   });
 
-  test('is a Prometheus target with effective weight 0', async () => {
+  test('a version with 0 % of a traffic split remains a Prometheus target with effective weight 0', async () => {
     expect(await get(REST, '/api/v1/prometheus?service=split')).toMatchObject([
       { labels: { __meta_rollcall_effective_weight: '100', __meta_rollcall_suspect: 'false' } },
       { labels: { __meta_rollcall_effective_weight: '0', __meta_rollcall_weight: '100' } },
@@ -113,7 +113,7 @@ describe('the version at 0 % of a split', () => {
 });
 
 describe('a listed suspect', () => {
-  test('is served and marked in each protocol', async () => {
+  test('a listed suspect instance is served by every protocol and flagged as suspect', async () => {
     expect(await get(CONSUL, '/v1/health/service/suspects?passing')).toMatchObject([
       { Checks: [{ Status: 'passing', Notes: 'suspect', Output: mentioning('suspect') }] },
     ]);
@@ -127,19 +127,19 @@ describe('a listed suspect', () => {
     expect(await resolve('suspects')).toEqual(['10.0.0.1']);
   });
 
-  test('is picked beside a healthy instance, as under a protection threshold', async () => {
+  test('REST pick returns both a listed suspect and a healthy instance, as under a protection threshold', async () => {
     const picks = Array.from({ length: 40 }, () => get(REST, '/api/v1/services/mixed/pick'));
     expect(new Set((await Promise.all(picks)).map(({ id }) => id))).toEqual(new Set(['1', '2']));
   });
 
-  test('is never named by first. or primary.', async () => {
+  test('the DNS names first.<service> and primary.<service> never resolve to a suspect instance', async () => {
     expect(await resolve('first.suspects')).toEqual([]);
     expect(await resolve('primary.suspects')).toEqual([]);
     expect(await resolve('first.mixed')).toEqual(['10.0.0.2']);
   });
 });
 
-test("Consul's agent endpoints show the registered weight and status, not the routed ones", async () => {
+test("Consul's agent endpoints return the registered weight and status, not the effective ones after routing", async () => {
   for (const Passing of [0, 3]) {
     const service = { Name: 'own', ID: `w${Passing}`, Port: 80 + Passing, Weights: { Passing } };
     const body = JSON.stringify(service);
@@ -157,14 +157,14 @@ describe.each(['consul', 'eureka'])('the reserved tag %s', (name) => {
   const target = { address: '10.0.1.1', port: 80 };
   const refused = errorWith('INVALID_ARGUMENT', `"${name}"`);
 
-  test('is refused in a registration and in an update', async () => {
+  test('the SDK rejects a reserved tag with INVALID_ARGUMENT on registration and on update', async () => {
     await expect(client.register('reserved', { ...target, tags })).rejects.toEqual(refused);
     const registration = await client.register('reserved', target);
     await expect(registration.set({ tags })).rejects.toEqual(refused);
     await registration.close();
   });
 
-  test("is accepted in a mirror's copy", async () => {
+  test('a reserved tag is accepted on an instance that has the mirrored-from tag', async () => {
     const copied = { ...tags, 'mirrored-from': 'other' };
     const registration = await client.register('reserved', { ...target, tags: copied });
     expect((await client.instances('reserved')).instances).toMatchObject([{ tags: copied }]);
@@ -178,7 +178,7 @@ describe.each(['consul', 'eureka'])('the reserved tag %s', (name) => {
     ['Consul Tags', CONSUL, 'PUT', '/v1/agent/service/register', consul({ Tags: [`${name}=1`] })],
     ['Consul Meta', CONSUL, 'PUT', '/v1/agent/service/register', consul({ Meta: tags })],
     ['Eureka metadata', EUREKA, 'POST', '/eureka/apps/RESERVED', eureka],
-  ])('is refused in %s', async (_, listener, method, path, body) => {
+  ])('a registration with a reserved tag in %s is rejected with 400', async (_, listener, method, path, body) => {
     const response = await request(listener, path, { method, body: JSON.stringify(body) });
     expect([response.status, await response.text()]).toEqual([400, mentioning(name, 'reserved')]);
   });

@@ -259,13 +259,13 @@ describe.each(Object.entries(CLUSTERS))('%s cluster', (kind, arrange) => {
         await expectCell(view, situation, reader);
       });
       if (reader.isStream)
-        test(`${reader.name}, opened before`, () =>
+        test(`${reader.name}, opened before the change, converges on the expected traffic shares`, () =>
           expectCell(earlyViews.get(`${reader.name} ${situation.name}`)!, situation, reader));
     }
 
     // The command picks one instance per run, so this checks only that the instance is eligible for
     // traffic, not the shares.
-    test('rollcall url', async () => {
+    test('rollcall url prints a healthy instance that is eligible for traffic, or fails with NO_INSTANCE', async () => {
       const { shares, suspects = [] } = situation;
       const healthy = Object.keys(shares).filter((id) => !suspects.includes(id));
       const allowed = healthy.length === 0 ? [undefined] : healthy;

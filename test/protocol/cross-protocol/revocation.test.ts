@@ -208,7 +208,7 @@ async function expectGone(context: Context): Promise<void> {
 }
 
 test.each(Object.entries(WITH_TOKEN))(
-  '%s: the instance leaves when its token is revoked',
+  'an instance registered through %s is deregistered when its token is revoked',
   async (_, register) => {
     const context = await setUp();
     await register(context);
@@ -218,7 +218,7 @@ test.each(Object.entries(WITH_TOKEN))(
   },
 );
 
-test('ZooKeeper: the instance leaves when its user is revoked', async () => {
+test('an instance registered through ZooKeeper is deregistered when its user is revoked', async () => {
   const context = await setUp();
   await zookeeper(context);
   await context.untilUp();
@@ -226,8 +226,8 @@ test('ZooKeeper: the instance leaves when its user is revoked', async () => {
   await expectGone(context);
 });
 
-describe.each(Object.entries(WITHOUT_CONNECTION))('%s: the instance leaves', (_, register) => {
-  test('when its token loses the role', async () => {
+describe.each(Object.entries(WITHOUT_CONNECTION))('an instance registered without a connection (%s)', (_, register) => {
+  test('an instance is deregistered when its token loses the role', async () => {
     const context = await setUp();
     await register(context);
     await context.untilUp();
@@ -235,7 +235,7 @@ describe.each(Object.entries(WITHOUT_CONNECTION))('%s: the instance leaves', (_,
     await expectGone(context);
   });
 
-  test('when its token is replaced without a transition period', async () => {
+  test('an instance is deregistered when its token is replaced without an overlap period', async () => {
     const context = await setUp();
     await register(context);
     await context.untilUp();
@@ -243,7 +243,7 @@ describe.each(Object.entries(WITHOUT_CONNECTION))('%s: the instance leaves', (_,
     await expectGone(context);
   });
 
-  test('when its token expires, and not before', async () => {
+  test('an instance is deregistered when its token expires, and not before', async () => {
     const context = await setUp();
     const { time, access } = context;
     await register(context);
@@ -260,7 +260,7 @@ describe.each(Object.entries(WITHOUT_CONNECTION))('%s: the instance leaves', (_,
   });
 });
 
-test('a checked instance of the new secret of a leaked token survives a later rotation', async () => {
+test("a health-checked instance registered with a replaced token's new secret survives a later rotation", async () => {
   const context = await setUp();
   const { access, time, instances } = context;
   const token = await access.createToken('web', { roles: ['registrar'] });
@@ -271,7 +271,7 @@ test('a checked instance of the new secret of a leaked token survives a later ro
   expect(await instances()).toMatchObject([{ state: 'UP' }]);
 });
 
-test('an unlisted suspect of a leaked token is not listed again, even after a rotation', async () => {
+test('an unlisted suspect registered with a leaked and replaced token is not listed again, even after a rotation', async () => {
   const context = await setUp();
   const { admin, access, time, instances, advanceUntil } = context;
   await admin.admin.setService(service, { minimumHealthy: 50 });
@@ -287,7 +287,7 @@ test('an unlisted suspect of a leaked token is not listed again, even after a ro
   expect(await instances()).toEqual([]);
 });
 
-test('a Consul registration is refused if its token is replaced before its body arrives', async () => {
+test('a Consul registration is rejected with 403 if its token is replaced before the request body arrives', async () => {
   const { listeners, token, access, instances } = await setUp();
   const headers = { 'x-consul-token': token, expect: '100-continue' };
   const url = `http://${listeners.consul}/v1/agent/service/register`;
@@ -300,7 +300,7 @@ test('a Consul registration is refused if its token is replaced before its body 
   expect(await instances()).toEqual([]);
 });
 
-test('a checked instance stays exactly until its token expires, after the clock was far ahead', async () => {
+test('a health-checked instance stays exactly until its token expires, even if the clock was once far ahead', async () => {
   const context = await setUp();
   const { admin, access, time, instances } = context;
   const token = await access.createToken('web', { roles: ['registrar'], ttlMs: 30_000 });
@@ -318,7 +318,7 @@ test('a checked instance stays exactly until its token expires, after the clock 
   expect(await instances()).toEqual([]);
 });
 
-test('a checked instance leaves when its token expires, after the clock was set back', async () => {
+test('a health-checked instance is deregistered when its token expires, even after the clock was set back', async () => {
   const context = await setUp();
   const { access, time, instances } = context;
   const token = await access.createToken('web', { roles: ['registrar'], ttlMs: 30_000 });
@@ -331,7 +331,7 @@ test('a checked instance leaves when its token expires, after the clock was set 
   expect(await instances()).toEqual([]);
 });
 
-test('a checked instance leaves with its token even if all token names have the role', async () => {
+test('a health-checked instance is deregistered when its token is revoked, even if token:* has the role', async () => {
   const context = await setUp();
   await context.access.setRoles('token:*', ['registrar']);
   await consulChecked('HTTP')(context);
@@ -347,7 +347,7 @@ test.each<[string, Register]>([
       callOn(listeners.channel, Catalog.Register, { ...WEB, static: true }, bearer(token)),
   ],
   ['Consul without a check', (context) => consul(context)],
-])('%s: a static instance outlives its token', async (_, register) => {
+])('a static instance registered through %s stays registered after its token is revoked', async (_, register) => {
   const context = await setUp(['operator']);
   await register(context);
   await context.access.remove('token', 'web', FORCED);
@@ -355,7 +355,7 @@ test.each<[string, Register]>([
   expect(await context.instances()).toMatchObject([{ state: 'UP' }]);
 });
 
-test('a check forged into the tag of another holder neither changes nor renews its instance', async () => {
+test("a health check forged into the consul tag of another client's instance neither changes nor renews it", async () => {
   const context = await setUp();
   const { admin, instances, time } = context;
   let probes = 0;

@@ -126,13 +126,13 @@ async function byZooKeeper(what: string, grant: Grant): Promise<string> {
   }
 }
 
-test('the table names everybody, and everything that is tried', () => {
+test('the permission table has a column for every grant and a row for every attempted operation', () => {
   expect(rows[0]![1]).toEqual(GRANTS);
   const tried = [...Object.keys(SDK_OPERATIONS), ...Object.keys(ZOOKEEPER_OPERATIONS)];
   expect(rows.slice(1).map(([what]) => what)).toEqual(tried);
 });
 
-test.each(rows.slice(1))('%s: whoever may does, and nobody else', async (what, expected) => {
+test.each(rows.slice(1))('%s: is allowed for exactly the grants listed in the permission table', async (what, expected) => {
   const found = await Promise.all(GRANTS.map((grant) => cellOf(what, grant)));
   const named = (cells: readonly string[]) =>
     Object.fromEntries(GRANTS.map((grant, i) => [grant, cells[i]]));

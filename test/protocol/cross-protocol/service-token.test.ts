@@ -72,8 +72,8 @@ async function request(
   return response.status;
 }
 
-describe('through the SDK, a service token', () => {
-  test('registers only its service, and discovers and reports on others', async () => {
+describe('a service token used through the SDK', () => {
+  test('a service token registers only its own service, but may discover and report on others', async () => {
     const { admin, web } = await createNamespace('catalog');
     await admin.register('db', AT, { id: 'a', static: true });
     await web.register('web', AT, { id: 'a' });
@@ -87,7 +87,7 @@ describe('through the SDK, a service token', () => {
     await expect(clientOf(adminToken).instances('web')).resolves.toMatchObject({ instances: [] });
   });
 
-  test('reads and writes only its own configuration', async () => {
+  test('a service token reads and writes only its own configuration', async () => {
     const { admin, web } = await createNamespace('config');
     await web.put('/config/web/limits', '5');
     expect(await web.get('/config/web/limits')).toBeDefined();
@@ -98,7 +98,7 @@ describe('through the SDK, a service token', () => {
     }
   });
 
-  test('takes only its own locks and elections, and creates their parents', async () => {
+  test('a service token acquires only its own locks and elections, and may create their parent nodes', async () => {
     const { web } = await createNamespace('locks');
     for (const path of ['/locks/web/report', '/locks/web'])
       expect(await web.lock(path).run(async () => path)).toBe(path);
@@ -108,7 +108,7 @@ describe('through the SDK, a service token', () => {
       await expect(web.lock(path).acquire()).rejects.toEqual(DENIED);
   });
 
-  test('creates an ancestor only as an empty, open, persistent node, and cannot change it', async () => {
+  test('a service token may create an ancestor only as an empty persistent node with an open ACL, and cannot change it', async () => {
     const { web } = await createNamespace('ancestors');
     const acl = [{ scheme: 'digest', id: 'nobody:x', permissions: 31 }];
     await expect(web.create('/locks', 'data')).rejects.toEqual(DENIED);
@@ -122,7 +122,7 @@ describe('through the SDK, a service token', () => {
     await expect(web.delete('/locks')).rejects.toEqual(DENIED);
   });
 
-  test('is one rule, also after a rotation, and leaves none when it is revoked', async () => {
+  test('a service token is stored as one rule, even after a rotation, and leaves no rule when revoked', async () => {
     const { access } = (await createNamespace('rules')).admin.admin;
     const rules = async () => (await access.rules()).filter(({ kind }) => kind !== 'mode');
     await access.createToken('web', { service: 'web', overlapMs: 60_000 });
@@ -131,12 +131,12 @@ describe('through the SDK, a service token', () => {
     expect(await rules()).toEqual([]);
   });
 
-  test.each(['*', 'web-*', 'a b', '', '..', 'a/b'])('cannot be made for "%s"', async (service) => {
+  test.each(['*', 'web-*', 'a b', '', '..', 'a/b'])('creating a service token for the invalid service name "%s" fails with INVALID_ARGUMENT', async (service) => {
     const created = clientOf(adminToken).admin.access.createToken('bad', { service });
     await expect(created).rejects.toEqual(errorWith('INVALID_ARGUMENT'));
   });
 
-  test('has a role that cannot be redefined', async () => {
+  test('redefining the role of a service token fails with INVALID_ARGUMENT', async () => {
     const defined = clientOf(adminToken).admin.access.setRole('service:web', ['read /']);
     await expect(defined).rejects.toEqual(errorWith('INVALID_ARGUMENT'));
   });

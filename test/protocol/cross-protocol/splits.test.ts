@@ -136,7 +136,7 @@ test.each([
   [10, OLD, 0.1],
   [60, ALL, 0.6],
   [100, [NEW], 1],
-])('at %s all doors say the same', async (weight, called, share) => {
+])('all protocols route to the same instances at split weight %s', async (weight, called, share) => {
   await split(weight);
   for (const [door, read] of Object.entries(WEIGHTED))
     expect(shares(await read()), door).toBeCloseTo(share, 2);
@@ -145,7 +145,7 @@ test.each([
   expect(await json(1, '/api/v1/prometheus?service=web')).toHaveLength(4);
 });
 
-test('who asks for a version by its tag gets it', async () => {
+test('a query by version tag returns that version even at split weight 0', async () => {
   await split(0);
   const { instances } = await json(1, '/api/v1/services/web?tag=version=8');
   expect(instances).toMatchObject([{ id: NEW, weight: 100 }]);
@@ -154,7 +154,7 @@ test('who asks for a version by its tag gets it', async () => {
   expect(await json(2, '/v1/health/service/web?tag=version=8')).toHaveLength(1);
 });
 
-test('a script that names its user gets the version that the SDK gives him', async () => {
+test('REST pick with a user key returns the same version as the SDK does for that key', async () => {
   await split(50);
   for (const key of ['ann', 'bob', 'cid', 'dan', 'eve', 'fay']) {
     const { tags } = await json(1, `/api/v1/services/web/pick?key=${key}`);
@@ -186,7 +186,7 @@ test('an SSE subscriber sees a version leave at weight 0, and join when the spli
   await reader.cancel();
 });
 
-test("ZooKeeper's callers are told by their watches, and after an absence", async () => {
+test('ZooKeeper watches fire when a split disables an instance, also for a client that reconnects later', async () => {
   await split(undefined);
   const path = `/services/web/${NEW}`;
   const [talk, cache, away] = [await begin(), await begin(), await begin()];
@@ -207,7 +207,7 @@ test("ZooKeeper's callers are told by their watches, and after an absence", asyn
   for (const each of [talk, cache, back]) each.close();
 });
 
-test('a server reads of itself what it has said: it may register again with that', async () => {
+test('a ZooKeeper server reads its own node unaffected by the split, so it can register again with that data', async () => {
   await split(0);
   const [server, caller] = [await begin(), await begin()];
   const said = { address: '10.0.0.9', port: 80, enabled: true, tags: { version: '8' } };
@@ -217,7 +217,7 @@ test('a server reads of itself what it has said: it may register again with that
   for (const each of [server, caller]) each.close();
 });
 
-test('nobody calls an instance that an operator drains, at any door', async () => {
+test('no protocol routes to an instance that an operator has drained, until it is undrained', async () => {
   await split(undefined);
   await roll.admin.drain('web', NEW);
   const passing = async (): Promise<string[]> => Object.keys(await WEIGHTED.consul!());
@@ -242,7 +242,7 @@ test('nobody calls an instance that an operator drains, at any door', async () =
   await allSay(ALL);
 });
 
-test("ZooKeeper's callers are told when an operator drains an instance and lifts that, also after an absence", async () => {
+test('ZooKeeper watches fire on drain and undrain, also for a client that reconnects later', async () => {
   await split(undefined);
   const path = `/services/web/${NEW}`;
   const [talk, cache] = [await begin(), await begin()];

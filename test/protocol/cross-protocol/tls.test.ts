@@ -76,14 +76,14 @@ const loggedRefusal = (): string => logged.find(({ event }) => event === 'client
 
 const shown = ({ cert, key }: CertKeyPair): TlsOptions => ({ ca: ca.cert, certificate: cert, key });
 
-describe('the port for clients', () => {
-  test.each(['accept', 'prefer'] as const)('serves both, with --tls %s', async (mode) => {
+describe('TLS on the gRPC listener', () => {
+  test.each(['accept', 'prefer'] as const)('the gRPC listener serves both TLS and plaintext clients with --tls %s', async (mode) => {
     const { address } = await open(startGrpcServer, mode);
     for (const tls of [false, { ca: ca.cert }] as const)
       expect((await client(address, tls).status()).name).toBe('a');
   });
 
-  test('says that it speaks TLS only, once it does', async () => {
+  test('rejects a plaintext client with UNAUTHENTICATED and a hint when TLS is required', async () => {
     const { address } = await open(startGrpcServer, 'require');
     expect(await client(address, { ca: ca.cert }).get('/')).toBeDefined();
     const plain = client(address, false);
@@ -95,7 +95,7 @@ describe('the port for clients', () => {
     );
   });
 
-  test('knows by their certificates whom access lists name', async () => {
+  test('matches cert: and x509: ACL entries against the client certificate', async () => {
     const { address } = await open(startGrpcServer, 'require');
     const web = client(address, shown(await issueClientCertificate(ca, 'web')));
     const shop = client(address, shown(await issueClientCertificate(ca, 'shop')));
@@ -110,7 +110,7 @@ describe('the port for clients', () => {
     }
   });
 
-  test('tells apart whose unary calls come from one address', async () => {
+  test('authenticates unary calls from the same address separately, by certificate', async () => {
     const { address } = await open(startGrpcServer, 'require');
     const web = await issueClientCertificate(ca, 'web');
     const acl = [{ scheme: 'cert', id: 'web', permissions: PERMISSIONS_ALL }];
@@ -130,7 +130,7 @@ describe('the port for clients', () => {
   test.each<[string, () => Promise<CertKeyPair>]>([
     ['has expired', () => issueClientCertificate(ca, 'web', { days: -0.01 })],
     ['is from another CA', async () => issueClientCertificate(await mintAuthority('demo', 1), 'web')],
-  ])('tells a client why, when its certificate %s', async (_, minted) => {
+  ])('rejects a client with UNAUTHENTICATED and the reason when its certificate %s', async (_, minted) => {
     const { address } = await open(startGrpcServer, 'accept');
     const pair = await minted();
     logged.length = 0;
@@ -143,7 +143,7 @@ describe('the port for clients', () => {
     expect(redact(loggedRefusal(), { validTo: validTo(pair) })).toMatchSnapshot();
   });
 
-  test('gives no name of this cluster to a client of another one', async () => {
+  test('gives no cert: identity to a client whose certificate was issued for another cluster', async () => {
     const { address } = await open(startGrpcServer, 'require');
     const other = client(
       address,
@@ -154,7 +154,7 @@ describe('the port for clients', () => {
     await expect(other.get('/for-web-of-demo')).rejects.toMatchObject({ code: 'DENIED' });
   });
 
-  test('counts and measures connections with TLS as all others, and knows their addresses', async () => {
+  test('counts TLS connections and their traffic like plaintext ones, and applies ip: ACLs to them', async () => {
     const { connections } = member.member.service;
     await expect.poll(() => connections.current).toBe(0);
     const { sent } = connections.traffic();
@@ -169,7 +169,7 @@ describe('the port for clients', () => {
     await expect.poll(() => connections.current).toBe(0);
   });
 
-  test('takes new files for new connections, and leaves the others alone', async () => {
+  test('uses a renewed certificate for new connections and keeps existing connections open', async () => {
     const { address, source } = await open(startGrpcServer, 'require');
     const living = client(address, { ca: ca.cert });
     const session = await living.session();
@@ -197,7 +197,7 @@ function encrypted(address: string, options: object = {}): Promise<TLSSocket> {
   });
 }
 
-describe('the port for metrics and health', () => {
+describe('TLS on the HTTP listener', () => {
   const lineOf = (text: string, name: string) => text.match(new RegExp(`^${name} .*`, 'm'))?.[0];
 
   async function ask(address: string, path: string, isEncrypted: boolean): Promise<string> {
@@ -209,7 +209,7 @@ describe('the port for metrics and health', () => {
     return answer;
   }
 
-  test('answers probes in plain text always, and all else as clients are answered', async () => {
+  test('serves health probes over plaintext but rejects plaintext /metrics when TLS is required', async () => {
     const { address } = await open(startHttpServer, 'require');
     for (const path of ['/livez', '/readyz']) {
       expect(await ask(address, path, false)).toMatch(/^HTTP\/1\.1 200 /);
@@ -219,7 +219,7 @@ describe('the port for metrics and health', () => {
     expect(await ask(address, '/metrics', true)).toMatch(/^HTTP\/1\.1 200 .*rollcall_/s);
   });
 
-  test('counts who comes without TLS, probes apart', async () => {
+  test('counts plaintext HTTP connections in a metric, excluding health probes', async () => {
     const { address } = await open(startHttpServer, 'accept');
     const plaintext = async () => {
       const text = await member.member.metrics.registry.metrics();
@@ -234,8 +234,8 @@ describe('the port for metrics and health', () => {
   });
 });
 
-describe("the port for ZooKeeper's clients", () => {
-  test('speaks TLS 1.2 and plain text, and knows its clients by their certificates', async () => {
+describe('TLS on the ZooKeeper listener', () => {
+  test('the ZooKeeper listener accepts TLS 1.2 and plaintext, and authenticates clients by certificate', async () => {
     const { address } = await open(startZooKeeperServer, 'accept');
     const { cert, key } = await issueClientCertificate(ca, 'web');
     const socket = await encrypted(address, { cert, key, maxVersion: 'TLSv1.2' });
@@ -248,7 +248,7 @@ describe("the port for ZooKeeper's clients", () => {
     expect((await plain.do(...get('/zk-of-web'))).code).toBe(NO_AUTH);
   });
 
-  test('closes a connection whose certificate is not believed, and says why in the log', async () => {
+  test('the ZooKeeper listener closes a connection with an expired certificate and logs the reason', async () => {
     const { address } = await open(startZooKeeperServer, 'accept');
     const expired = await issueClientCertificate(ca, 'late', { days: -0.01 });
     const { cert, key } = expired;

@@ -80,11 +80,11 @@ async function setUp() {
 describe.each([
   ['REST', REST],
   ['gRPC', GRPC],
-])('a %s registration that is refused', (_, { register }) => {
+])('a rejected %s registration', (_, { register }) => {
   test.each([
     ['the same TTL', TTL_MS],
     ['another TTL', 600_000],
-  ])('with %s does not renew the holder, and succeeds after its expiry', async (_, ttlMs) => {
+  ])('a conflicting registration with %s does not renew the current one, and succeeds once that expires', async (_, ttlMs) => {
     const { next, healthy, forOneTtl } = await setUp();
     await register(next(), FIRST);
     const statuses: number[] = [];
@@ -94,7 +94,7 @@ describe.each([
     expect(await healthy()).toEqual([`${SECOND}:80`]);
   });
 
-  test('opens no session, and leaves that of the holder unchanged', async () => {
+  test("a conflicting registration opens no session and leaves the current owner's session unchanged", async () => {
     const { next } = await setUp();
     const sessions = async () =>
       (await callOn(next().channel, services.Sessions.List, {})).sessions;
@@ -109,8 +109,8 @@ describe.each([
   ['REST', REST],
   ['gRPC', GRPC],
   ['Eureka', EUREKA],
-])('a former holder in %s', (_, { register, leave }) => {
-  test('cannot remove the server that took over, before or after a failover', async () => {
+])('the former owner of a TTL registration in %s', (_, { register, leave }) => {
+  test('a former owner cannot deregister the server that took over its ID, before or after a leader failover', async () => {
     const { next, healthy, stopLeader } = await setUp();
     await register(next(), FIRST);
     await register(next(), SECOND, { takeover: true });
@@ -122,7 +122,7 @@ describe.each([
     expect(await healthy()).toEqual([]);
   });
 
-  test('cannot remove the server that replaced it as a suspect', async () => {
+  test('a former owner cannot deregister the server that replaced it while it was a suspect', async () => {
     const { next, instances, healthy, time, advanceUntil } = await setUp();
     const settings = { minimumHealthy: 50 };
     await callOn(next().channel, Catalog.SetService, { service, settings });
@@ -135,7 +135,7 @@ describe.each([
   });
 });
 
-test('a former Eureka holder neither renews its successor nor changes its status', async () => {
+test('the former owner of a Eureka registration can neither renew its successor nor change its status', async () => {
   const { next, healthy, forOneTtl } = await setUp();
   const put = (path: string) => send(eurekaUrl(next()) + path, { method: 'PUT', from: FIRST });
   await EUREKA.register(next(), FIRST);
@@ -151,7 +151,7 @@ test('a former Eureka holder neither renews its successor nor changes its status
 test.each([
   ['REST', REST],
   ['Eureka', EUREKA],
-])('a holder in %s can leave from a new source address', async (_, { register, leave }) => {
+])('the owner of a %s registration can deregister from a new source address', async (_, { register, leave }) => {
   const { next, healthy } = await setUp();
   await register(next(), FIRST);
   await register(next(), SECOND, { takeover: true });
@@ -159,7 +159,7 @@ test.each([
   expect(await healthy()).toEqual([]);
 });
 
-describe('where addresses have the roles, a client that may only read', () => {
+describe('a read-only client when roles are bound to IP addresses', () => {
   async function setUpRoles() {
     const cluster = await setUp();
     const { grpc } = cluster.listeners[0]!;
@@ -176,7 +176,7 @@ describe('where addresses have the roles, a client that may only read', () => {
   test.each([
     ['REST', REST],
     ['Eureka', EUREKA],
-  ])('cannot remove a %s registration', async (_, { register, leave }) => {
+  ])('a read-only client cannot remove a %s registration', async (_, { register, leave }) => {
     const { next, healthy } = await setUpRoles();
     await register(next(), FIRST);
     expect(await leave(next(), UNKNOWN)).toBe(FORBIDDEN);
@@ -184,7 +184,7 @@ describe('where addresses have the roles, a client that may only read', () => {
     expect(await leave(next(), FIRST)).toBe(ACCEPTED);
   });
 
-  test.each([TTL_MS, 600_000])('cannot renew a registration with a TTL of %i ms', async (ttlMs) => {
+  test.each([TTL_MS, 600_000])('a read-only client cannot renew a registration with a TTL of %i ms', async (ttlMs) => {
     const { next, healthy, forOneTtl } = await setUpRoles();
     await REST.register(next(), FIRST);
     await forOneTtl(async () =>
@@ -194,11 +194,11 @@ describe('where addresses have the roles, a client that may only read', () => {
   });
 });
 
-describe('DELETE', () => {
+describe('REST DELETE of an instance', () => {
   const remove = (at: Listeners, query: string) =>
     send(restUrl(at) + query, { method: 'DELETE', from: FIRST });
 
-  test('with a port tells two servers on one host apart', async () => {
+  test('DELETE with a port distinguishes two servers on the same host', async () => {
     const { next } = await setUp();
     await REST.register(next(), FIRST);
     await REST.register(next(), FIRST, { port: 81, takeover: true });
@@ -207,14 +207,14 @@ describe('DELETE', () => {
     expect(await remove(next(), `?address=${FIRST}&port=81`)).toBe(ACCEPTED);
   });
 
-  test('is accepted from a former address if the holder registered from there', async () => {
+  test("DELETE from a former owner's address is accepted if the current owner also registered from there", async () => {
     const { next } = await setUp();
     await REST.register(next(), FIRST);
     await REST.register(next(), FIRST, { address: 'web.example.org', takeover: true });
     expect(await remove(next(), '')).toBe(ACCEPTED);
   });
 
-  test('with a reason removes any holder, and takes no address or port', async () => {
+  test('DELETE with a reason removes the instance regardless of its owner, and rejects a port parameter', async () => {
     const { next, healthy } = await setUp();
     await REST.register(next(), FIRST);
     await REST.register(next(), SECOND, { takeover: true });
@@ -234,7 +234,7 @@ describe('Consul', () => {
     Check: { TTL: '30s', Status: 'passing' },
   });
 
-  test('a former holder with another token cannot renew, change or remove its successor', async () => {
+  test('a former Consul owner with a different token cannot renew, change or remove its successor', async () => {
     const { listeners, next, healthy, forOneTtl } = await setUp();
     const [former, successor] = await Promise.all(
       ['former', 'successor'].map(async (name) => {
@@ -257,7 +257,7 @@ describe('Consul', () => {
     expect(await healthy()).not.toContain(`${FIRST}:81`);
   });
 
-  test('a request from another host does not reach the registration with the same id', async () => {
+  test('a Consul request from another host does not affect a registration with the same ID', async () => {
     const { next, healthy, forOneTtl } = await setUp();
     await agent(next(), 'service/register', { body: registration(80) });
     await agent(next(), 'service/deregister/a', { from: SECOND });

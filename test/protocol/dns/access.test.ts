@@ -35,14 +35,14 @@ async function reported(): Promise<number> {
   return Number(/^rollcall_access_denials_total\{result="reported"\} (\d+)/m.exec(text)?.[1] ?? 0);
 }
 
-test('rules that are tried out refuse nobody, and say whom they would refuse', async () => {
+test('in report mode, DNS queries are not refused but would-be denials are counted', async () => {
   const before = await reported();
   await roll.admin.access.setMode('report');
   expect(await codesOf('web', 'nobody')).toEqual(['NOERROR', 'NXDOMAIN']);
   expect(await reported()).toBeGreaterThan(before);
 });
 
-test('where rules are enforced a network needs a role, and has what the role gives it', async () => {
+test('in enforce mode, a network resolves only the services that its role may read', async () => {
   const { access } = roll.admin;
   await access.setMode('enforce', { allowUnauthenticatedPeers: true });
   expect(await codesOf('web', 'db', 'nobody')).toEqual(['REFUSED', 'REFUSED', 'REFUSED']);
@@ -57,7 +57,7 @@ test('where rules are enforced a network needs a role, and has what the role giv
   expect(await codesOf('web')).toEqual(['REFUSED']);
 });
 
-test('no form of a name reveals a service that the client may not read', async () => {
+test('no form of DNS name reveals a service that the client may not read', async () => {
   const { access } = roll.admin;
   await roll.register('orders.eu', { port: 80, address: '10.0.0.3' }, { static: true });
   await access.setRole('proxies', ['read web*']);
@@ -66,7 +66,7 @@ test('no form of a name reveals a service that the client may not read', async (
   expect(await codesOf('web.db', 'web.nobody')).toEqual(['NXDOMAIN', 'NXDOMAIN']);
 });
 
-test('a name is authorized as its service, whether that is registered or not', async () => {
+test('a DNS name is authorized as its service, whether or not that service is registered', async () => {
   const { access } = roll.admin;
   await access.setRole('proxies', ['read web', 'read gone']);
   await access.setRoles('anonymous', ['proxies']);

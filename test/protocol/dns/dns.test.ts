@@ -36,7 +36,7 @@ afterAll(async () => {
 const dataOf = ({ answers }: Packet) =>
   answers!.map((answer) => (answer as { data: unknown }).data);
 
-test('who joins and leaves is told from the next question on', async () => {
+test('DNS responses reflect each registration and deregistration from the next query on', async () => {
   expect(await ask('web.example.internal', 'A')).toMatchObject({
     rcode: 'NXDOMAIN',
     authorities: [{ type: 'SOA', name: 'example.internal', data: { minimum: 3 } }],
@@ -72,7 +72,7 @@ test.each([
   await registration.close();
 });
 
-test('what is too long for a packet says so, and comes whole over a connection that takes many questions', async () => {
+test('a response too large for UDP sets the TC flag, and is complete over TCP with pipelined queries', async () => {
   const all = await Promise.all(
     Array.from({ length: 40 }, (_, i) =>
       roll.register('many', { port: 80, address: `10.0.1.${i}` }, { id: `${i}` }),
@@ -101,7 +101,7 @@ test('what is too long for a packet says so, and comes whole over a connection t
   await Promise.all(all.map((one) => one.close()));
 });
 
-test('what is no question ends its connection, and others go on', async () => {
+test('closes a TCP connection that sends a malformed query, and keeps serving other clients', async () => {
   const socket = dial(port, '127.0.0.1');
   socket.write('GET / HTTP/1.1\r\n\r\n');
   await once(socket, 'close');

@@ -40,7 +40,7 @@ async function resolve(service: string, udpPayloadSize: number) {
 
 // In addition to its records, a reply takes 47 bytes (header, question and OPT record) plus the
 // length of the service name.
-test('a reply of exactly the EDNS size is complete, and truncated at one byte less', async () => {
+test('a DNS reply of exactly the EDNS size is complete, and is truncated if the size is one byte less', async () => {
   await register('web', 40);
   const bytes = 47 + 'web'.length + 40 * A_RECORD_BYTES;
   expect(await resolve('web', bytes)).toEqual({ bytes, isTruncated: false, answers: 40 });

@@ -62,7 +62,7 @@ const SPRING = {
   },
 };
 
-test('what a client registers is on the roll, and comes back as it was sent', async () => {
+test('a Eureka registration appears in the catalog and is returned by /apps as it was sent', async () => {
   expect(await ask('POST', '/apps/ORDERS', SPRING)).toEqual({ status: 204, text: '' });
   const [instance] = await instancesOf('orders');
   expect(instance).toMatchObject({
@@ -96,18 +96,18 @@ test('what a client registers is on the roll, and comes back as it was sent', as
   expect(application[0].instance[0].metadata).not.toHaveProperty('eureka');
 });
 
-describe('heartbeats', () => {
-  test('are taken by the names in any case, with their separators encoded or not', async () => {
+describe('Eureka heartbeats', () => {
+  test('a heartbeat is accepted with the app name in any case, and with or without URL-encoded separators', async () => {
     await ask('POST', '/apps/orders-mn', SPRING);
     for (const path of ['orders-mn/h1%3Aorders%3A8080', 'ORDERS-MN/h1:orders:8080?status=UP'])
       expect((await ask('PUT', `/apps/${path}`)).status).toBe(200);
   });
 
-  test('of an instance that is not there are answered 404 without a body', async () => {
+  test('a heartbeat for an unknown instance returns 404 without a body', async () => {
     expect(await ask('PUT', '/apps/ORDERS/nobody')).toEqual({ status: 404, text: '' });
   });
 
-  test('of a client that has changed since make it register again', async () => {
+  test('a heartbeat with a newer lastDirtyTimestamp returns 404, so that the client registers again', async () => {
     await ask('POST', '/apps/ORDERS', SPRING);
     const path = '/apps/ORDERS/h1:orders:8080?lastDirtyTimestamp=';
     expect((await ask('PUT', `${path}1700000000000`)).status).toBe(200);
@@ -118,7 +118,7 @@ describe('heartbeats', () => {
 /** The fewest fields that a client sends in a registration. */
 const LEAST = { instanceId: 'i', hostName: '10.0.0.1', port: 80 };
 
-describe('a registration is taken', () => {
+describe('unusual Eureka registrations', () => {
   const taken = async (said: object) => {
     const instance = { ...LEAST, ...said };
     expect(await ask('POST', '/apps/ODD', { instance })).toEqual({ status: 204, text: '' });
@@ -127,7 +127,7 @@ describe('a registration is taken', () => {
   };
 
   test.each([900, 1, 0.0004, -5, 12.3456, null])(
-    'with a lease of %s seconds',
+    'accepts a registration with a lease of %s seconds',
     async (durationInSecs) => {
       await taken({ leaseInfo: { durationInSecs } });
     },
@@ -138,7 +138,7 @@ describe('a registration is taken', () => {
     [{ renewalIntervalInSecs: 5 }, 90_000],
     [{ renewalIntervalInSecs: 5, durationInSecs: 40 }, 40_000],
     [{ durationInSecs: 900 }, 600_000],
-  ])('with leaseInfo %j, and its session times out after %i ms', async (leaseInfo, timeoutMs) => {
+  ])('a registration with leaseInfo %j gets a session timeout of %i ms', async (leaseInfo, timeoutMs) => {
     await taken({ leaseInfo });
     const { node } = await harness.call(services.Tree.Get, { path: '/services/odd/i' });
     const { sessions } = await harness.call(services.Sessions.List, {});
@@ -147,7 +147,7 @@ describe('a registration is taken', () => {
   });
 
   test.each(['', '1.5', 'heavy', '9999999999'])(
-    'with the weight "%s", which is none: callers go on calling it',
+    'accepts a registration with the invalid weight "%s" and gives it the default weight',
     async (weight) =>
       expect(await taken({ metadata: { weight } })).toMatchObject({
         weight: 100,
@@ -155,7 +155,7 @@ describe('a registration is taken', () => {
       }),
   );
 
-  test('with lists in its metadata, however deep', async () => {
+  test('accepts a registration with deeply nested arrays in its metadata, and drops them', async () => {
     let deep: unknown[] = [];
     for (let i = 0; i < 2_000; i++) deep = [deep];
     const { tags } = await taken({ metadata: { deep, is: true, nothing: null } });
@@ -163,14 +163,14 @@ describe('a registration is taken', () => {
     expect(tags).not.toHaveProperty('deep');
   });
 
-  test('with the fields of a client in JavaScript, and with a status in small letters', async () => {
+  test('accepts a registration with the fields of a JavaScript client and a lowercase status', async () => {
     const dataCenterInfo = { name: 'MyOwn' };
     const known = await taken({ app: 'odd', vipAddress: 'odd', status: 'down', dataCenterInfo });
     expect(known.state).toBe('DOWN');
   });
 });
 
-test('a server that leaves waits for clients that ask as their document says, several at one address too', async () => {
+test('the drain wait covers the documented Eureka polling interval, even with several clients at one address', async () => {
   const leaving = await roll.register('drains', { port: 1, address: '10.0.0.1' });
   await listed();
   await leaving.setState('DRAINING');
@@ -178,7 +178,7 @@ test('a server that leaves waits for clients that ask as their document says, se
   await leaving.close();
 });
 
-test('a status of its own is shown, and does not undo what an operator has decided', async () => {
+test("a status set through the Eureka API is returned, but does not undo an operator's drain", async () => {
   await ask('POST', '/apps/STATES', SPRING);
   const path = '/apps/STATES/h1:orders:8080';
   const status = async () => JSON.parse((await ask('GET', path)).text).instance.status;
@@ -191,14 +191,14 @@ test('a status of its own is shown, and does not undo what an operator has decid
   expect(await status()).toBe('OUT_OF_SERVICE');
 });
 
-test('who leaves is gone, and leaving again is 404', async () => {
+test('DELETE deregisters a Eureka instance, and a second DELETE returns 404', async () => {
   await ask('POST', '/apps/LEAVES', SPRING);
   expect((await ask('DELETE', '/apps/LEAVES/h1:orders:8080')).status).toBe(200);
   expect(await instancesOf('leaves')).toEqual([]);
   expect((await ask('DELETE', '/apps/LEAVES/h1:orders:8080')).status).toBe(404);
 });
 
-test('what is told as a change is the whole list, with another mark after each change', async () => {
+test('/apps/delta returns the full registry, with a new versions__delta after each change', async () => {
   const first = await listed('/apps/delta');
   await roll.register('marks', { port: 1, address: '10.0.0.1' }, { id: 'a' });
   const next = await listed('/apps/delta');
@@ -207,7 +207,7 @@ test('what is told as a change is the whole list, with another mark after each c
   expect(next).toEqual(await listed());
 });
 
-test('two that took the place of two are told, and the count gives away who has gone', async () => {
+test('when two instances replace two others, the delta gives the client a count mismatch that forces a full fetch', async () => {
   interface Told {
     readonly app: string;
     readonly instanceId: string;
@@ -230,7 +230,7 @@ test('two that took the place of two are told, and the count gives away who has 
   expect(merged.size).toBe(told.all.length + before.length);
 });
 
-test('without a word on the format it is XML that a parser takes, whatever tags there are', async () => {
+test('without an Accept header for JSON, /apps returns well-formed XML regardless of instance tags', async () => {
   const tags = { 'a b': '1', '1x': '2', 'k<': '3', fine: '<&\u0001>' };
   await roll.register('odd', { port: 1, address: '10.0.0.1', tags }, { id: 'a' });
   const response = await fetch(`${base}/apps`);
@@ -245,7 +245,7 @@ test('without a word on the format it is XML that a parser takes, whatever tags 
   expect(text).toMatch(/<port enabled="true">\d+<\/port>/);
 });
 
-test('XML registers as JSON does, and a body that is neither is refused', async () => {
+test('accepts a Eureka registration in XML, and rejects a malformed body with 400', async () => {
   const xml = `<instance><instanceId>x1</instanceId><hostName>h2</hostName><ipAddr>10.0.0.8</ipAddr>
     <port enabled="true">9090</port><securePort enabled="false">443</securePort><status>UP</status>
     <dataCenterInfo class="x"><name>MyOwn</name></dataCenterInfo><metadata><a>b</a></metadata></instance>`;

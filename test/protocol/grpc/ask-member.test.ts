@@ -22,14 +22,14 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-test('the member that is named answers, whichever is asked', async () => {
+test('the named member responds to a forwarded request, regardless of which member receives it', async () => {
   for (const { endpoint } of cluster.members)
     for (const { name } of cluster.members)
       expect(await client.status({ endpoint, member: name })).toMatchObject({ name, endpoint });
   expect(await client.admin.diagnosis.callers({ member: 'r3' })).toMatchObject({ member: 'r3' });
 });
 
-test('what the other one answers is its own: refusals too, and what it does not know', async () => {
+test("a forwarded request returns the target member's errors, and INVALID_ARGUMENT for an unknown member", async () => {
   await expect(client.status({ member: 'r9' })).rejects.toThrow(
     errorWith('INVALID_ARGUMENT', 'r9'),
   );
@@ -50,7 +50,7 @@ test.each([
   ['ChangeMember', Buffer.alloc(0), ['Status', 'Callers']],
   ['constructor', Buffer.alloc(0), ['Status', 'Callers']],
   ['Callers', Buffer.from('nonsense'), ['Callers']],
-])('%s with %j is refused, and nothing is done', async (method, request, mentions) => {
+])('forwarding %s with the request %j is rejected with INVALID_ARGUMENT and has no effect', async (method, request, mentions) => {
   const raw = new GrpcClient(cluster.members[0]!.endpoint, credentials.createInsecure());
   const { path, requestSerialize, responseDeserialize } = services.Cluster.ForwardToMember;
   const answer = await new Promise<ForwardToMemberResponse>((resolve, reject) =>

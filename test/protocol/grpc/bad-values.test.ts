@@ -16,8 +16,8 @@ const raw = thrower.sendRaw.bind(thrower);
 const first = thrower.sendAsFirstOperation.bind(thrower);
 const utf8 = (text: string): Buffer => Buffer.from(text, 'utf8');
 
-describe('requests that make no sense', () => {
-  it('F7: paths that are not in their one form', async () => {
+describe('requests with invalid values', () => {
+  it('F7: rejects non-canonical paths and invalid service names with INVALID_ARGUMENT', async () => {
     const paths = ['', 'x', '//', '/a/', '/a//b', '/.', '/..', '/a/./b', '/a/../b', '/\0', '/a\nb'];
     const rest = ['/\x7f', '/\x9f', '/\ue000', '/\uf8ff', '/\ufff0', '/\uffff', ' /a', '/a\r'];
     const cases = [...paths, ...rest].flatMap((path) => [
@@ -45,7 +45,7 @@ describe('requests that make no sense', () => {
     ]);
   });
 
-  it('F8: twins that look the same are two nodes, each found by its own bytes', async () => {
+  it('F8: paths that differ only in Unicode normalization are two separate nodes', async () => {
     const twins = ['/caf\u00e9', '/cafe\u0301'];
     for (const path of twins) await thrower.harness.call(Tree.Create, { path, data: utf8(path) });
     for (const path of twins) {
@@ -54,7 +54,7 @@ describe('requests that make no sense', () => {
     }
   });
 
-  it('F9: numbers that are no counts, too large, or nonsense where they stand', async () => {
+  it('F9: rejects numbers that are too large or out of range for their field', async () => {
     const above = [
       varint(2n ** 53n),
       varint(2n ** 53n + 1n),
@@ -129,7 +129,7 @@ describe('requests that make no sense', () => {
     ]);
   });
 
-  it('F10: empty oneofs, unknown enums, and messages that are not there', async () => {
+  it('F10: rejects empty oneofs, unknown enum values and missing messages', async () => {
     const set = { service: 'f10', id: 'x', actor: 'a' };
     await expectErrorCodes([
       ['kind 9', of(Tree.Create, { path: '/f10', kind: 9 }), 'INVALID_ARGUMENT'],
@@ -168,7 +168,7 @@ describe('requests that make no sense', () => {
     talk.cancel();
   });
 
-  it('F11: revisions that have not been were elsewhere: what is here is shown, and marked', async () => {
+  it('F11: a watch from a future revision gets a resync snapshot that reports another cluster epoch', async () => {
     for (const afterRevision of [2 ** 40, Number.MAX_SAFE_INTEGER]) {
       const watch = thrower.harness.openServerStream(Tree.Watch, { path: '/kept', afterRevision });
       const { snapshot } = await watch.next();
@@ -190,7 +190,7 @@ describe('requests that make no sense', () => {
   });
 });
 
-describe('a session that is misused', () => {
+describe('misuse of a session', () => {
   async function attached(secret: Buffer) {
     const talk = thrower.harness.stream();
     talk.send({ operations: [{ id: 1, open: { secret } }] });
@@ -204,7 +204,7 @@ describe('a session that is misused', () => {
   });
   const SECRET = Buffer.alloc(20, 3);
 
-  it('F12: another request under the same seq, a gap, and results that nobody can have', async () => {
+  it('F12: rejects a reused seq, a gap in seq, and an acknowledgement of results that were never sent', async () => {
     await thrower.harness.call(Tree.Create, { path: '/kept2' });
     const { talk, session } = await attached(SECRET);
     talk.send({ operations: [change(1, 'first')] });
@@ -231,7 +231,7 @@ describe('a session that is misused', () => {
     again.cancel();
   });
 
-  it('F13: a wrong secret, and the session of somebody else', async () => {
+  it("F13: rejects attaching to another client's session with a wrong secret, and leaves that session intact", async () => {
     const { talk, session } = await attached(Buffer.alloc(20, 4));
     const wrong = { session, secret: Buffer.alloc(20, 5) };
     const thief = thrower.harness.stream();

@@ -51,7 +51,7 @@ const cases: readonly Case[] = [
   ],
 ];
 
-it.each(cases)('%s', async (_, method, name, message) => {
+it.each(cases)('a unary call and a session stream return the same response for %s', async (_, method, name, message) => {
   const unary = await harness.call(method as Method<object, object>, message).then(plain, errorOf);
   const talk = harness.stream();
   talk.send({ operations: [{ id: 1, [name]: message } as Outgoing<StreamOperation>] });

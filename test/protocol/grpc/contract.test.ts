@@ -15,8 +15,8 @@ const SECRET = Buffer.alloc(16, 7);
 const refused = (code: number) => ({ code });
 const byName = (code: string) => ({ detail: { code } });
 
-describe('access lists', () => {
-  it('are set by version, read, and shut out whoever is not on them', async () => {
+describe('ACLs', () => {
+  it('an ACL can be set with a version check and read back, and denies clients that are not on it', async () => {
     await harness.call(Tree.Create, { path: '/acl' });
     const mine = { scheme: 'ip', id: '127.0.0.1', permissions: 31 };
     const set = await harness.call(Tree.SetAcl, { path: '/acl', acl: [mine], version: 0 });
@@ -33,7 +33,7 @@ describe('access lists', () => {
     await expect(harness.call(Tree.Set, { path: '/acl' })).rejects.toMatchObject(denied);
   });
 
-  it('come with a node from its first moment', async () => {
+  it('an ACL given at creation applies immediately, and an invalid ACL is rejected', async () => {
     const acl = [{ scheme: 'digest', id: 'u:x', permissions: 31 }];
     await harness.call(Tree.Create, { path: '/acl2', acl });
     await expect(harness.call(Tree.Get, { path: '/acl2' })).rejects.toMatchObject(byName('DENIED'));
@@ -45,7 +45,7 @@ describe('access lists', () => {
 });
 
 describe('subtrees', () => {
-  it('are listed parents first, in pages, and deleted at one revision', async () => {
+  it('a subtree is listed in pages with parents first, and is deleted recursively in one revision', async () => {
     for (const path of ['/sub', '/sub/a', '/sub/a/x', '/sub/b'])
       await harness.call(Tree.Create, { path });
     const paths: string[] = [];
@@ -62,7 +62,7 @@ describe('subtrees', () => {
     expect((await harness.call(Tree.Get, { path: '/sub' })).node).toBeUndefined();
   });
 
-  it('are not deleted by version or inside a transaction', async () => {
+  it('rejects a recursive delete that has a version or is inside a transaction', async () => {
     const bad = { path: '/sub2', recursive: true };
     const byVersion = harness.call(Tree.Delete, { ...bad, version: 0 });
     await expect(byVersion).rejects.toMatchObject(refused(status.INVALID_ARGUMENT));
@@ -71,8 +71,8 @@ describe('subtrees', () => {
   });
 });
 
-describe('what stood at a path', () => {
-  it('is told with who wrote and ended it, and why, until it is forgotten', async () => {
+describe('value history', () => {
+  it('the value history records the actor and reason for each write and replacement, until it is purged', async () => {
     const path = '/past';
     await harness.call(Tree.Create, { path, data: Buffer.from('one') });
     const by = { actor: 'ann', reason: 'more room' };
@@ -97,7 +97,7 @@ describe('what stood at a path', () => {
 });
 
 describe('quotas', () => {
-  it('count what stands under a path and refuse what would be too much', async () => {
+  it('a quota counts the nodes and bytes under a path and rejects writes that would exceed it', async () => {
     await harness.call(Tree.Create, { path: '/q' });
     const by = { actor: 'ann', reason: 'test' };
     await harness.call(Tree.SetQuota, { path: '/q', maxNodes: 2, maxBytes: 10, ...by });
@@ -115,7 +115,7 @@ describe('quotas', () => {
 });
 
 describe('guards', () => {
-  it('compare data and the list of children', async () => {
+  it("a transaction guard compares a node's data and its children revision", async () => {
     await harness.call(Tree.Create, { path: '/g', data: Buffer.from('v') });
     const { node } = await harness.call(Tree.Get, { path: '/g' });
     const children = { path: '/g', childrenRevision: node!.stat!.childrenRevision };
@@ -129,7 +129,7 @@ describe('guards', () => {
 });
 
 describe('sessions', () => {
-  it('are listed with what is known of them, shown with their nodes, and revoked', async () => {
+  it('sessions can be listed with their details, fetched with their ephemeral nodes, and revoked', async () => {
     const talk = harness.stream();
     talk.send({ operations: [{ id: 1, open: { secret: SECRET, label: 'worker 1' } }] });
     const opened = (await talk.response(1)).open!;
@@ -161,7 +161,7 @@ describe('sessions', () => {
 });
 
 describe('services', () => {
-  it('have settings that are compared and set', async () => {
+  it('service settings are updated by compare-and-set on their version', async () => {
     const fields = { 'x-timeout': '3s' };
     const settings = { policy: 'p2c', minimumHealthy: 50, fields };
     const made = await harness.call(Catalog.SetService, { service: 'set', settings, version: 0 });
@@ -179,7 +179,7 @@ describe('services', () => {
     await expect(refusal).rejects.toMatchObject(byName('INVALID_ARGUMENT'));
   });
 
-  it('keep an override in force over whoever registers under the id', async () => {
+  it('an override applies to any instance that registers under its ID, until it is deleted', async () => {
     const drain = { service: 'o', id: 'x', action: 'drain', actor: 'ann', reason: 'kernel' };
     const { revision } = await harness.call(Catalog.SetOverride, { ...drain, until: 0 });
     const override = { action: 'drain', actor: 'ann', reason: 'kernel', until: 0, revision };
@@ -200,7 +200,7 @@ describe('services', () => {
     await expect(bad).rejects.toMatchObject(byName('INVALID_ARGUMENT'));
   });
 
-  it('list each override once when next_after is followed from page to page', async () => {
+  it('Catalog.Overrides lists each override once when the client pages with next_after', async () => {
     const service = 'paged';
     for (const id of ['c', 'a', 'e', 'b', 'd'])
       await harness.call(Catalog.SetOverride, { service, id, action: 'drain', actor: 'ann' });
@@ -213,7 +213,7 @@ describe('services', () => {
     expect(after).toBe('');
   });
 
-  it('remember who left, why and through which member', async () => {
+  it('Catalog.Departures records the instance, the reason, the actor and the member', async () => {
     const label = 'job 7';
     const hold = harness.openServerStream(Catalog.RegisterStream, {
       service: 'd',
@@ -234,7 +234,7 @@ describe('services', () => {
     expect(entries[0]).toMatchObject({ action: 'deregister', subject: 'd/x', actor: 'ann' });
   });
 
-  it('give their instances in pages, by a token that is checked', async () => {
+  it('Catalog.Instances returns pages and rejects a malformed page token', async () => {
     for (const id of ['3', '1', '2'])
       await harness.call(Catalog.Register, { service: 'p', id, port: 1, static: true });
     const first = await harness.call(Catalog.Instances, { service: 'p', limit: 2 });
@@ -250,7 +250,7 @@ describe('services', () => {
 });
 
 describe('the cluster', () => {
-  it('says how each member fares', async () => {
+  it('Cluster.Status and Cluster.Members report the disk health of each member', async () => {
     const shown = await harness.call(Cluster.Status, {});
     expect(shown).toMatchObject({ disk: 'ok', corrupt: false });
     expect(shown.diskFreeBytes).toBeGreaterThan(0);
@@ -258,7 +258,7 @@ describe('the cluster', () => {
     expect(members).toMatchObject([{ name: 'a', disk: 'ok' }]);
   });
 
-  it('gives its audit in pages, newest first', async () => {
+  it('Cluster.Audit returns the audit log in pages, newest first', async () => {
     const all = await harness.call(Cluster.Audit, {});
     const first = await harness.call(Cluster.Audit, { limit: 2 });
     const rest = await harness.call(Cluster.Audit, { before: first.nextBefore });
@@ -268,8 +268,8 @@ describe('the cluster', () => {
   });
 });
 
-describe('a stream', () => {
-  it('carries access lists, recursive lists and deletes', async () => {
+describe('a session stream', () => {
+  it('a session stream supports ACL operations, recursive lists and recursive deletes', async () => {
     const talk = harness.stream();
     const acl = [{ scheme: 'world', id: 'anyone', permissions: 31 }];
     talk.send({

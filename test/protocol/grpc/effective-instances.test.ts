@@ -95,7 +95,7 @@ describe.each([
   ['grpc', overGrpc],
   ['sse', overSse],
 ])('a %s subscriber', (protocol, subscribe) => {
-  test('follows a split from its start through a rollback to its removal', async () => {
+  test('a subscriber receives the weight changes of a traffic split from its start through a rollback to its removal', async () => {
     const service = `${protocol}-rollout`;
     await create(service, ['old', 'new']);
     const stream = await subscribe({ service });
@@ -112,7 +112,7 @@ describe.each([
     expect(await stream.next()).toEqual(['LEAVE new deregistered']);
   });
 
-  test('gets the idle side only while the other has no instance', async () => {
+  test('a subscriber receives the 0 % version of a split only while the other version has no instance', async () => {
     const service = `${protocol}-fallback`;
     await create(service, ['old', 'new'], 0);
     const stream = await subscribe({ service });
@@ -123,7 +123,7 @@ describe.each([
     expect(await stream.next()).toEqual(['LEAVE new filtered', 'JOIN old 100']);
   });
 
-  test('gets the idle side if its filter asks for it', async () => {
+  test('a subscriber receives the 0 % version of a split if its filter selects that version', async () => {
     const service = `${protocol}-filter`;
     await create(service, ['old', 'new'], 0);
     const stream = await subscribe({ service, filter: { tags: { version: '8' } } });
@@ -132,7 +132,7 @@ describe.each([
     expect(await stream.next()).toEqual(['JOIN new2 100']);
   });
 
-  test('gets only the joining instance while the shares stay within the tolerance', async () => {
+  test('a subscriber receives only a JOIN, without reweighting, while the traffic shares stay within the tolerance', async () => {
     const service = `${protocol}-join`;
     await create(service, ['new', ...Array.from({ length: 60 }, (_, i) => `old${i}`)], 50);
     const stream = await subscribe({ service });
@@ -143,7 +143,7 @@ describe.each([
     expect(await stream.next()).toEqual(['CHANGE new 33301', 'JOIN new2 33301']);
   });
 
-  test('gets positive weights while all registered weights are 0', async () => {
+  test('a subscriber receives positive weights while all registered weights are 0', async () => {
     const service = `${protocol}-zero`;
     await register(service, 'a', 0);
     const stream = await subscribe({ service });
@@ -152,7 +152,7 @@ describe.each([
     expect(await stream.next()).toEqual(['CHANGE a 0', 'JOIN b 100']);
   });
 
-  test('gets weight 0 for a restored instance once half have registered', async () => {
+  test('a subscriber receives weight 0 for an instance restored from a backup once half of the instances have registered', async () => {
     const service = `${protocol}-restored`;
     await split(service, undefined);
     const { path, data } = instanceNode({ service, id: 'a' });
@@ -168,7 +168,7 @@ describe.each([
     [20, 0, { old: 100 }],
     [0, undefined, { old: 100, new: 100 }],
   ])(
-    'that resumes after the split went from %s to %s gets a snapshot',
+    'a subscriber that resumes after the split weight changed from %s to %s receives a resync snapshot',
     async (from, to, weights) => {
       const service = `${protocol}-resume-${from}`;
       await create(service, ['old', 'new'], from);
@@ -181,7 +181,7 @@ describe.each([
 });
 
 describe('Subscribe', () => {
-  test('sends a snapshot when the last positive weight becomes 0', async () => {
+  test('Subscribe sends a resync snapshot when the last positive weight becomes 0', async () => {
     await register('to-zero', 'a');
     const stream = await overGrpc({ service: 'to-zero' });
     await stream.next();
@@ -189,7 +189,7 @@ describe('Subscribe', () => {
     expect(await stream.next()).toEqual({ resync: true, weights: { a: 1 } });
   });
 
-  test('sends settings and bookmarks under a split', async () => {
+  test('Subscribe sends settings and bookmarks while a traffic split is active', async () => {
     await create('marks', ['old', 'new'], 5);
     const stream = http.harness.openServerStream(Catalog.Subscribe, { service: 'marks' });
     onTestFinished(() => stream.cancel());
@@ -199,7 +199,7 @@ describe('Subscribe', () => {
     await http.harness.advanceUntil(() => stream.received.some((it) => it.bookmark! >= revision));
   });
 
-  test('sends registered weights and both sides with applies_splits', async () => {
+  test('Subscribe with applies_splits sends both versions of a split with their registered weights', async () => {
     await create('own-rule', ['old', 'new'], 0);
     const stream = await overGrpc({ service: 'own-rule', appliesSplits: true });
     expect(await stream.next()).toEqual({ resync: false, weights: { old: 100, new: 100 } });
@@ -220,7 +220,7 @@ describe('Instances', () => {
     return weightsOf(instances);
   }
 
-  test('computes weights over all pages, and follows changes', async () => {
+  test('Instances computes effective weights across all pages and reflects later changes', async () => {
     const service = 'paged';
     await create(service, ['old', 'new']);
     expect(await pagesOf({ service })).toEqual({ old: 100, new: 100 });
@@ -234,14 +234,14 @@ describe('Instances', () => {
     expect(await pagesOf({ service })).toEqual({ new: 100, new2: 100 });
   });
 
-  test('returns the idle side for a filter that asks for it, or with applies_splits', async () => {
+  test('Instances returns the 0 % version of a split for a filter that selects it, or with applies_splits', async () => {
     const service = 'idle';
     await create(service, ['old', 'new'], 0);
     expect(await pagesOf({ service, filter: { tags: { version: '8' } } })).toEqual({ new: 100 });
     expect(await pagesOf({ service, appliesSplits: true })).toEqual({ old: 100, new: 100 });
   });
 
-  test('returns positive weights if all registered weights are 0', async () => {
+  test('Instances returns positive weights if all registered weights are 0', async () => {
     await register('all-zero', 'a', 0);
     expect(await pagesOf({ service: 'all-zero' })).toEqual({ a: 1 });
   });

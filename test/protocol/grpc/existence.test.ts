@@ -130,11 +130,11 @@ const CALLERS: readonly (readonly [string, Record<string, string>])[] = [
   ['a client with unrelated grants', bearing('shop')],
 ];
 
-describe.each(CALLERS)('%s is told the same of what is there and what is not', (_, headers) => {
+describe.each(CALLERS)('%s cannot distinguish existing from missing resources', (_, headers) => {
   const asText = (answer: unknown, name: string): string =>
     JSON.stringify(answer).replaceAll(name, 'NAME').replaceAll(String(session[name]), 'SESSION');
 
-  test.each(CALLS)('by %s', async (_name, method, asked) => {
+  test.each(CALLS)('%s returns the same PERMISSION_DENIED error for an existing and a missing resource', async (_name, method, asked) => {
     const ask = async (name: string) =>
       asText(await harness.call(method as Any, asked(name), headers).catch((error) => error), name);
     const told = await ask(THERE);
@@ -142,7 +142,7 @@ describe.each(CALLERS)('%s is told the same of what is there and what is not', (
     expect(told).toContain('"code":7');
   });
 
-  test.each(STREAMS)('by %s', async (_name, method, asked) => {
+  test.each(STREAMS)('the stream %s ends with the same PERMISSION_DENIED error for an existing and a missing resource', async (_name, method, asked) => {
     const ask = async (name: string) =>
       asText(await harness.openServerStream(method as Any, asked(name), headers).end(), name);
     const told = await ask(THERE);
@@ -150,7 +150,7 @@ describe.each(CALLERS)('%s is told the same of what is there and what is not', (
     expect(told).toContain('"code":7');
   });
 
-  test('by no list of everything', async () => {
+  test('no list call reveals the name of a resource that the client may not read', async () => {
     const lists: readonly object[] = [Catalog.Services, Catalog.Overrides, Tree.Quotas];
     for (const method of [...lists, Sessions.List, Access.Rules, services.Cluster.Audit]) {
       const answer = await harness.call(method as Any, {}, headers).catch((error) => error);
@@ -159,7 +159,7 @@ describe.each(CALLERS)('%s is told the same of what is there and what is not', (
   });
 });
 
-test('a token is refused in the same words whether there is one of that name or not', async () => {
+test('a token with a wrong secret is rejected with the same error whether or not its name exists', async () => {
   const wrong = (name: string) => ({
     authorization: `Bearer ${formatToken(name, 'x'.repeat(43))}`,
   });

@@ -25,7 +25,7 @@ function deregister(service: string, id: string) {
   return harness.call(Catalog.Deregister, { service, id });
 }
 
-it('leaves out who does not pass, until it changes; another watch under its id shows all', async () => {
+it('a filtered watch omits instances until they match; an unfiltered watch with the same ID returns all', async () => {
   const service = 'w1';
   for (const [id, zone] of ['aa', 'bb', 'cb']) await register(service, id!, zone!);
   const talk = harness.stream();
@@ -51,14 +51,14 @@ it('leaves out who does not pass, until it changes; another watch under its id s
   talk.end();
 });
 
-it('refuses a filter by a state that there is not', async () => {
+it('rejects a watch filter with an unknown state with INVALID_ARGUMENT', async () => {
   const talk = harness.stream();
   talk.send({ operations: [{ id: 1, watch: { path: '/' }, watchFilter: { states: [9] } }] });
   expect((await talk.response(1)).error).toMatchObject({ code: 'INVALID_ARGUMENT' });
   talk.end();
 });
 
-it('keeps the view of the SDK true', async () => {
+it('a filtered SDK view stays up to date as instances start and stop matching', async () => {
   const service = 'w2';
   await register(service, 'a', 'a');
   await register(service, 'b', 'b');

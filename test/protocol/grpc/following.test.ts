@@ -26,7 +26,7 @@ const shown = (roll: MessageQueue<SubscribeResponse>) =>
 const { JOIN, CHANGE, LEAVE } = ChangeType;
 
 describe('Tree.Watch', () => {
-  it('gives a snapshot, then every change', async () => {
+  it('Tree.Watch sends a snapshot and then every change', async () => {
     await harness.call(Tree.Create, { path: '/w' });
     await harness.call(Tree.Create, { path: '/w/a' });
     const watch = harness.openServerStream(Tree.Watch, { path: '/w', scope: 1, snapshot: true });
@@ -41,7 +41,7 @@ describe('Tree.Watch', () => {
     watch.cancel();
   });
 
-  it('goes on from a revision without a gap', async () => {
+  it('Tree.Watch resumes from after_revision without a gap', async () => {
     const { revision } = await harness.call(Tree.Create, { path: '/r' });
     await harness.call(Tree.Set, { path: '/r' });
     const watch = harness.openServerStream(Tree.Watch, { path: '/r', afterRevision: revision });
@@ -50,7 +50,7 @@ describe('Tree.Watch', () => {
     watch.cancel();
   });
 
-  it('gives a client that stopped reading everything it missed, without a gap', async () => {
+  it('Tree.Watch delivers every missed event, in order, to a client that paused reading', async () => {
     await harness.call(Tree.Create, { path: '/slow' });
     const slow = harness.openServerStream(Tree.Watch, { path: '/slow', snapshot: true });
     await slow.next((each) => each.snapshot !== undefined);
@@ -65,7 +65,7 @@ describe('Tree.Watch', () => {
     slow.cancel();
   });
 
-  it('refuses what it cannot watch', async () => {
+  it('Tree.Watch rejects an invalid path or scope with INVALID_ARGUMENT', async () => {
     const bad = await harness.openServerStream(Tree.Watch, { path: 'x' }).end();
     expect(bad?.code).toBe(status.INVALID_ARGUMENT);
     const scope = await harness.openServerStream(Tree.Watch, { path: '/', scope: 9 }).end();
@@ -74,7 +74,7 @@ describe('Tree.Watch', () => {
 });
 
 describe('Catalog.Subscribe', () => {
-  it('shows the roll, then joins, changes and leaves with their reasons', async () => {
+  it('Subscribe sends a snapshot, then JOIN and LEAVE changes with the reason for leaving', async () => {
     const roll = harness.openServerStream(Catalog.Subscribe, { service: 'c1' });
     expect((await shown(roll)).snapshot?.instances).toEqual([]);
     const hold = harness.openServerStream(Catalog.RegisterStream, {
@@ -94,7 +94,7 @@ describe('Catalog.Subscribe', () => {
     roll.cancel();
   });
 
-  it('resumes with exactly the changes that follow after_revision', async () => {
+  it('Subscribe resumes with exactly the changes that follow after_revision', async () => {
     const register = (id: string) =>
       harness.call(Catalog.Register, { service: 'resumed', id, port: 1, static: true });
     const [a, b, c] = [await register('a'), await register('b'), await register('c')];
@@ -115,7 +115,7 @@ describe('Catalog.Subscribe', () => {
     }
   });
 
-  it('lets instances join and leave as they begin and cease to pass the filter', async () => {
+  it('Subscribe sends JOIN and LEAVE when an instance starts and stops matching the filter', async () => {
     const filter = { tags: { color: 'red' } };
     const roll = harness.openServerStream(Catalog.Subscribe, { service: 'c2', filter });
     await shown(roll);
@@ -138,7 +138,7 @@ describe('Catalog.Subscribe', () => {
     roll.cancel();
   });
 
-  it('takes what is no instance for nobody', async () => {
+  it("Subscribe sends LEAVE when an instance's node is overwritten with data that is not an instance", async () => {
     const roll = harness.openServerStream(Catalog.Subscribe, { service: 'c3' });
     await shown(roll);
     await harness.call(Catalog.Register, { service: 'c3', id: 'x', port: 1, static: true });
@@ -150,7 +150,7 @@ describe('Catalog.Subscribe', () => {
 });
 
 describe('Catalog.RegisterStream', () => {
-  it('registers with the address of the caller for as long as the call lives', async () => {
+  it("RegisterStream registers the caller's address for as long as the call is open", async () => {
     const hold = harness.openServerStream(Catalog.RegisterStream, {
       service: 'h1',
       port: 9090,
@@ -169,7 +169,7 @@ describe('Catalog.RegisterStream', () => {
     while (!(await isGone()));
   });
 
-  it('outlives its grace many times over while the call is open', async () => {
+  it('a stream-bound registration stays registered far beyond its grace period while the call is open', async () => {
     const hold = harness.openServerStream(Catalog.RegisterStream, {
       service: 'h2',
       port: 1,
@@ -183,7 +183,7 @@ describe('Catalog.RegisterStream', () => {
     hold.cancel();
   });
 
-  it('says REPLACED and ends when another registration takes the id', async () => {
+  it('RegisterStream reports REPLACED and ends when another registration takes over the ID', async () => {
     const request = { service: 'h3', id: 'same', address: '10.0.0.1', port: 1 };
     const first = harness.openServerStream(Catalog.RegisterStream, request);
     await first.next();
@@ -204,7 +204,7 @@ describe('Catalog.RegisterStream', () => {
     second.cancel();
   });
 
-  it('ends when somebody deregisters the instance', async () => {
+  it('RegisterStream ends with DEREGISTERED when another client deregisters the instance', async () => {
     const hold = harness.openServerStream(Catalog.RegisterStream, {
       service: 'h4',
       id: 'x',
@@ -215,7 +215,7 @@ describe('Catalog.RegisterStream', () => {
     expect((await hold.end())?.detail?.code).toBe('DEREGISTERED');
   });
 
-  it('refuses what can never be registered', async () => {
+  it('RegisterStream rejects a missing port or a too short session timeout with INVALID_ARGUMENT', async () => {
     const noPort = await harness.openServerStream(Catalog.RegisterStream, { service: 'h6' }).end();
     expect(noPort?.detail?.code).toBe('INVALID_ARGUMENT');
     const terms = { service: 'h6', port: 1, sessionTimeoutMs: 1 };

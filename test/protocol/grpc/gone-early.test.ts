@@ -65,7 +65,7 @@ async function settled(): Promise<void> {
   await harness.time.advance(200);
 }
 
-test.each(CALLS)('%s whose deadline is over before its request is whole', async (path, body) => {
+test.each(CALLS)('%s leaves no watch or session behind if its deadline passes before the request is complete', async (path, body) => {
   const call = begin(path, { 'grpc-timeout': '20m' });
   call.write(body);
   await once(call, 'end');
@@ -74,7 +74,7 @@ test.each(CALLS)('%s whose deadline is over before its request is whole', async 
   expect(standing()).toEqual({ watches: 0, sessions: 0 });
 });
 
-test.each(CALLS)('%s that is reset with its request', async (path, body) => {
+test.each(CALLS)('%s leaves no watch or session behind if the stream is reset right after the request', async (path, body) => {
   // Stay below the threshold for a mass disconnect, which would keep the sessions alive for longer.
   for (let i = 0; i < 10; i++) {
     const call = begin(path);

@@ -36,7 +36,7 @@ async function departure(service: string) {
   return look();
 }
 
-test('leaves the roll with its call when that is cancelled', async () => {
+test('a stream-bound registration is deregistered when its call is cancelled', async () => {
   const held = hold('cancelled');
   await held.next();
   held.cancel();
@@ -69,20 +69,20 @@ async function holdRaw(service: string, headers: object = {}) {
   return socket;
 }
 
-test('keeps its grace when the connection is lost', async () => {
+test('a stream-bound registration departs as "disconnected" after its grace period if the connection drops', async () => {
   const socket = await holdRaw('lost');
   socket.destroy();
   expect(await departure('lost')).toMatchObject({ reason: 'disconnected' });
 });
 
-test('leaves with the deadline that its call had', async () => {
+test("a stream-bound registration is deregistered when its call's deadline passes", async () => {
   const socket = await holdRaw('late', { 'grpc-timeout': '30S' });
   await harness.time.advance(30_000);
   expect(await departure('late')).toMatchObject({ reason: 'closed' });
   socket.destroy();
 });
 
-test('says of itself that it drains, to the roll and to its own call', async () => {
+test('setting a stream-bound registration to DRAINING updates the catalog and notifies its own call', async () => {
   const held = hold('drained');
   const { instance } = await held.next();
   const asked = { service: 'drained', id: instance!.id, state: DRAINING };
@@ -92,7 +92,7 @@ test('says of itself that it drains, to the roll and to its own call', async () 
   held.cancel();
 });
 
-test('is nobody else’s to change, and no state that is none', async () => {
+test('SetState fails with NO_NODE for an unknown registration and INVALID_ARGUMENT for an unknown state', async () => {
   const elsewhere = { service: 'drained', id: 'never', state: DRAINING };
   const missing = harness.call(Catalog.SetState, elsewhere);
   await expect(missing).rejects.toMatchObject({ detail: { code: 'NO_NODE' } });
@@ -100,7 +100,7 @@ test('is nobody else’s to change, and no state that is none', async () => {
   await expect(unknown).rejects.toMatchObject({ detail: { code: 'INVALID_ARGUMENT' } });
 });
 
-test('hears that it was deregistered, with a status that says to stay away', async () => {
+test('a registration stream ends with a non-retryable DEREGISTERED when an operator removes or revokes it', async () => {
   const act = { service: 'ended', actor: 'ann', reason: 'broken' };
   const held = hold('ended', { id: 'x' });
   await held.next();
@@ -116,7 +116,7 @@ test('hears that it was deregistered, with a status that says to stay away', asy
   expect(await revoked.end()).toMatchObject(ended);
 });
 
-test('is kept off the roll for as long as an operator says', async () => {
+test('a deregister override ends a registration stream and denies registering that id again', async () => {
   const held = hold('barred', { id: 'x' });
   await held.next();
   const order = { service: 'barred', id: 'x', actor: 'ann', reason: 'broken' };
@@ -126,7 +126,7 @@ test('is kept off the roll for as long as an operator says', async () => {
   expect(await hold('barred', { id: 'x' }).end()).toMatchObject(denied);
 });
 
-test('hears who took its id, and that this is final', async () => {
+test('a registration stream reports the instance that took over its id, then ends with a final REPLACED', async () => {
   const held = hold('replaced', { id: 'x' });
   await held.next();
   const other = hold('replaced', { id: 'x', port: 2, takeover: true });
@@ -136,7 +136,7 @@ test('hears who took its id, and that this is final', async () => {
   other.cancel();
 });
 
-test('gives way to another that has the id which it did not ask for', async () => {
+test('a generated instance id that is in use gets a suffix, but an explicit one fails with ID_IN_USE', async () => {
   const other = { service: 'named', id: '10.0.0.1-1', address: '10.0.0.2', port: 1 };
   await harness.call(Catalog.Register, { ...other, static: true });
   const held = hold('named');

@@ -83,8 +83,8 @@ function converse(history?: string) {
   return { call, frames: new MessageQueue<StreamResponse>(call as never) };
 }
 
-describe('every answer names its history', () => {
-  it('in a header of unary ones, and beside the error of those that failed', async () => {
+describe('every response names the cluster epoch', () => {
+  it('a unary response carries the cluster epoch in its headers, or in its trailers on an error', async () => {
     const answers = [
       await ask(Tree.Get, { path: '/a' }),
       await ask(Tree.Set, { path: '/a' }),
@@ -103,7 +103,7 @@ describe('every answer names its history', () => {
     }
   });
 
-  it('in the first message of each stream, and in no other', async () => {
+  it('only the first message of each stream carries the cluster epoch', async () => {
     const watch = follow(Tree.Watch, { path: '/a', snapshot: true });
     const roll = follow(Catalog.Subscribe, { service: 'told' });
     const first = [await watch.next(), await roll.next()];
@@ -122,8 +122,8 @@ describe('every answer names its history', () => {
   });
 });
 
-describe('what is meant for another history', () => {
-  it('is not answered by this one: neither reads nor changes', async () => {
+describe('a request addressed to another cluster epoch', () => {
+  it('reads and writes addressed to another cluster epoch are rejected', async () => {
     const { revision } = await harness.call(Tree.Get, { path: '/a' });
     const calls = [
       await ask(Tree.Get, { path: '/a', consistency: 1, minRevision: 1 }, OTHER),
@@ -141,7 +141,7 @@ describe('what is meant for another history', () => {
     expect((await ask(Tree.Get, { path: '/a' }, own)).error).toBeNull();
   });
 
-  it('begins a watch or a subscription anew, marked, whatever the number of its revision', async () => {
+  it('a watch or subscription from another cluster epoch restarts with a resync snapshot, at any revision', async () => {
     for (const afterRevision of [1, 2 ** 40]) {
       const watch = follow(Tree.Watch, { path: '/a', afterRevision }, OTHER);
       const roll = follow(Catalog.Subscribe, { service: 'told', afterRevision }, OTHER);
@@ -156,7 +156,7 @@ describe('what is meant for another history', () => {
     same.cancel();
   });
 
-  it('ends a session stream before anything on it is done', async () => {
+  it('a session stream for another cluster epoch ends with WRONG_CLUSTER before any operation runs', async () => {
     const { call, frames } = converse(OTHER);
     call.write({ operations: [{ id: 1, create: { path: '/not-here' } }] });
     expect((await frames.end())?.detail?.code).toBe('WRONG_CLUSTER');

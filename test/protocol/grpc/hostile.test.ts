@@ -16,7 +16,7 @@ afterEach(async () => {
   await eventually(() => harness.member.service.status().hasQuorum);
 });
 
-describe('HTTP/2 that is no proper gRPC', () => {
+describe('HTTP/2 requests that are not valid gRPC', () => {
   let session: ClientHttp2Session;
   afterEach(() => session.destroy());
 
@@ -47,7 +47,7 @@ describe('HTTP/2 that is no proper gRPC', () => {
     return Number((trailers as Record<string, string>)['grpc-status']);
   }
 
-  it('is refused by its content type, path or deadline', async () => {
+  it('a gRPC request with a wrong content type, unknown path or malformed deadline is rejected', async () => {
     const [headers] = await once(request({ 'content-type': 'text/plain' }).end(), 'response');
     expect((headers as Record<string, unknown>)[':status']).toBe(415);
     session.destroy();
@@ -57,13 +57,13 @@ describe('HTTP/2 that is no proper gRPC', () => {
     expect(await statusOf(request({ 'grpc-timeout': 'soon' }).end())).toBe(status.INTERNAL);
   });
 
-  it('cannot announce more than it may send', async () => {
+  it('a gRPC message that declares a length above the limit fails with RESOURCE_EXHAUSTED', async () => {
     const call = request();
     call.write(Buffer.from([0, 0xff, 0xff, 0xff, 0xff]));
     expect(await statusOf(call)).toBe(status.RESOURCE_EXHAUSTED);
   });
 
-  it('may open and reset streams without end, and nothing is left of them', async () => {
+  it('a member survives 3,000 rapidly opened and reset HTTP/2 streams and retains nothing for them', async () => {
     const first = request();
     first.close();
     for (let i = 0; i < 3_000; i++) ask().close();

@@ -41,7 +41,7 @@ let subjects = 0;
  */
 const stranger = async () => bearing(await issuer.sign({ sub: `caller-${subjects++}` }));
 
-test('a call waits until it is known who makes it', async () => {
+test('a gRPC call waits for JWT verification, and fails with UNAUTHENTICATED for a wrong audience', async () => {
   await harness.call(services.Tree.Create, { path: '/jwt' }, await stranger());
   const forged = bearing(await issuer.sign({ aud: 'another' }));
   const call = harness.call(services.Tree.Get, { path: '/jwt' }, forged);
@@ -52,7 +52,7 @@ test('a call waits until it is known who makes it', async () => {
   );
 });
 
-test('what is sent before that is taken afterwards, the end of the stream too', async () => {
+test('messages and a half-close sent while the JWT is being verified are processed afterwards', async () => {
   const talk = harness.stream(harness.client, await stranger());
   for (let id = 1; id <= 3; id++)
     talk.send({ operations: [{ id, create: { path: `/early-${id}` } }] });
@@ -64,14 +64,14 @@ test('what is sent before that is taken afterwards, the end of the stream too', 
   talk.cancel();
 });
 
-test('a stream that is refused ends, though its client has sent much', async () => {
+test('a stream with an invalid JWT ends with UNAUTHENTICATED even after the client has sent a large message', async () => {
   const talk = harness.stream(harness.client, bearing(await issuer.sign({ aud: 'another' })));
   const data = Buffer.alloc(500_000);
   talk.send({ operations: [{ id: 1, create: { path: '/much', data } }] });
   expect(await talk.items.end()).toMatchObject({ code: status.UNAUTHENTICATED });
 });
 
-test('streams end when their issuer is trusted no more', async () => {
+test('streams authenticated with a JWT end when its issuer is no longer trusted', async () => {
   const headers = await stranger();
   const stream = harness.openServerStream(services.Catalog.Subscribe, { service: 'web' }, headers);
   await stream.next();

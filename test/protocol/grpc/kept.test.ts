@@ -13,8 +13,8 @@ const { Catalog } = services;
 const DRAINING = 3;
 const { call, listInstances, waitForDeparture } = useTtlCluster();
 
-describe('a registration that is said again', () => {
-  test('through every member at once is one registration', async () => {
+describe('renewing a TTL registration', () => {
+  test('concurrent identical TTL registrations through all members create only one instance', async () => {
     const said = { ...LONG_TTL_WEB, service: 'crowded' };
     const all = Array.from({ length: 30 }, () => call(Catalog.RegisterTtl, said));
     const places = new Set((await Promise.all(all)).map(({ instance }) => instance!.sequence));
@@ -23,7 +23,7 @@ describe('a registration that is said again', () => {
     expect((await call(Catalog.Departures, { service: 'crowded' })).departures).toEqual([]);
   });
 
-  test('says what has changed', async () => {
+  test('renewing a TTL registration with new fields updates the instance without a departure', async () => {
     const said = { ...LONG_TTL_WEB, service: 'changing' };
     await call(Catalog.RegisterTtl, said);
     await call(Catalog.RegisterTtl, { ...said, state: DRAINING, tags: { version: '2' } });
@@ -33,8 +33,8 @@ describe('a registration that is said again', () => {
   });
 });
 
-describe('a place', () => {
-  test('is not taken from a server elsewhere that is alive, unless that is wanted', async () => {
+describe('the instance id of a TTL registration', () => {
+  test("a TTL registration cannot take a live instance's id from another address, unless takeover is set", async () => {
     const said = { ...LONG_TTL_WEB, service: 'placed' };
     await call(Catalog.RegisterTtl, said);
     const elsewhere = { ...said, address: '10.0.0.2' };
@@ -44,7 +44,7 @@ describe('a place', () => {
     expect(await listInstances('placed')).toMatchObject([{ address: '10.0.0.2' }]);
   });
 
-  test('is refused to another port of the same address, unless takeover is set', async () => {
+  test('a TTL registration cannot take an id from another port of the same address, unless takeover is set', async () => {
     const first = { ...LONG_TTL_WEB, service: 'same-host' };
     await call(Catalog.RegisterTtl, first);
     const second = { ...first, port: first.port + 1 };
@@ -56,7 +56,7 @@ describe('a place', () => {
     await expect(call(Catalog.RegisterTtl, first)).rejects.toMatchObject(inUse);
   });
 
-  test('is left at once', async () => {
+  test('deregistering a TTL registration removes it immediately, and a second attempt fails with NO_NODE', async () => {
     const said = { ...LONG_TTL_WEB, service: 'left' };
     await call(Catalog.RegisterTtl, said);
     const { revision } = await call(Catalog.DeregisterTtl, said);
@@ -66,7 +66,7 @@ describe('a place', () => {
     await expect(call(Catalog.DeregisterTtl, said)).rejects.toMatchObject(unknown);
   });
 
-  test('that an operator took away for a while is refused meanwhile', async () => {
+  test("a TTL registration is denied while an operator's deregister override blocks its id", async () => {
     const said = { ...LONG_TTL_WEB, service: 'barred' };
     await call(Catalog.RegisterTtl, said);
     const { service, id } = said;
@@ -82,7 +82,7 @@ test.each([
   { ...WEB, port: 70_000 },
   { ...WEB, service: 'a/b' },
   { ...WEB, label: 'x'.repeat(300) },
-])('what can never be registered is refused before anything is written: %j', async (said) => {
+])('an invalid TTL registration is rejected before anything is written: %j', async (said) => {
   // Use a single member, which writes nothing on its own. The leader of a larger cluster
   // periodically appends digest markers, which would change the revision.
   const alone = await startTestCluster({ members: 1 });

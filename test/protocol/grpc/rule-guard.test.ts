@@ -14,7 +14,7 @@ import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const AT = { address: '10.0.0.1', port: 80 };
 
-test('rules are enforced only by somebody whom they let go on', async () => {
+test('enforce mode can be enabled only by a client that would still be an admin afterwards', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const { access } = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS }).admin;
@@ -25,7 +25,7 @@ test('rules are enforced only by somebody whom they let go on', async () => {
   await cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS }).admin.access.setMode('enforce');
 });
 
-test('members that let strangers join are named, unless that is accepted', async () => {
+test('enabling enforce mode needs confirmation while members accept unauthenticated peers, and names them', async () => {
   const harness = await Harness.start();
   onTestFinished(() => harness.stop());
   await using client = connect(harness.address);
@@ -41,7 +41,7 @@ test('members that let strangers join are named, unless that is accepted', async
   await access.setMode('enforce', { allowUnauthenticatedPeers: true });
 });
 
-test('a change that takes many instances of a service off the roll is made only where that is accepted', async () => {
+test("a rule change that would deregister many of a service's instances needs explicit confirmation", async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const { access } = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS }).admin;

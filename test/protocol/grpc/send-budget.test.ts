@@ -55,7 +55,7 @@ function writer(session: object) {
 const total = (all: readonly { call: HeldCall }[]) =>
   all.reduce((sum, { call }) => sum + call.written, 0);
 
-test('streams of one connection share what it may owe, and all go on when it is taken', () => {
+test('the streams of one connection share its send buffer limit, and all resume once the client reads', () => {
   const session = {};
   const all = Array.from({ length: 100 }, () => writer(session));
   for (const { write } of all) write();
@@ -67,7 +67,7 @@ test('streams of one connection share what it may owe, and all go on when it is 
   expect(total(all)).toBe(100 * 8 * ATTACHMENT_UNSENT_BYTES_MAX);
 });
 
-test('what a closed stream owed is free for the others', () => {
+test("closing a stream releases its share of the send buffer to the connection's other streams", () => {
   const session = {};
   const all = Array.from({ length: 40 }, () => writer(session));
   for (const { write } of all) write();
@@ -76,7 +76,7 @@ test('what a closed stream owed is free for the others', () => {
   expect(hungry.call.written).toBeGreaterThan(0);
 });
 
-test('many connections that nobody reads get little each, and whoever reads still gets all', () => {
+test('many slow connections each get a small share of the send budget, and a reading client gets everything', () => {
   const all = new SharedBudget(20 * ATTACHMENT_UNSENT_BYTES_MAX);
   const connect = () => {
     const connection = {};
@@ -95,7 +95,7 @@ test('many connections that nobody reads get little each, and whoever reads stil
   expect(all.used).toBe(0);
 });
 
-test('many connections of one holder leave others their room, whatever they do not read', () => {
+test('the slow connections of one token use at most 80% of the send budget, leaving room for other clients', () => {
   const all = new SharedBudget(20 * ATTACHMENT_UNSENT_BYTES_MAX);
   const connect = (holder: string) => {
     const connection = {};

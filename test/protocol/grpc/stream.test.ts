@@ -19,7 +19,7 @@ async function open(talk: SessionStream, graceMs = 0, secret = newSecret()) {
 }
 
 describe('a session stream', () => {
-  it('answers a batch in the order of its operations', async () => {
+  it('a session stream responds to a batch in the order of its operations', async () => {
     const talk = harness.stream();
     await open(talk);
     const set = (id: number, seq: number) => ({ id, seq, set: { path: '/s1' } });
@@ -42,7 +42,7 @@ describe('a session stream', () => {
     await talk.items.end();
   });
 
-  it('shows an event before any answer that saw it', async () => {
+  it('a session stream delivers a watch event before any response that reflects it', async () => {
     const talk = harness.stream();
     await open(talk);
     talk.send({ operations: [{ id: 2, watch: { path: '/s2', scope: 2 } }] });
@@ -68,7 +68,7 @@ describe('a session stream', () => {
     talk.end();
   });
 
-  it('gives a repeated request its first result, on another stream too', async () => {
+  it('a request resent on a new stream gets its original result, and the old stream gets MOVED', async () => {
     const secret = newSecret();
     const first = harness.stream();
     const { session } = await open(first, 0, secret);
@@ -91,7 +91,7 @@ describe('a session stream', () => {
     second.end();
   });
 
-  it('answers an operation that makes no sense and goes on, its seq consumed', async () => {
+  it('an invalid operation gets an error and consumes its seq, and the session stream continues', async () => {
     const talk = harness.stream();
     await open(talk);
     talk.send({
@@ -109,7 +109,7 @@ describe('a session stream', () => {
     talk.end();
   });
 
-  it('refuses an id that is already open', async () => {
+  it('a session stream rejects an operation whose id is already in flight', async () => {
     const talk = harness.stream();
     await open(talk);
     const operation = { id: 30, get: { path: '/' } };
@@ -119,7 +119,7 @@ describe('a session stream', () => {
     talk.end();
   });
 
-  it('ends on a frame that is no message, and only this stream ends', async () => {
+  it('an undecodable frame ends its own session stream, but no other', async () => {
     const good = harness.stream();
     const bad = harness.stream();
     bad.send(Buffer.from([0x0a, 0xff, 0xff]));
@@ -131,7 +131,7 @@ describe('a session stream', () => {
     good.end();
   });
 
-  it('confirms touches', async () => {
+  it('a session stream acknowledges a heartbeat (touch) with its number', async () => {
     const talk = harness.stream();
     await open(talk);
     talk.send({ touch: 77 });
@@ -139,7 +139,7 @@ describe('a session stream', () => {
     talk.end();
   });
 
-  it('keeps the instances of its session until the session is closed', async () => {
+  it('an instance registered on a session stream stays until the session is closed', async () => {
     const talk = harness.stream();
     await open(talk);
     const register = { service: 's5', id: 'i', port: 1, registeredAt: 5, tags: { a: 'b' } };
@@ -161,7 +161,7 @@ describe('a session stream', () => {
     talk.end();
   });
 
-  it('begins the grace when the client closes its connection, and not before', async () => {
+  it("a session's grace period starts only when the client closes its connection", async () => {
     const client = new Client(harness.address, credentials.createInsecure(), {
       'grpc.use_local_subchannel_pool': 1,
     });
@@ -183,7 +183,7 @@ describe('a session stream', () => {
     expect(harness.time.nowMs() - closedAt).toBeGreaterThan(200);
   });
 
-  it('ends watches on request', async () => {
+  it('a watch on a session stream delivers no events after unwatch', async () => {
     const talk = harness.stream();
     talk.send({ operations: [{ id: 60, watch: { path: '/s7', scope: 2 } }] });
     await talk.response(60);
@@ -199,7 +199,7 @@ describe('a session stream', () => {
     talk.end();
   });
 
-  it('sends a large snapshot in parts, complete only with the last', async () => {
+  it('a large watch snapshot is sent in several parts, and only the last is marked complete', async () => {
     await harness.call(services.Tree.Create, { path: '/big' });
     const data = Buffer.alloc(400_000);
     for (let i = 0; i < 8; i++) {
@@ -221,7 +221,7 @@ describe('a session stream', () => {
     talk.end();
   });
 
-  it('leaves nothing behind when clients vanish in the middle', async () => {
+  it('a member releases the watches of session streams that clients cancel', async () => {
     await eventually(() => harness.member.service.status().watches === 0);
     const talks = Array.from({ length: 20 }, () => harness.stream());
     for (const talk of talks) {
@@ -233,7 +233,7 @@ describe('a session stream', () => {
     await eventually(() => harness.member.service.status().watches === 0);
   });
 
-  it('takes a frame of many operations at once', async () => {
+  it('a session stream processes a frame with 1,000 operations in order', async () => {
     const talk = harness.stream();
     await open(talk);
     const operations = Array.from({ length: 1000 }, (_, i) => ({

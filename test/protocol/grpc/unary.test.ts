@@ -22,7 +22,7 @@ const failure = (call: Promise<unknown>): Promise<CallFailure> =>
   );
 
 describe('the Tree service', () => {
-  it('creates, reads, changes and deletes nodes at rising revisions', async () => {
+  it('the Tree service creates, reads, updates and deletes nodes at increasing revisions', async () => {
     const created = await harness.call(Tree.Create, { path: '/t', data: Buffer.from('one') });
     expect(created).toMatchObject({ path: '/t', stat: { version: 0, dataLength: 3 } });
     const set = await harness.call(Tree.Set, { path: '/t', data: Buffer.from('two'), version: 0 });
@@ -35,7 +35,7 @@ describe('the Tree service', () => {
     expect((await harness.call(Tree.Get, { path: '/t' })).node).toBeUndefined();
   });
 
-  it('says why it refuses, in the status and in the trailer', async () => {
+  it('a rejected Tree call reports the reason in both its gRPC status and its trailer', async () => {
     const missing = await failure(harness.call(Tree.Set, { path: '/nowhere' }));
     expect(missing.code).toBe(status.NOT_FOUND);
     expect(missing.detail).toMatchObject({ code: 'NO_NODE', retryable: false, outcome: 0 });
@@ -48,7 +48,7 @@ describe('the Tree service', () => {
     expect(ephemeral.detail?.code).toBe('NO_SESSION');
   });
 
-  it('tells which part of a transaction refused, and applies none of it', async () => {
+  it('a failed Tree.Transact reports the position of the failing guard or operation and applies nothing', async () => {
     const refused = await failure(
       harness.call(Tree.Transact, {
         guards: [{ path: '/', exists: true }],
@@ -65,7 +65,7 @@ describe('the Tree service', () => {
     expect(empty.detail?.code).toBe('INVALID_ARGUMENT');
   });
 
-  it('lists children in pages', async () => {
+  it('Tree.List returns children in pages', async () => {
     await harness.call(Tree.Create, { path: '/pages' });
     for (const name of ['c', 'a', 'b']) {
       await harness.call(Tree.Create, { path: `/pages/${name}` });
@@ -80,21 +80,21 @@ describe('the Tree service', () => {
     expect(gone.detail?.code).toBe('NO_NODE');
   });
 
-  it('keeps a hostile text in an error from harming the member', async () => {
+  it('a very long non-ASCII path is rejected, and echoing it in the error does not harm the member', async () => {
     const path = `/${'\u{1F600}'.repeat(800)}`;
     const refused = await failure(harness.call(Tree.Create, { path: `/a${path}` }));
     expect(refused.detail?.code).toBe('INVALID_ARGUMENT');
     expect((await harness.call(Cluster.Status, {})).hasQuorum).toBe(true);
   });
 
-  it('answers bytes that are no message with INVALID_ARGUMENT', async () => {
+  it('an undecodable unary request fails with INVALID_ARGUMENT', async () => {
     const garbage = Buffer.from([0x0a, 0xff, 0xff, 0xff]);
     const refused = await failure(harness.call(Tree.Set, garbage));
     expect(refused.code).toBe(status.INVALID_ARGUMENT);
     expect(refused.detail?.code).toBe('PROTOCOL');
   });
 
-  it('refuses what is larger than a request may be', async () => {
+  it('a unary request above the node data limit or the message size limit is rejected', async () => {
     const data = Buffer.alloc(1024 * 1024 + 1);
     const large = await failure(harness.call(Tree.Create, { path: '/large', data }));
     expect(large.detail?.code).toBe('TOO_LARGE');
@@ -103,7 +103,7 @@ describe('the Tree service', () => {
     expect(refused.code).toBe(status.RESOURCE_EXHAUSTED);
   });
 
-  it('refuses compressed requests without inflating them', async () => {
+  it('a compressed gRPC request is rejected with UNIMPLEMENTED without being decompressed', async () => {
     const session = connect(`http://${harness.address}`);
     const call = session.request({
       [constants.HTTP2_HEADER_METHOD]: 'POST',
@@ -124,8 +124,8 @@ describe('the Tree service', () => {
   });
 });
 
-describe('the other unary services', () => {
-  it('registers static instances and shows them with their filter', async () => {
+describe('the Catalog and Cluster services', () => {
+  it('the Catalog service registers, lists, filters and deregisters static instances', async () => {
     const port = 8080;
     const registered = await harness.call(Catalog.Register, {
       service: 'web',
@@ -159,13 +159,13 @@ describe('the other unary services', () => {
     expect((await harness.call(Catalog.Instances, { service: 'web' })).instances).toEqual([]);
   });
 
-  it('sends who wants a living registration to RegisterStream or the stream', async () => {
+  it('a non-static unary Register is rejected with a pointer to the streaming registration RPC', async () => {
     const refused = await failure(harness.call(Catalog.Register, { service: 'web', port: 1 }));
     expect(refused.detail?.code).toBe('INVALID_ARGUMENT');
     expect(refused.details).toContain('RegisterStream');
   });
 
-  it('shows the member its own view of itself', async () => {
+  it("Cluster.Status and Cluster.Members return the member's own view of the cluster", async () => {
     const own = await harness.call(Cluster.Status, {});
     expect(own).toMatchObject({ name: 'a', leader: 'a', hasQuorum: true });
     expect(own.clusterId).toMatch(/^[0-9a-f]{32}$/);
@@ -173,7 +173,7 @@ describe('the other unary services', () => {
     expect(members.map(({ name, role }) => [name, role])).toEqual([['a', 'leader']]);
   });
 
-  it('counts calls by method and code', async () => {
+  it('the request metrics count unary calls by method and error code', async () => {
     await failure(harness.call(Tree.Set, { path: '/counted' }));
     const text = await harness.member.metrics.registry.metrics();
     expect(text).toMatch(/rollcall_requests?_\w*\{[^}]*method="Tree\/Set"[^}]*code="NO_NODE"/);

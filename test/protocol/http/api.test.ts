@@ -49,8 +49,8 @@ function put(place: string, body: object | string, headers: Record<string, strin
 
 const idsOf = ({ body }: Answer) => body.instances.map(({ id }: { id: string }) => id);
 
-describe('a server that has nothing but curl', () => {
-  test('registers, says so again, and leaves', async () => {
+describe('registering with plain HTTP', () => {
+  test('an HTTP client registers an instance with PUT, renews it, and deregisters it with DELETE', async () => {
     const said = { port: 8080, address: '10.0.0.1', tags: { version: '2' } };
     const first = await put('web/a?ttl=15s', said);
     expect(first).toMatchObject({
@@ -71,7 +71,7 @@ describe('a server that has nothing but curl', () => {
     expect(gone.headers.get('content-type')).toBe('application/problem+json');
   });
 
-  test('is found by tag, zone and state', async () => {
+  test('the REST API filters instances by tag, zone and state', async () => {
     await put('pool/a', { port: 1, zone: 'x', tags: { version: '1' } });
     await put('pool/b', { port: 2, zone: 'y', tags: { version: '2' }, state: 'DRAINING' });
     const found = async (query: string) => idsOf(await ask(`/api/v1/services/pool?${query}`));
@@ -82,7 +82,7 @@ describe('a server that has nothing but curl', () => {
     expect(await found('state=up&state=draining')).toEqual(['a', 'b']);
   });
 
-  test('is listed with its service, and how that is', async () => {
+  test("the REST service list includes each service's instance counts", async () => {
     await put('listed/a', { port: 1 });
     const { body } = await ask('/api/v1/services');
     expect(body.services).toContainEqual(
@@ -91,7 +91,7 @@ describe('a server that has nothing but curl', () => {
   });
 });
 
-test('a server that drains hears how long the slowest poller takes, and none waits for streams', async () => {
+test('drainWaitMs covers the interval of the slowest poller, and is minimal without pollers', async () => {
   const drained = async (service: string) =>
     (await put(`${service}/a`, { port: 1, state: 'DRAINING' })).body.drainWaitMs;
   await put('polled/a', { port: 1 });
@@ -105,7 +105,7 @@ test('a server that drains hears how long the slowest poller takes, and none wai
   expect((await put('polled/a', { port: 1 })).body.drainWaitMs).toBe(0);
 });
 
-test('who follows a service does not hide how seldom others poll it', async () => {
+test('a long-polling client does not mask the polling interval of other clients in drainWaitMs', async () => {
   await put('mixed/a', { port: 1 });
   await ask('/api/v1/services/mixed');
   await harness.time.advance(400);
@@ -115,7 +115,7 @@ test('who follows a service does not hide how seldom others poll it', async () =
   expect(body.drainWaitMs).toBeGreaterThanOrEqual(400);
 });
 
-test('a caller who waits hears of the next change at once, and nothing while there is none', async () => {
+test('a REST long poll returns on the next change, and an unchanged service gives 304 for its ETag', async () => {
   const { body, headers } = await ask('/api/v1/services/awaited');
   const next = ask(`/api/v1/services/awaited?after=${body.changed}&wait=60s`);
   const silent = await ask(`/api/v1/services/awaited?after=${body.changed}&wait=50ms`);
@@ -132,7 +132,7 @@ describe('while access rules are not enforced', () => {
     ['an X-Forwarded-For header', { 'x-forwarded-for': '10.1.1.1' }],
     ['a Forwarded header', { forwarded: 'for=10.1.1.1' }],
     ['a cross-site Origin header', { origin: 'https://evil.example' }],
-  ])('nothing is changed when %s', async (_, headers) => {
+  ])('while rules are not enforced, a REST write with %s is denied', async (_, headers) => {
     const answer = await put('guarded/a', { port: 1 }, headers);
     expect(answer).toMatchObject({ status: 403, body: { code: 'DENIED' } });
     expect(idsOf(await ask('/api/v1/services/guarded'))).toEqual([]);
@@ -146,7 +146,7 @@ async function askFrom(localAddress: string, path: string): Promise<string> {
   return text(response);
 }
 
-test('a fleet whose servers have addresses of their own is shown one set, unless an access list names some', async () => {
+test('clients at different addresses share one cached instance list, unless an ACL names addresses', async () => {
   const { member } = harness;
   await put('fleet/a', { port: 1 });
   await ask('/api/v1/services/fleet');
@@ -168,14 +168,14 @@ test.each([
   ['web/a?ttl=soon', { port: 1 }, ['ttl']],
   ['web/a?ttl=1ms', { port: 1 }, []],
   ['web/%2F', { port: 1 }, ['id']],
-])('bad input is refused by name: %s %j', async (place, body, mentions) => {
+])('an invalid REST registration is rejected with a message that names the problem: %s %j', async (place, body, mentions) => {
   const answer = await put(place, body);
   expect(answer).toMatchObject({ status: 400, body: { code: 'INVALID_ARGUMENT' } });
   expect(answer.body.detail).toEqual(mentioning(...mentions));
   expect(answer.body.detail).toMatchSnapshot();
 });
 
-test('a body without an end is refused, and what is not there is said to be so', async () => {
+test('the REST API returns 413 for an oversized body, 404 for an unknown path and 405 for a wrong method', async () => {
   const huge = await put('web/a', `{"port":1,"zone":"${'x'.repeat(100_000)}"}`);
   expect(huge).toMatchObject({ status: 413, body: { code: 'TOO_LARGE' } });
   expect(await ask('/api/v1/nothing')).toMatchObject({ status: 404, body: { code: 'NO_NODE' } });
@@ -184,7 +184,7 @@ test('a body without an end is refused, and what is not there is said to be so',
   expect(post.headers.get('allow')).toBe('GET');
 });
 
-test('requests over HTTP are counted by route and outcome, and those that wait are not', async () => {
+test('HTTP requests are counted by route and outcome, except for long polls', async () => {
   const counted = async (code: string) => {
     const { body } = await ask('/metrics');
     const line = `requests_total{method="HTTP/GET /services/{service}",code="${code}"} `;
@@ -198,14 +198,14 @@ test('requests over HTTP are counted by route and outcome, and those that wait a
   expect(await counted('INVALID_ARGUMENT')).toBe(refused + 1);
 });
 
-test('who comes with curl alone reads in ten lines what to ask, with the address that he has used', async () => {
+test('GET / returns at most ten lines of curl examples that use the address from the request', async () => {
   const { body } = await ask('/');
   expect(body.trim().split('\n').length).toBeLessThanOrEqual(10);
   expect(body).toContain(`curl ${base.slice('http://'.length)}/api/v1/services/NAME/pick`);
   expect((await ask('/api/v1')).body).toMatch(/^GET .*\/api\/v1\/services /);
 });
 
-test('a connection that asks for the roll is no probe any more, and outlives a crowd of those', async () => {
+test('a connection with an API request counts as a client and is not evicted by a flood of idle ones', async () => {
   const { connections } = harness.member.service;
   const port = Number(new URL(base).port);
   const before = connections.authorizedCount;

@@ -82,7 +82,7 @@ test('the stream of a service without instances has no empty chunk', async () =>
   expect(decodeChunks(body)).toContain('"instances":[]');
 });
 
-test('a value stream is chunked', async () => {
+test('the event stream of a node is chunked over HTTP/1.1', async () => {
   await http.put('/nodes/flag', 'off');
   const read = open(request('/api/v1/nodes/flag'));
   await read('event: snapshot');
@@ -92,13 +92,13 @@ test('a value stream is chunked', async () => {
   expect(decodeChunks(body)).toMatch(/event: snapshot\n.*event: events\n/s);
 });
 
-test('a stream of the web UI is chunked', async () => {
+test('an event stream of the web UI is chunked over HTTP/1.1', async () => {
   const { head, body } = await open(request('/ui/views/overview'))('event: view');
   expect(head).toMatch(CHUNKED);
   expect(decodeChunks(body)).toMatch(/^event: view\n/);
 });
 
-test('a stream behind a pipelined request is chunked only once', async () => {
+test('an event stream pipelined behind another request is chunk-encoded only once', async () => {
   const { revision } = (await register('piped', 'a')).body;
   const path = '/api/v1/services/piped';
   const longPoll = `GET ${path}?after=${revision}&wait=60s HTTP/1.1\r\nhost: localhost\r\n\r\n`;

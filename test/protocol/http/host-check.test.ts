@@ -58,7 +58,7 @@ describe.each(['open', 'enforce'] as const)('in mode %s', (mode) => {
     ['/ui/views/overview', HTTP],
     ['/v1/catalog/services', CONSUL],
     ['/eureka/apps', EUREKA],
-  ])('%s needs a token or a host name of the cluster', async (path, listener) => {
+  ])('a request for %s needs either a token or a Host header that names the cluster', async (path, listener) => {
     expect(await get(listener, path, { host: FOREIGN })).toEqual({
       status: 403,
       body: expect.stringMatching(/other\.example.*--allowed-hosts/),
@@ -69,12 +69,12 @@ describe.each(['open', 'enforce'] as const)('in mode %s', (mode) => {
     expect((await get(listener, path, headers)).status).toBe(200);
   });
 
-  test.each(['/livez', '/readyz'])('the probe %s accepts any host name', async (path) => {
+  test.each(['/livez', '/readyz'])('the health probe %s accepts any Host header', async (path) => {
     expect((await get(HTTP, path, { host: FOREIGN })).status).toBe(200);
   });
 });
 
-test('the problem document of a refused host name has a reason, and suggests no role', async () => {
+test('a rejected Host header gives the reason HOST_NOT_ALLOWED and a hint that suggests no role', async () => {
   const { body } = await get(HTTP, '/api/v1/services', { host: FOREIGN });
   expect(JSON.parse(body)).toMatchObject({
     code: 'DENIED',
@@ -83,7 +83,7 @@ test('the problem document of a refused host name has a reason, and suggests no 
   });
 });
 
-test('a refused host name is logged with the flag that allows it', async () => {
+test('a rejected Host header is logged with the --allowed-hosts flag that would allow it', async () => {
   await get(EUREKA, '/eureka/apps', { host: FOREIGN });
   expect(warnings).toContainEqual(expect.stringMatching(/other\.example.*--allowed-hosts/));
 });

@@ -86,7 +86,7 @@ const PUT = { ':method': 'PUT' };
 const put = (session: ClientHttp2Session, path: string, body: string) =>
   answerOf(ask(session, `/api/v1${path}`, PUT), body);
 
-test('both are spoken at one port, and say the same', async () => {
+test('HTTP/2 and HTTP/1.1 are served on the same port and return the same data', async () => {
   const session = open();
   expect(await put(session, '/nodes/both', 'said')).toMatchObject({ status: 200 });
   expect(session.alpnProtocol).toBe('h2');
@@ -103,7 +103,7 @@ test('both are spoken at one port, and say the same', async () => {
   expect(String(await answer.toArray())).toBe('said');
 });
 
-test('whoever follows two services and waits for a third has one connection for all, and asks on', async () => {
+test('one HTTP/2 connection carries two watches, a long poll and further requests concurrently', async () => {
   const session = open();
   const [first, second] = [follow(session, '/services/h2-a'), follow(session, '/services/h2-b')];
   const waiting = answerOf(ask(session, '/api/v1/services/h2-c?after=1&wait=60s'));
@@ -117,7 +117,7 @@ test('whoever follows two services and waits for a third has one connection for 
   await until(() => second.text.includes('"id":"again"'), 'the second watch still receives events');
 });
 
-test('a connection is a client from its first request that is no probe', async () => {
+test('an HTTP/2 connection counts as a client from its first request that is not a health probe', async () => {
   const { connections } = harness.member.service;
   await expect.poll(() => connections.current).toBe(0);
   const session = open();
@@ -134,20 +134,20 @@ test.each([
   ['a foreign :authority', { ':authority': 'evil.example' }],
   ['a cross-site Origin header', { origin: 'https://evil.example' }],
   ['a Forwarded header', { forwarded: 'for=203.0.113.9' }],
-])('values are not shown to whoever asks %s', async (_, headers) => {
+])('reading a node over HTTP/2 with %s is denied', async (_, headers) => {
   const session = open();
   await put(session, '/nodes/h2-secret', 'x');
   const { status, text } = await answerOf(ask(session, '/api/v1/nodes/h2-secret', headers));
   expect({ status, code: JSON.parse(text).code }).toEqual({ status: 403, code: 'DENIED' });
 });
 
-test('who names two hosts is not answered', async () => {
+test('an HTTP/2 request whose :authority and Host differ is reset with PROTOCOL_ERROR', async () => {
   const stream = ask(open(), '/api/v1/services', { ':authority': 'localhost', host: 'a.example' });
   await new Promise((resolve) => stream.once('close', resolve));
   expect(stream.rstCode).toBe(constants.NGHTTP2_PROTOCOL_ERROR);
 });
 
-test('what a client does not read is counted until he is gone, and the rest of his requests are answered', async () => {
+test('unread HTTP/2 responses count against the send budget until disconnect, and other requests still work', async () => {
   const { sendBufferBudget } = harness.member.service.connections;
   await put(open(), '/nodes/h2-large', 'x'.repeat(1024 * 1024));
   const session = open(address, { initialWindowSize: 100 });
@@ -158,7 +158,7 @@ test('what a client does not read is counted until he is gone, and the rest of h
   await until(() => sendBufferBudget.used === 0, 'the send buffer is released');
 });
 
-test('a connection has so many requests open, and no more', async () => {
+test('the HTTP/2 listener advertises HTTP_STREAMS_MAX as its concurrent stream limit', async () => {
   const session = open();
   await once(session, 'remoteSettings');
   expect(session.remoteSettings.maxConcurrentStreams).toBe(HTTP_STREAMS_MAX);
@@ -191,14 +191,14 @@ async function takeBack(count: number): Promise<Socket> {
   return socket;
 }
 
-test('who takes back more requests at once than he may have open is cut off, and nobody else is', async () => {
+test('a rapid reset of more streams than the limit closes that HTTP/2 connection, and no other', async () => {
   const patient = await takeBack(HTTP_STREAMS_MAX);
   const hasty = await takeBack(2 * HTTP_STREAMS_MAX);
   await new Promise((resolve) => hasty.once('close', resolve));
   expect(patient.closed).toBe(false);
 });
 
-test('a member that stops says so to those who follow, and waits for nobody', async () => {
+test('a stopping member sends an error event and GOAWAY to HTTP/2 watchers without waiting for them', async () => {
   const own = await Harness.start({ extraListeners: [opener] });
   const session = open(own.member.protocolServers[1]!.address);
   const events = follow(session, '/services/last');

@@ -18,7 +18,7 @@ const stateOf = async (service: string) =>
     ({ state }: { state: string }) => state,
   );
 
-test('an instance is drained for a time, and undrained', async () => {
+test('the REST API drains an instance for a given time, and undrains it', async () => {
   await http.put('/services/web/instances/a', { port: 1 });
   const place = '/services/web/instances/a/override';
   const drained = await http.put(place, { action: 'drain', for: '1h', reason: 'new disk' });
@@ -31,7 +31,7 @@ test('an instance is drained for a time, and undrained', async () => {
   expect(await stateOf('web')).toEqual(['UP']);
 });
 
-test("with a reason anybody's instance is taken off, without one only one's own", async () => {
+test("a REST DELETE with a reason deregisters any instance, and without one only the caller's own", async () => {
   const { harness } = http;
   const { Register } = (await import('../../../src/rpc/definitions.js')).services.Catalog;
   await harness.call(Register, { service: 'db', id: 'a', port: 1, static: true });
@@ -41,7 +41,7 @@ test("with a reason anybody's instance is taken off, without one only one's own"
   expect(await stateOf('db')).toEqual([]);
 });
 
-test('a session is found and ended, with its instances', async () => {
+test('the REST API lists a session and revokes it together with its instances', async () => {
   await http.put('/services/held/instances/a', { port: 1 });
   const { sessions } = (await http.request('/sessions')).body;
   const { session } = sessions.at(-1);
@@ -52,14 +52,14 @@ test('a session is found and ended, with its instances', async () => {
   expect((await http.request(`/sessions/${session}`)).status).toBe(404);
 });
 
-test('the member says how it is, and who the others are', async () => {
+test("the REST API returns the member's status and the member list", async () => {
   expect((await http.request('/status')).body).toMatchObject({ name: 'a', hasQuorum: true });
   expect((await http.request('/members')).body.members).toMatchObject([
     { name: 'a', role: 'leader' },
   ]);
 });
 
-test('who is drained is listed, and what was done stands in the audit', async () => {
+test('an override set through the REST API is listed, audited and blocks registration', async () => {
   const place = '/services/ops/instances/a/override';
   await http.put(`${place}?actor=ann`, { action: 'deregister', reason: 'broken' });
   const { overrides } = (await http.request('/overrides?service=ops')).body;
@@ -70,7 +70,7 @@ test('who is drained is listed, and what was done stands in the audit', async ()
   expect(refused).toMatchObject({ status: 403, body: { code: 'DENIED' } });
 });
 
-test('a script gets one instance that is UP, by weight', async () => {
+test('the REST pick endpoint returns one UP instance, chosen by weight', async () => {
   await http.put('/services/pool/instances/a?ttl=600s', { port: 1, address: 'h', weight: 300 });
   await http.put('/services/pool/instances/b?ttl=600s', { port: 2, address: 'h', weight: 100 });
   await http.put('/services/pool/instances/c?ttl=600s', {
@@ -92,7 +92,7 @@ test('a script gets one instance that is UP, by weight', async () => {
   expect(nobody).toMatchObject({ status: 404, body: { code: 'NO_INSTANCE' } });
 });
 
-test('settings are read, changed and sent back, and those of others are not written over', async () => {
+test('the REST API updates service settings, and rejects a write based on a stale version with 412', async () => {
   const read = (await http.request('/services/tuned/settings')).body;
   const fields = { expected: '3' };
   const written = await http.put('/services/tuned/settings?reason=x', { ...read, fields });
@@ -105,7 +105,7 @@ test('settings are read, changed and sent back, and those of others are not writ
   expect((await http.put('/services/tuned/settings', { fields: {} })).status).toBe(200);
 });
 
-test('why an instance left is said in a sentence, with what to do', async () => {
+test('the REST why endpoint explains a departure in a sentence, with a hint', async () => {
   await http.put('/services/gone/instances/a', { port: 1 });
   await http.delete('/services/gone/instances/a?reason=old');
   const { departures } = (await http.request('/services/gone/why?id=a')).body;
@@ -116,13 +116,13 @@ test('why an instance left is said in a sentence, with what to do', async () => 
   );
 });
 
-test('what has happened, who calls, and how calls go is answered', async () => {
+test('the REST API returns recent events, callers and call statistics', async () => {
   expect((await http.request('/events?last=1h')).body.events.length).toBeGreaterThan(0);
   expect((await http.request('/callers')).body).toMatchObject({ member: 'a' });
   expect((await http.request('/calls?service=web')).body).toMatchObject({ unreachableMembers: [] });
 });
 
-test('a lock is shown with its holder and those who wait', async () => {
+test('the REST API lists a lock with its holder and number of waiters', async () => {
   const client = connect([http.harness.address], { label: 'job 7' });
   const held = await client.lock('/locks/backup').acquire();
   const waiting = client.lock('/locks/backup').acquire();

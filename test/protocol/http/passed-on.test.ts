@@ -29,7 +29,7 @@ async function raw(first: string, headers: readonly string[]): Promise<string> {
 
 const READ = 'GET /api/v1/nodes/secret HTTP/1.1';
 
-test('who asks on the machine itself reads values, under any name that it has there', async () => {
+test('a local client can read nodes with any loopback name in the Host header', async () => {
   const port = host.split(':')[1];
   for (const own of [host, `localhost:${port}`, 'localhost:9000', `[::1]:${port}`])
     expect(await raw(READ, [`host: ${own}`])).toMatch(/^HTTP\/1.1 200 .*nobody else$/s);
@@ -46,6 +46,6 @@ test.each([
     READ,
     () => [`host: ${host}`, 'referer: https://a.example/ui/'],
   ],
-])('values are not shown through a proxy that %s', async (_, first, headers) => {
+])('while rules are not enforced, reading a node is denied through a proxy that %s', async (_, first, headers) => {
   expect(await raw(first, headers())).toMatch(/^HTTP\/1.1 403 .*"code":"DENIED"/s);
 });

@@ -23,12 +23,12 @@ interface Group {
 
 const targetsOf = (groups: readonly Group[]) => groups.flatMap(({ targets }) => targets);
 
-test('no service, and one that nobody has registered, are an empty list', async () => {
+test('/prometheus returns an empty list for an empty catalog and for an unknown service', async () => {
   for (const query of ['', '?service=nobody'])
     expect(await http.request(`/prometheus${query}`)).toMatchObject({ status: 200, body: [] });
 });
 
-test('everybody is a target, with all that is known as text in labels that vanish by themselves', async () => {
+test('every instance is a Prometheus target, with its fields as string-valued __meta_rollcall_ labels', async () => {
   const tags = { 'app-version': '2', größe: 'x', team: 'a "b"\n' };
   const ports = { metrics: 9100, 'admin-ui': 81 };
   await keep('web/a', { address: '10.0.0.1', port: 80, zone: 'z1', tags, ports });
@@ -58,7 +58,7 @@ test('everybody is a target, with all that is known as text in labels that vanis
   expect(targetsOf(one.body)).toEqual(['10.0.0.3:81']);
 });
 
-test('a server that leaves does not wait until Prometheus asks again', async () => {
+test('polling by Prometheus does not extend the drain wait of a server', async () => {
   await keep('scraped/a', { port: 1 });
   for (let times = 0; times < 3; times++) {
     await http.request('/prometheus?service=scraped');
@@ -68,6 +68,6 @@ test('a server that leaves does not wait until Prometheus asks again', async () 
   expect(body.drainWaitMs).toBe(250);
 });
 
-test('a name that no service can have is refused', async () => {
+test('/prometheus rejects an invalid service name with 400', async () => {
   expect(await http.request('/prometheus?service=a%2Fb')).toMatchObject({ status: 400 });
 });

@@ -62,7 +62,7 @@ test.each<[string, string, readonly Who[], string?]>([
   ['GET', '/callers', ['admin']],
   ['GET', '/events', ['admin']],
   ['GET', '/status', ['admin', 'reader', 'server', 'operator', 'keeper']],
-])('%s %s', async (method, path, allowed, body) => {
+])('%s %s returns 200 for the permitted roles, 403 for other roles and 401 without a token', async (method, path, allowed, body) => {
   const statuses = new Map<string, number>();
   for (const who of Object.keys(ROLES)) {
     const answer = await http.request(path, { method, headers: shown(who), ...(body && { body }) });
@@ -76,13 +76,13 @@ test.each<[string, string, readonly Who[], string?]>([
   expect(nobody).toMatchObject({ status: 401, body: { code: 'UNAUTHENTICATED' } });
 });
 
-test('a caller without the right hears that first, whatever else is wrong with the question', async () => {
+test('a client without permission gets 403 even if its request is also invalid', async () => {
   const statusOf = async (who: Who) =>
     (await http.request('/events?last=junk', { headers: shown(who) })).status;
   expect([await statusOf('reader'), await statusOf('admin')]).toEqual([403, 400]);
 });
 
-test('a stream ends when the rules change, and its reader goes on where he was', async () => {
+test('an event stream closes with a retryable error when access rules change, and resumes only if still permitted', async () => {
   const events = await http.openEventStream('/services/web', shown('reader'));
   onTestFinished(() => events.close());
   await events.next('snapshot');

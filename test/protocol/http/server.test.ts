@@ -11,14 +11,14 @@ async function startDoor(status: Partial<ServiceStatus>): Promise<ProtocolServer
   return door;
 }
 
-test('readyz follows the quorum, livez does not', async () => {
+test('/readyz returns 503 without a quorum, while /livez still returns 200', async () => {
   const routes = (hasQuorum: boolean) => createRoutes(createFakeMemberContext({ hasQuorum })).app;
   expect((await routes(true).request('/readyz')).status).toBe(200);
   expect((await routes(false).request('/readyz')).status).toBe(503);
   expect((await routes(false).request('/livez')).status).toBe(200);
 });
 
-test('a member in quarantine is not ready, and lives', async () => {
+test('a quarantined member fails /readyz but passes /livez', async () => {
   const routes = createRoutes(
     createFakeMemberContext({ hasQuorum: true, isQuarantined: true }),
   ).app;
@@ -26,7 +26,7 @@ test('a member in quarantine is not ready, and lives', async () => {
   expect((await routes.request('/livez')).status).toBe(200);
 });
 
-test('metrics come in the text format that Prometheus reads', async () => {
+test('/metrics responds in the Prometheus text format', async () => {
   const member = createFakeMemberContext({});
   member.metrics.request('Tree.Get', 'OK', 0.001);
   const response = await createRoutes(member).app.request('/metrics');
@@ -34,25 +34,25 @@ test('metrics come in the text format that Prometheus reads', async () => {
   expect(await response.text()).toContain('rollcall_requests_total{method="Tree.Get",code="OK"} 1');
 });
 
-test('a free port is taken when asked, and told', async () => {
+test('the HTTP listener binds a free port when given port 0, and reports its address', async () => {
   const door = await startDoor({ hasQuorum: true });
   expect(door.address).toMatch(/^127\.0\.0\.1:[1-9]\d*$/);
   expect((await fetch(`http://${door.address}/readyz`)).status).toBe(200);
 });
 
-test('the process that a member lives in keeps its own Response', async () => {
+test("starting the HTTP listener does not replace the process's global Response class", async () => {
   const door = await startDoor({});
   expect(await fetch(`http://${door.address}/livez`)).toBeInstanceOf(Response);
 });
 
-test('a port in use is an error of the start, not a crash', async () => {
+test('starting on a port that is in use rejects with EADDRINUSE instead of crashing', async () => {
   const door = await startDoor({});
   await expect(startHttpServer(createFakeMemberContext({}, door.address))).rejects.toMatchObject({
     code: 'EADDRINUSE',
   });
 });
 
-test('closing does not wait for a client that says nothing', async () => {
+test('closing the HTTP listener does not wait for a client that never finishes its request', async () => {
   const door = await startDoor({});
   const [host, port] = door.address.split(':');
   const socket = connect(Number(port), host);

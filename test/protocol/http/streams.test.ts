@@ -37,7 +37,7 @@ const register = (place: string, port = 1, said = {}) =>
 const leave = (place: string) =>
   http.delete(`/services/${place.replace('/', '/instances/')}?reason=test`);
 
-test('a service is followed from who is there to who joins, changes and leaves', async () => {
+test('a service stream sends a snapshot, then JOIN, CHANGE and LEAVE events', async () => {
   await register('web/a');
   const events = await follow('/services/web');
   const first = await events.next('snapshot');
@@ -53,7 +53,7 @@ test('a service is followed from who is there to who joins, changes and leaves',
   expect(left!.data.changes).toMatchObject([{ type: 'LEAVE', reason: 'deregistered' }]);
 });
 
-test('a reader who has just come is told of the first change alone, whatever happened elsewhere before', async () => {
+test('a new subscriber receives only the first change to its service, regardless of earlier writes elsewhere', async () => {
   await register('quiet/a');
   await register('elsewhere/a');
   const events = await follow('/services/quiet');
@@ -65,7 +65,7 @@ test('a reader who has just come is told of the first change alone, whatever hap
   });
 });
 
-test('who comes again hears of what he has missed, and of nothing else', async () => {
+test('a client that resumes with Last-Event-ID receives exactly the changes that it missed', async () => {
   await register('missed/a');
   const before = await follow('/services/missed');
   const { id } = (await before.next('snapshot'))!;
@@ -81,7 +81,7 @@ test('who comes again hears of what he has missed, and of nothing else', async (
   expect((await nothing.next('changes'))!.data.changes[0].instance.id).toBe('d');
 });
 
-test('who comes with what is too old, or of another history, gets a marked snapshot', async () => {
+test('resuming from a compacted revision or another cluster epoch returns a resync snapshot', async () => {
   await register('gap/a');
   const { id } = (await (await follow('/services/gap')).next())!;
   const [history] = id.split(':');
@@ -92,7 +92,7 @@ test('who comes with what is too old, or of another history, gets a marked snaps
   await expect(follow('/services/gap', 'nonsense')).rejects.toThrow(/last-event-id/);
 });
 
-test('with a filter an instance joins and leaves as it passes', async () => {
+test('a filtered stream sends JOIN and LEAVE as an instance starts and stops matching', async () => {
   await register('sieve/a', 1, { zone: 'x' });
   await register('sieve/b', 1, { zone: 'y' });
   const events = await follow('/services/sieve?zone=x&state=up');
@@ -105,7 +105,7 @@ test('with a filter an instance joins and leaves as it passes', async () => {
   expect((await events.next('changes'))!.data.changes).toMatchObject([{ type: 'JOIN' }]);
 });
 
-test('the settings of a service come with it, and when they change', async () => {
+test('a service stream sends the service settings at the start and whenever they change', async () => {
   const events = await follow('/services/set');
   await events.next('settings');
   const { harness } = http;
@@ -119,7 +119,7 @@ test('the settings of a service come with it, and when they change', async () =>
   expect((await events.next('settings'))!.data.fields).toEqual({ expected: '3' });
 });
 
-test('a value is followed, and all that is below it, without a gap', async () => {
+test('a node stream delivers every change, and resumes recursively without a gap', async () => {
   await http.put('/nodes/flag', 'on');
   const events = await follow('/nodes/flag');
   const textOf = (node: { data: string }) => Buffer.from(node.data, 'base64').toString();
@@ -135,16 +135,16 @@ test('a value is followed, and all that is below it, without a gap', async () =>
   expect((await all.next())!.data.events[0].node.path).toBe('/flag/deep');
 });
 
-test('who wants to follow what cannot be hears why at once', async () => {
+test('opening a stream for an invalid service name fails with INVALID_ARGUMENT', async () => {
   await expect(http.openEventStream('/services/%00')).rejects.toThrow(/INVALID_ARGUMENT/);
 });
 
-test('who may not read a value gets no stream', async () => {
+test('opening a stream for a node that the client may not read fails with DENIED', async () => {
   const headers = { 'x-forwarded-for': '10.1.1.1' };
   await expect(http.openEventStream('/nodes/flag', headers)).rejects.toThrow(/DENIED/);
 });
 
-test('a reader hears every few seconds that the member lives', async () => {
+test('an idle event stream receives a keep-alive every few seconds', async () => {
   const events = await follow('/nodes/alive');
   const before = (await events.next('snapshot'))!.id;
   void events.next();
@@ -153,7 +153,7 @@ test('a reader hears every few seconds that the member lives', async () => {
   expect(Number(events.lastId.split(':')[1])).toBeGreaterThanOrEqual(Number(before.split(':')[1]));
 });
 
-test('who leaves is forgotten, and the member ends although somebody follows', async () => {
+test('a member shuts down despite an open stream, and sends that stream a retryable UNAVAILABLE error', async () => {
   const own = await HttpHarness.start();
   const events = await own.openEventStream('/services/last');
   await events.next('snapshot');
@@ -162,7 +162,7 @@ test('who leaves is forgotten, and the member ends although somebody follows', a
   expect((await ended)?.data).toMatchObject({ code: 'UNAVAILABLE', retryable: true });
 });
 
-test('there is an end to how many may wait, nobody takes all places, and whoever leaves makes room', () => {
+test('waiting requests are limited, one client cannot take all slots, and a released slot can be reused', () => {
   const waiters = new LongPollLimiter();
   const socket = { setTimeout: () => socket as never };
   const enter = (address: string) => waiters.acquire(socket, [`ip:${address}`]);
@@ -177,7 +177,7 @@ test('there is an end to how many may wait, nobody takes all places, and whoever
   expect(() => enter('10.0.0.1')).not.toThrow();
 });
 
-test('an instance as text says what the message of the API says', async () => {
+test('the hand-written JSON encoding of an instance equals the JSON form of its API message', async () => {
   const revision = asRevision(5);
   const instance: Instance = {
     service: 'web',

@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => http.stop());
 
-test('a value is written, read as it is, and deleted', async () => {
+test('a node can be written, read back unchanged, and deleted over REST', async () => {
   const path = '/nodes/config/limits';
   expect(await http.put(path, 'max=5')).toMatchObject({ status: 409, body: { code: 'NO_PARENT' } });
   const first = await http.put(`${path}?parents=true`, 'max=5');
@@ -30,7 +30,7 @@ test('a value is written, read as it is, and deleted', async () => {
   expect(await http.request(path)).toMatchObject({ status: 404, body: { code: 'NO_NODE' } });
 });
 
-test('a value is any bytes, and never runs in a browser', async () => {
+test('a node stores arbitrary bytes and is served with headers that stop a browser from executing it', async () => {
   const bytes = new Uint8Array([0xff, 0, 1, 0x0a]);
   await http.request('/nodes/bytes', { method: 'PUT', body: bytes });
   const response = await fetch(`${http.base}/api/v1/nodes/bytes`);
@@ -42,8 +42,8 @@ test('a value is any bytes, and never runs in a browser', async () => {
   expect(page.headers.get('x-content-type-options')).toBe('nosniff');
 });
 
-describe('whoever says what he has seen', () => {
-  test('writes over that and nothing else', async () => {
+describe('conditional writes', () => {
+  test('a write or delete with a stale If-Match fails with 412 and changes nothing', async () => {
     const first = await http.put('/nodes/seen', '1');
     const seen = { 'if-match': first.headers.get('etag')! };
     expect((await http.put('/nodes/seen', '2', seen)).status).toBe(200);
@@ -53,7 +53,7 @@ describe('whoever says what he has seen', () => {
     expect((await http.request('/nodes/seen')).body).toBe('2');
   });
 
-  test('makes only what is new', async () => {
+  test('a PUT with If-None-Match: * creates a node only if it does not exist', async () => {
     const isNew = { 'if-none-match': '*' };
     expect((await http.put('/nodes/new', '1', isNew)).status).toBe(200);
     expect(await http.put('/nodes/new', '2', isNew)).toMatchObject({
@@ -63,7 +63,7 @@ describe('whoever says what he has seen', () => {
   });
 });
 
-test('what a value was is found with who wrote it, and why', async () => {
+test('the value history returns earlier values with their actor and reason', async () => {
   const first = await http.put('/nodes/past?actor=ann&reason=first', 'old');
   await http.put('/nodes/past', 'new');
   const { body } = await http.request('/nodes/past?history=true');
@@ -81,7 +81,7 @@ test('what a value was is found with who wrote it, and why', async () => {
 test.each([
   { kind: 'single', query: '', paths: ['/single'] },
   { kind: 'recursive', query: '&recursive=true', paths: ['/tree', '/tree/a', '/tree/b'] },
-])('a $kind DELETE records who and reason in the history of each value', async (row) => {
+])('a $kind DELETE records the actor and reason in the history of each node', async (row) => {
   for (const path of row.paths) await http.put(`/nodes${path}`, 'x');
   const deleted = await http.delete(`/nodes${row.paths[0]}?actor=bob&reason=unused${row.query}`);
   const { revision } = deleted.body;
@@ -90,7 +90,7 @@ test.each([
     expect((await http.request(`/nodes${path}?history=true`)).body.values).toMatchObject([{ end }]);
 });
 
-test('what is below a value is listed in pages, and deleted with it', async () => {
+test('the children of a node are listed in pages and removed by a recursive DELETE', async () => {
   for (const name of ['a', 'b', 'c%20d'])
     await http.put(`/nodes/folder/${name}?parents=true`, name);
   const page = await http.request('/nodes/folder?list=true&limit=2');
@@ -105,7 +105,7 @@ test('what is below a value is listed in pages, and deleted with it', async () =
   expect((await http.delete('/nodes/folder?recursive=true')).body.nodes).toBe(4);
 });
 
-test('who makes a value at the same time as others is neither refused nor lost', async () => {
+test('concurrent PUTs that create the same nodes and parents all succeed', async () => {
   const answers = await Promise.all(
     Array.from({ length: 20 }, (_, i) => http.put(`/nodes/x/y/${i % 4}?parents=true`, `${i}`)),
   );
@@ -113,8 +113,8 @@ test('who makes a value at the same time as others is neither refused nor lost',
   expect((await http.request('/nodes/x/y?list=true')).body.nodes).toHaveLength(4);
 });
 
-describe('until access rules are enforced', () => {
-  test('values are shown to nobody elsewhere', async () => {
+describe('while access rules are not enforced', () => {
+  test('remote clients cannot read or write nodes while access rules are not enforced', async () => {
     await http.put('/nodes/secret', 'x');
     const headers = { 'x-forwarded-for': '10.1.1.1' };
     const answer = await http.request('/nodes/secret', { headers });
@@ -133,19 +133,19 @@ test.each([
   ['/nodes/a?limit=3', ['list=true']],
   ['/nodes/a?list=yes', ['list', 'yes']],
   ['/nodes/a?list=true&history=true', ['list', 'history']],
-])('bad input is refused by name: %s', async (path, mentions) => {
+])('rejects invalid input with 400 and names the problem: %s', async (path, mentions) => {
   const answer = await http.request(path);
   expect(answer).toMatchObject({ status: 400, body: { code: 'INVALID_ARGUMENT' } });
   expect(answer.body.detail).toEqual(mentioning(...mentions));
   expect(answer.body.detail).toMatchSnapshot();
 });
 
-test('a value above the bound is refused, and the member reads no more of it', async () => {
+test('rejects a value above the size limit with 413 TOO_LARGE', async () => {
   const answer = await http.put('/nodes/large', 'x'.repeat(2 * 1024 * 1024));
   expect(answer).toMatchObject({ status: 413, body: { code: 'TOO_LARGE' } });
 });
 
-test('an address never leads to what is above it', async () => {
+test('rejects a URL with .. segments, encoded or not, instead of resolving them', async () => {
   await http.put('/nodes/above/below?parents=true', 'kept');
   const { hostname, port } = new URL(http.base);
   for (const name of ['..', '%2e%2e', '.%2E']) {
@@ -158,7 +158,7 @@ test('an address never leads to what is above it', async () => {
   expect((await http.request('/nodes/above/below')).body).toBe('kept');
 });
 
-test('a body that is nested without end is refused as what it is', async () => {
+test('rejects a very deeply nested JSON body with 400 INVALID_ARGUMENT', async () => {
   const deep = '['.repeat(30_000) + ']'.repeat(30_000);
   for (const name of ['revision', 'fields'])
     expect(await http.put('/services/web/settings', `{"${name}":${deep}}`)).toMatchObject({

@@ -21,7 +21,7 @@ async function setUp() {
 }
 
 test.each([{ static: false }, { static: true }])(
-  'a second machine of the same hostname gets another id, static: $static',
+  'a second machine with the same host name gets a different generated id (static: $static)',
   async (claim) => {
     const { one, other, ids } = await setUp();
     const first = await one.register('s', at(A), claim);
@@ -32,7 +32,7 @@ test.each([{ static: false }, { static: true }])(
   },
 );
 
-test('each server finds its own place when it starts again', async () => {
+test('a restarted server reclaims its own generated id and position', async () => {
   const { cluster, one, other, ids } = await setUp();
   await one.register('s', at(A));
   const former = await other.register('s', at(B));
@@ -43,7 +43,7 @@ test('each server finds its own place when it starts again', async () => {
   expect(await ids()).toEqual([NAME, former.id]);
 });
 
-test('who loses such an id to a server elsewhere takes the next', async () => {
+test('a server whose generated id is taken over by another machine re-registers with the next candidate id', async () => {
   const { one, other, ids } = await setUp();
   const first = await one.register('s', at(A));
   await other.register('s', at(B), { takeover: true });
@@ -53,7 +53,7 @@ test('who loses such an id to a server elsewhere takes the next', async () => {
   expect(await ids()).toEqual([NAME]);
 });
 
-test('an id that was named is refused, and the refusal says who has had it since when', async () => {
+test('an explicit id that is in use is rejected, naming the current instance and its registration time', async () => {
   const { one, other, ids } = await setUp();
   await one.register('s', at(A), { id: 'blue' });
   const refused = other.register('s', at(B), { id: 'blue' });

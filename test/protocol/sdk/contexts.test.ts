@@ -28,7 +28,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-test('each listener runs in the context in which it was registered', async () => {
+test('each SDK callback runs in the async context in which it was registered', async () => {
   const logger = Object.fromEntries(
     ['debug', 'info', 'warn', 'error'].map((level) => [level, note('log')]),
   ) as unknown as ClientLogger;

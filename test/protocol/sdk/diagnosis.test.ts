@@ -27,7 +27,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-test('an operator is told who joined and who watches', async () => {
+test('an operator can list recent cluster events and the clients that watch a service', async () => {
   await using view = reader.discover('web');
   await view.ready({ min: 0 });
   await operator.register('web', { port: 80, zone: 'a' }, { id: 'one' });
@@ -38,13 +38,13 @@ test('an operator is told who joined and who watches', async () => {
   expect(callers[0]!.identities).toContain('token:caller');
 });
 
-test('whoever may only read is told none of it', async () => {
+test('a client with only read permission is denied all diagnostics', async () => {
   const { diagnosis } = reader.admin;
   for (const ask of ['events', 'callers', 'slowRequests', 'largestNodes', 'diagnose'] as const)
     await expect(diagnosis[ask]()).rejects.toMatchObject({ code: 'DENIED' });
 });
 
-test('a member in a program of tests does not examine that program’s machine', async () => {
+test('an in-process test member rejects machine diagnostics with UNIMPLEMENTED', async () => {
   const examined = operator.admin.diagnosis.diagnose();
   await expect(examined).rejects.toThrow(errorWith('UNIMPLEMENTED'));
   await expect(examined).rejects.toThrowErrorMatchingInlineSnapshot(

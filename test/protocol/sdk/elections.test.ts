@@ -25,7 +25,7 @@ function client(): Client {
 const fresh = (): string => `/elections/${paths++}`;
 const shown = (leader: Leader | undefined) => leader && String(leader.value);
 
-test('a leader is seen by its value, and the next one follows in the order of coming', async () => {
+test("an election exposes the leader's value, and leadership passes to candidates in arrival order", async () => {
   const [one, other] = [client(), client()];
   const path = fresh();
   const election = one.election(path);
@@ -46,7 +46,7 @@ test('a leader is seen by its value, and the next one follows in the order of co
   expect(await election.leader()).toBeUndefined();
 });
 
-test('an observer sees every state of rest, and nobody when nobody leads', async () => {
+test('an election observer sees each leader value, and undefined while there is no leader', async () => {
   const [one, watching] = [client(), client()];
   const path = fresh();
   const reader = watching.election(path).observe()[Symbol.asyncIterator]();
@@ -62,7 +62,7 @@ test('an observer sees every state of rest, and nobody when nobody leads', async
   expect(watching.describe().watches).toEqual([]);
 });
 
-test('an observer that is slow is shown the latest', async () => {
+test('a slow election observer skips intermediate values and gets the latest', async () => {
   const [one, watching] = [client(), client()];
   const path = fresh();
   await using leadership = await one.election(path).campaign('0');
@@ -81,7 +81,7 @@ test('an observer that is slow is shown the latest', async () => {
   await reader.return!();
 });
 
-test('observing ends with its signal and with its client', async () => {
+test('observing an election ends when its signal is aborted or its client is closed', async () => {
   const watching = client();
   const stop = new AbortController();
   const path = fresh();
@@ -98,7 +98,7 @@ test('observing ends with its signal and with its client', async () => {
   expect(await counts[1]).toBe(1);
 });
 
-test('run leads, stands again once leadership was lost, and gives it up after its work', async () => {
+test('election.run campaigns again after losing leadership, and resigns when its work is done', async () => {
   const [one, other] = [client(), client()];
   const path = fresh();
   const tokens: number[] = [];
@@ -116,7 +116,7 @@ test('run leads, stands again once leadership was lost, and gives it up after it
   expect(await other.election(path).leader()).toBeUndefined();
 });
 
-test('run tells what its work threw while it led, and ends waiting when it is told to', async () => {
+test('election.run rejects with the error of its work, and stops campaigning when aborted', async () => {
   const [one, other] = [client(), client()];
   const path = fresh();
   const failing = one.election(path).run(() => Promise.reject(new Error('mine')), { value: 'a' });
@@ -131,7 +131,7 @@ test('run tells what its work threw while it led, and ends waiting when it is to
   await leading.resign();
 });
 
-test('run asks its work to end when it is aborted, and leads until it has', async () => {
+test('aborting election.run signals its work to stop, and keeps leadership until the work has finished', async () => {
   const [one, other] = [client(), client()];
   const path = fresh();
   const abort = new AbortController();

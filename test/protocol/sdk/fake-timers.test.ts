@@ -56,7 +56,7 @@ const ACTS: Record<string, () => Promise<unknown>> = {
   'a test cluster': () => cluster.leader(),
 };
 
-test.each(Object.keys(ACTS))('%s ends while the clock of the test stands still', async (act) => {
+test.each(Object.keys(ACTS))('the SDK operation "%s" completes while fake timers are frozen', async (act) => {
   await ACTS[act]!();
   expect(Date.now()).toBe(0);
 });

@@ -24,7 +24,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-describe('half a character is refused, and the connection that others use stays', () => {
+describe('a lone surrogate is rejected without breaking the shared connection', () => {
   const acl = [{ scheme: 'digest', id: `me:${HALF}`, permissions: 31 }];
   const calls: readonly (readonly [string, (it: Client) => Promise<unknown>])[] = [
     ['a tag', (it) => it.register('web', { ...PLACE, tags: { v: HALF } })],
@@ -54,7 +54,7 @@ describe('half a character is refused, and the connection that others use stays'
     ['a lock', async (it) => it.lock(`/${HALF}`)],
   ];
 
-  test.each(calls)('%s', async (_what, call) => {
+  test.each(calls)('a lone surrogate in %s is rejected, and the connection stays usable', async (_what, call) => {
     const other = await client.register('steady', PLACE);
     await expect(call(client)).rejects.toMatchObject(REFUSED);
     expect(client.state).toBe('READY');
@@ -63,13 +63,13 @@ describe('half a character is refused, and the connection that others use stays'
     await other.close();
   });
 
-  test('the label of a client, its root', () => {
+  test('connect() rejects a lone surrogate in the label or root option', () => {
     const refusal = expect.objectContaining(REFUSED);
     expect(() => connect(cluster.endpoints, { label: HALF })).toThrow(refusal);
     expect(() => connect(cluster.endpoints, { root: `/${HALF}` })).toThrow(refusal);
   });
 
-  test('a whole one arrives as it is', async () => {
+  test('a complete surrogate pair in a tag is stored unchanged', async () => {
     const mine = await client.register('whole', { ...PLACE, tags: { '👋': '👋' } });
     const { instances } = await client.instances('whole');
     expect(instances[0]?.tags).toEqual({ '👋': '👋' });
@@ -77,7 +77,7 @@ describe('half a character is refused, and the connection that others use stays'
   });
 });
 
-test('an instance that holds half a character in its JSON is read by all who follow its service', async () => {
+test('an instance with a lone surrogate in its stored JSON is readable, with a replacement character', async () => {
   const seen = client.discover('old');
   const json = { name: 'old', id: 'x', ...PLACE, tags: { v: `a${HALF}` } };
   await client.admin.setService('old', { policy: '' });

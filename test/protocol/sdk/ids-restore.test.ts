@@ -76,7 +76,7 @@ test.each([
     isInBackup: false,
   },
   { kind: 'as a new cluster', replaces: undefined, isInBackup: true },
-])('no id repeats after a backup that is restored $kind', async ({ replaces, isInBackup }) => {
+])('no generated ID repeats after a backup is restored $kind', async ({ replaces, isInBackup }) => {
   const directory = await mkdtemp(join(tmpdir(), 'rollcall-ids-'));
   onTestFinished(() => rm(directory, { recursive: true }));
   const [file, out] = [join(directory, 'backup'), join(directory, 'restored')];

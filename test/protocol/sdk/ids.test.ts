@@ -48,7 +48,7 @@ function processAt(startMs = 0) {
   };
 }
 
-test('ids of several processes are unique and rise, also from a process that begins again', async () => {
+test('generated IDs are unique across generators and keep increasing, also after a generator restarts', async () => {
   const makers = await Promise.all([1, 2, 3].map(() => ids(client, 'orders')));
   const made = new Set<bigint>();
   for (let i = 0; i < 3_000; i++) for (const maker of makers) made.add(maker.next());
@@ -67,7 +67,7 @@ test('ids of several processes are unique and rise, also from a process that beg
   await Promise.all([again, ...makers].map((maker) => maker.close()));
 });
 
-test('who stood still for longer than he had time in advance makes no more until he has some', async () => {
+test('a generator paused for longer than its reserved time fails with UNAVAILABLE', async () => {
   const still = processAt();
   const maker = await createIdGenerator(still.host, 'still');
   maker.next();
@@ -76,7 +76,7 @@ test('who stood still for longer than he had time in advance makes no more until
   await maker.close();
 });
 
-test('a process whose own clock starts anywhere begins behind what its number was used for', async () => {
+test('a new generator continues after the last ID of its generator number, whatever its own clock says', async () => {
   const before = await createIdGenerator(processAt(1_000_000).host, 'clocks');
   const last = before.next() as bigint;
   await before.close();
@@ -85,7 +85,7 @@ test('a process whose own clock starts anywhere begins behind what its number wa
   await after.close();
 });
 
-test('ids of 53 bits are numbers that JavaScript keeps exactly', async () => {
+test('53-bit IDs are unique and are safe JavaScript integers', async () => {
   const maker = await ids(client, 'small', { bits: 53 });
   const made = Array.from({ length: 1_000 }, () => maker.next());
   expect(made.every(Number.isSafeInteger)).toBe(true);
@@ -93,7 +93,7 @@ test('ids of 53 bits are numbers that JavaScript keeps exactly', async () => {
   await maker.close();
 });
 
-test('a number that somebody wrote by hand is left alone, and a wrong name or option is refused', async () => {
+test('the ID generator skips a node that was written by hand, and rejects an invalid name or bits option', async () => {
   await client.put('/ids/odd/0', 'mine');
   const maker = await ids(client, 'odd', { bits: 53 });
   expect(Buffer.from((await client.get('/ids/odd/0'))!.data).toString()).toBe('mine');
@@ -110,7 +110,7 @@ test('a number that somebody wrote by hand is left alone, and a wrong name or op
  * Regression test: a generator that started at a later time, as after a restore, had its
  * reservation shortened at the first renewal, so IDs generated until then could repeat.
  */
-test('time that was taken in advance is never given back by taking more', async () => {
+test("renewing an ID generator's reservation never shortens it", async () => {
   const late = processAt();
   await client.put('/ids/late', 'of another cluster');
   const maker = await createIdGenerator(late.host, 'late');
@@ -130,7 +130,7 @@ test('time that was taken in advance is never given back by taking more', async 
 /**
  * Regression test: all generators kept competing for the same number, and a fifth of 100 gave up.
  */
-test('a whole fleet that starts at once has a number for each', async () => {
+test('100 ID generators that start at once each get their own generator number', async () => {
   const makers = await Promise.all(Array.from({ length: 100 }, () => ids(client, 'fleet')));
   expect(new Set(makers.map((maker) => maker.next())).size).toBe(100);
   await Promise.all(makers.map((maker) => maker.close()));
@@ -140,7 +140,7 @@ test('a whole fleet that starts at once has a number for each', async () => {
  * Regression test: generator numbers were never reused, so after 1024 process starts no new
  * generator could be created.
  */
-test('the one number that has become free is found among all', async () => {
+test('a new ID generator finds the only free number among 1024, and the next one fails with OVERLOADED', async () => {
   const untilMs = 2 ** 52;
   const say = (maker: number) =>
     JSON.stringify({ until: maker === 999 ? 0 : untilMs, who: 'test' });

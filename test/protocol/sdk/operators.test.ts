@@ -24,7 +24,7 @@ async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
 }
 
 describe('sessions', () => {
-  test('are listed with what their clients say of themselves', async () => {
+  test('admin.sessions() lists each session with its label, timeout and node count', async () => {
     const session = await client.session({ timeoutMs: 70_000 });
     onTestFinished(() => session.close());
     await session.create(`/${fresh('e')}`, '');
@@ -33,7 +33,7 @@ describe('sessions', () => {
     expect(listed!.openedAt).toBeGreaterThan(Date.UTC(2020, 0));
   });
 
-  test('are shown with the paths of their nodes, and not when there are none', async () => {
+  test("admin.session() returns a session's node paths, or undefined for an unknown session", async () => {
     const session = await client.session();
     onTestFinished(() => session.close());
     const path = `/${fresh('e')}`;
@@ -42,7 +42,7 @@ describe('sessions', () => {
     expect(await client.admin.session(999_999_999)).toBeUndefined();
   });
 
-  test('are revoked with their nodes, which is in the audit, and their client is told', async () => {
+  test("admin.revokeSession() deletes the session's nodes, adds an audit entry and notifies its client", async () => {
     const session = await client.session();
     const path = `/${fresh('e')}`;
     await session.create(path, '');
@@ -65,7 +65,7 @@ describe('sessions', () => {
 });
 
 describe('services', () => {
-  test('have settings that are compared and set, and reach whoever discovers them', async () => {
+  test('service settings support compare-and-set and reach the clients that discover the service', async () => {
     const service = fresh('s');
     const registration = await client.register(service, { port: 1 });
     onTestFinished(() => registration.close());
@@ -84,7 +84,7 @@ describe('services', () => {
     expect(shown).toMatchObject({ service, exists: true, settings: set, instances: 1 });
   });
 
-  test('keep a record of who left them and why', async () => {
+  test('admin.departures() lists the instances that left a service, with the reason', async () => {
     const service = fresh('s');
     const registration = await client.register(service, { port: 1 }, { id: 'one' });
     await registration.close();
@@ -117,7 +117,7 @@ describe('a registration', () => {
     },
   ];
 
-  test.each(ACTS)('that $act ends as DEREGISTERED, and says so', async ({ perform }) => {
+  test.each(ACTS)('a registration that $act ends in the state DEREGISTERED, with a reason', async ({ perform }) => {
     const service = fresh('s');
     const registration = await client.register(service, { port: 1 }, { id: 'one' });
     await perform(service);
@@ -130,7 +130,7 @@ describe('a registration', () => {
 });
 
 describe('an override', () => {
-  test('drains an instance until it is lifted, by the user of this process unless said otherwise', async () => {
+  test("admin.drain() drains an instance until undrained, and the actor defaults to the process's user", async () => {
     const service = fresh('s');
     const registration = await client.register(service, { port: 1 }, { id: 'one' });
     onTestFinished(() => registration.close());
@@ -145,7 +145,7 @@ describe('an override', () => {
     expect((await client.instances(service)).instances[0]!.state).toBe('UP');
   });
 
-  test('takes an instance off, and its registration is told that it is final', async () => {
+  test('blocking an instance deregisters it for good and rejects its id until the override is removed', async () => {
     const service = fresh('s');
     const registration = await client.register(service, { port: 1 }, { id: 'one' });
     await client.admin.block(service, 'one', { actor: 'ada' });
@@ -159,7 +159,7 @@ describe('an override', () => {
   });
 });
 
-test('quotas bound what stands under a path, and are lifted', async () => {
+test('a quota set through the admin API limits the nodes under a path until it is removed', async () => {
   const path = `/${fresh('q')}`;
   await client.create(path);
   await client.admin.setQuota(path, { maxNodes: 2 });
@@ -171,7 +171,7 @@ test('quotas bound what stands under a path, and are lifted', async () => {
   await client.create(`${path}/b`);
 });
 
-test('a member describes its disk, its connections and itself', async () => {
+test("status() reports the member's disk and connections, and members() lists all members", async () => {
   const status = await client.status();
   expect(status).toMatchObject({ disk: 'ok', corrupt: false });
   expect(status.connections).toBeGreaterThan(0);

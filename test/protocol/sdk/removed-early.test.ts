@@ -9,7 +9,7 @@ import { startTestCluster } from '../../support/test-cluster.js';
 
 const PLACE = { address: '10.0.0.1', port: 80 };
 
-test('an instance that is removed as soon as it stands is DEREGISTERED, and does not come back', async () => {
+test('an instance that is deregistered right after it registers ends as DEREGISTERED and stays gone', async () => {
   await using cluster = await startTestCluster({ members: 1 });
   const [mine, other] = [cluster.connect(), cluster.connect()];
   await Promise.all([mine.ready(), other.ready()]);

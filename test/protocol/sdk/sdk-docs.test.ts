@@ -40,7 +40,7 @@ async function run(
   return (await program(client, ...Object.values(given))) as Readonly<Record<string, unknown>>;
 }
 
-test('calls on nodes work on a new cluster, and so does the value that they leave', async () => {
+test("the SDK guide's examples for nodes and watched values work on a new cluster", async () => {
   const { nodes } = await run("client.create('/app/config'", {}, ['nodes']);
   expect(nodes).toHaveLength(3);
   const log = vi.fn();
@@ -49,7 +49,7 @@ test('calls on nodes work on a new cluster, and so does the value that they leav
   await (limits as AsyncDisposable)[Symbol.asyncDispose]();
 });
 
-test('a server is registered and leaves, by its port as well; callers find it and filter', async () => {
+test("the SDK guide's examples for registering, discovering and filtering instances work", async () => {
   const app = createServer((_, response) => response.end('hi'));
   await run("client.register('web', app.listen(0)", { app });
   const port = 8_080;
@@ -66,7 +66,7 @@ test('a server is registered and leaves, by its port as well; callers find it an
   expect(view.instances.map(({ id }) => id)).toEqual(['near']);
 });
 
-test('a roll is acted on one revision at a time', async () => {
+test("the SDK guide's example for watching instances sees each revision as one update", async () => {
   const others = (await client.instances('web')).instances.length;
   const other = cluster.connect();
   // All three instances belong to one session, so they are removed together.
@@ -82,7 +82,7 @@ test('a roll is acted on one revision at a time', async () => {
   await other.close();
 });
 
-test('locks and elections are held, and given back', async () => {
+test("the SDK guide's examples for locks and elections acquire and release them", async () => {
   const write = vi.fn(async () => undefined);
   await run("client.lock('/locks/jobs')", { storage: { write }, report: 'r' });
   expect(write).toHaveBeenCalledWith(

@@ -19,7 +19,7 @@ afterAll(async () => {
 
 const at = (path: string) => clients.map((client) => client.semaphore(path, { limit: 2 }));
 
-test('the first in line hold it, whoever of them leaves makes room, and nobody has a token', async () => {
+test('a semaphore grants permits in queue order whenever any holder releases, without fencing tokens', async () => {
   const [a, b, c, d] = at('/semaphores/render');
   const [first, second] = [await a!.acquire(), await b!.acquire()];
   expect(first).not.toHaveProperty('fencingToken');
@@ -44,7 +44,7 @@ test('the first in line hold it, whoever of them leaves makes room, and nobody h
   expect(await listWaiters(clients[0]!, '/semaphores/render')).toEqual([]);
 });
 
-test('two programs that name different limits are told so, and so is one that takes it for a lock', async () => {
+test('acquiring a semaphore with a different limit, or as a lock, fails with a mismatch error', async () => {
   const [a, b] = at('/semaphores/odd');
   const held = await a!.acquire();
   const other = clients[1]!.semaphore('/semaphores/odd', { limit: 3 });
@@ -61,7 +61,7 @@ test('two programs that name different limits are told so, and so is one that ta
   expect(await listWaiters(clients[0]!, '/semaphores/odd')).toEqual([]);
 });
 
-test('who does not want to wait gets a place that is free, and is told of another limit, too', async () => {
+test('a semaphore acquire with timeoutMs 0 takes a free permit, and still detects a limit mismatch', async () => {
   const now = { timeoutMs: 0 };
   const [a, b, c] = at('/semaphores/now');
   const held = await a!.acquire(now);
@@ -78,7 +78,7 @@ test('who does not want to wait gets a place that is free, and is told of anothe
   await Promise.all([held.release(), second.release()]);
 });
 
-test.each([0, -1, 1.5, 1001, '3'])('%j is no limit', (limit) => {
+test.each([0, -1, 1.5, 1001, '3'])('the semaphore limit %j is rejected as invalid', (limit) => {
   const wrong = () => clients[0]!.semaphore('/semaphores/wrong', { limit: limit as number });
   expect(wrong).toThrow(errorWith('INVALID_ARGUMENT', 'limit', '1000'));
 });

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../../support/test-cluster.js';
 
-test('it stays when its client closes', async () => {
+test('a static registration remains after its client closes', async () => {
   await using cluster = await startTestCluster({ members: 1 });
   const client = cluster.connect();
   await client.register('s', { port: 1 }, { id: 'fixed', static: true, address: '10.0.0.1' });

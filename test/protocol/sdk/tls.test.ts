@@ -50,14 +50,14 @@ function client(endpoint: string, tls: TlsOptions | false | undefined) {
   return made;
 }
 
-test('a member whose certificate is by the authority that is trusted is used', async () => {
+test('the SDK connects over TLS to a member whose certificate is signed by the trusted CA', async () => {
   const secure = client(await front(), { ca: authority.certificate });
   await secure.create('/over-tls', 'x');
   expect(String((await secure.get('/over-tls'))!.data)).toBe('x');
   expect((await secure.status()).hasQuorum).toBe(true);
 });
 
-test('calls of their own to a named member are as secure', async () => {
+test('a call to an explicitly named member endpoint also uses TLS', async () => {
   const endpoint = await front();
   const secure = client(endpoint, { ca: Buffer.from(authority.certificate) });
   expect((await secure.status({ endpoint })).endpoint).toBe(endpoint);
@@ -69,7 +69,7 @@ async function failureOf(call: Promise<unknown>): Promise<string> {
   return redact(((await call.catch((error: unknown) => error)) as Error).message);
 }
 
-test('a member that nobody vouches for is not, and the reason is said in words', async () => {
+test('the SDK rejects a member certificate from an untrusted CA, with an explanatory error', async () => {
   const endpoint = await front();
   const stranger = createAuthority('a stranger').certificate;
   const call = client(endpoint, { ca: stranger }).get('/');
@@ -83,7 +83,7 @@ test('a member that nobody vouches for is not, and the reason is said in words',
   );
 });
 
-test('a member by another name than expected is not used', async () => {
+test('the SDK rejects a member certificate that does not match the configured serverName', async () => {
   const endpoint = await front();
   const other = client(endpoint, { ca: authority.certificate, serverName: 'other.test' });
   await expect(other.get('/')).rejects.toThrow(/UNAVAILABLE.*(altnames|other\.test)/);
@@ -91,7 +91,7 @@ test('a member by another name than expected is not used', async () => {
   expect(await right.get('/')).toBeDefined();
 });
 
-test('a certificate of our own is shown to a member that asks for one', async () => {
+test('the SDK presents its client certificate to a member that requires one', async () => {
   const ours = authority.issue('client.test');
   const demanding = { requestCert: true, rejectUnauthorized: true, ca: [authority.certificate] };
   const endpoint = await front(demanding);
@@ -100,12 +100,12 @@ test('a certificate of our own is shown to a member that asks for one', async ()
   await expect(nobody.get('/')).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });
 
-test('plain text to a member that speaks TLS fails as unavailable', async () => {
+test('a plaintext connection to a TLS member fails with UNAVAILABLE', async () => {
   const plain = client(await front(), undefined);
   await expect(plain.get('/')).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });
 
-test('a member that is dialled by its number is held to that number', async () => {
+test('a member that is dialed by IP address must have that address in its certificate', async () => {
   const endpoint = await front();
   const named = authority.issue('only.test', { includeLoopbackIp: false });
   const elsewhere = await front({ key: named.key, cert: named.certificate });
@@ -116,14 +116,14 @@ test('a member that is dialled by its number is held to that number', async () =
   );
 });
 
-test('a member in plain text is told apart from one that cannot be reached', async () => {
+test('a TLS connection to a plaintext member reports that the member does not use TLS', async () => {
   const plain = client(cluster.endpoints[0]!, { ca: authority.certificate });
   expect(await failureOf(plain.get('/'))).toMatchInlineSnapshot(
     `"UNAVAILABLE: no member is reachable: 127.0.0.1:<port>: this member does not use TLS: disable TLS in this client, or give that member a certificate"`,
   );
 });
 
-test('files are read again for each new connection, and those that cannot be used are not taken', async () => {
+test('the SDK rereads the CA file for each new connection, and keeps the previous CA if it is invalid', async () => {
   using folder = new CertificateDir();
   const ca = folder.write('ca.crt', createAuthority('a stranger').certificate);
   const endpoint = await front();
@@ -137,7 +137,7 @@ test('files are read again for each new connection, and those that cannot be use
   expect((await following.status({ endpoint })).hasQuorum).toBe(true);
 });
 
-test('the environment says which CA is trusted, unless the program does', async () => {
+test('ROLLCALL_CA selects the trusted CA, unless the tls option overrides it', async () => {
   using folder = new CertificateDir();
   vi.stubEnv('ROLLCALL_CA', folder.write('ca.crt', authority.certificate));
   onTestFinished(() => void vi.unstubAllEnvs());
@@ -145,7 +145,7 @@ test('the environment says which CA is trusted, unless the program does', async 
   expect(await client(cluster.endpoints[0]!, false).get('/')).toBeDefined();
 });
 
-test('a CA that is none is refused at once', () => {
+test('connect() throws immediately for a CA file that is missing or holds no certificate', () => {
   const using = (ca: string) => () => connect('127.0.0.1:1', { tls: { ca } });
   expect(using('/not/there.crt')).toThrow(errorWith('INVALID_ARGUMENT', '/not/there.crt'));
   expect(using('-----BEGIN PRIVATE KEY-----')).toThrowErrorMatchingInlineSnapshot(
@@ -153,7 +153,7 @@ test('a CA that is none is refused at once', () => {
   );
 });
 
-test('a key that is none is refused at once', () => {
+test('connect() throws immediately for an invalid private key', () => {
   const tls = { ...server, key: 'no key' };
   expect(() => connect('127.0.0.1:1', { tls })).toThrow(errorWith('INVALID_ARGUMENT', 'tls'));
 });

@@ -21,18 +21,18 @@ afterAll(() => cluster.close());
 let names = 0;
 const fresh = (prefix: string): string => `/${prefix}${names++}`;
 
-describe('an access list', () => {
+describe('ACLs', () => {
   const open = [{ scheme: 'world', id: 'anyone', permissions: 31 }];
   const readOnly = [{ scheme: 'world', id: 'anyone', permissions: READ }];
 
-  test('is given at creation, and kept to', async () => {
+  test('an ACL given to create() is stored and enforced', async () => {
     const path = fresh('a');
     await client.create(path, '', { acl: readOnly });
     expect(await client.acl(path)).toMatchObject({ acl: readOnly, stat: { aclVersion: 0 } });
     await expect(client.set(path, 'x')).rejects.toMatchObject({ code: 'DENIED' });
   });
 
-  test('is replaced, with its own version as a condition', async () => {
+  test('setAcl() replaces an ACL only if the expected ACL version matches', async () => {
     const path = fresh('a');
     await client.create(path);
     const { stat } = await client.setAcl(path, open, { version: 0 });
@@ -43,13 +43,13 @@ describe('an access list', () => {
     expect((await client.acl(path))!.acl).toEqual(open);
   });
 
-  test('of nothing is undefined', async () => {
+  test('acl() returns undefined for a missing node', async () => {
     expect(await client.acl(fresh('none'))).toBeUndefined();
   });
 });
 
 describe('a subtree', () => {
-  test('is listed in pages, parents first, and goes at one revision', async () => {
+  test('a subtree is listed in pages with parents first, and a recursive delete removes all of it', async () => {
     const path = fresh('t');
     await client.transact((t) =>
       t.create(path).create(`${path}/b`).create(`${path}/a`).create(`${path}/a/x`),
@@ -64,14 +64,14 @@ describe('a subtree', () => {
     expect(await client.get(path)).toBeUndefined();
   });
 
-  test('of one node is one', async () => {
+  test('deleting a leaf node reports one deleted node', async () => {
     const path = fresh('t');
     await client.create(path);
     expect((await client.delete(path)).nodes).toBe(1);
   });
 });
 
-test('null is told from empty data: in a node, a list, a transaction and a watch', async () => {
+test('the SDK distinguishes null from empty data in get, list, transactions and watches', async () => {
   const path = fresh('null');
   await client.create(path, null);
   // A new cluster stores null data only once all members are known to support it. Until then, it
@@ -98,7 +98,7 @@ test('null is told from empty data: in a node, a list, a transaction and a watch
 });
 
 describe('a transaction', () => {
-  test('is guarded by data and by the list of children', async () => {
+  test("a transaction can be guarded by a node's data and by its children revision", async () => {
     const path = fresh('g');
     await client.create(path, 'now');
     const before = (await client.get(path))!.stat.childrenRevision;
@@ -111,7 +111,7 @@ describe('a transaction', () => {
     await expect(other).rejects.toMatchObject({ code: 'GUARD_FAILED' });
   });
 
-  test('names the guard or the operation that refused', async () => {
+  test("a failed transaction's error gives the position of the failing guard or operation", async () => {
     const path = fresh('g');
     const second = client.transact((t) => t.create(path).create(path));
     await expect(second).rejects.toMatchObject({ code: 'NODE_EXISTS', position: 1 });
@@ -125,8 +125,8 @@ describe('a transaction', () => {
   });
 });
 
-describe('what is missing above a node', () => {
-  test('is made when asked for, and otherwise refused', async () => {
+describe('missing parent nodes', () => {
+  test('create() makes missing parents with the parents option, and fails with NO_PARENT without it', async () => {
     const top = fresh('above');
     const path = `${top}/app/config`;
     await expect(client.create(path, 'v1')).rejects.toMatchObject({ code: 'NO_PARENT' });
@@ -137,7 +137,7 @@ describe('what is missing above a node', () => {
     await expect(again).rejects.toMatchObject({ code: 'NODE_EXISTS' });
   });
 
-  test('belongs to nobody when a session asks, and holds the root of a client', async () => {
+  test("missing parents created through a session are persistent, including the client's root", async () => {
     const top = fresh('above');
     const inside = cluster.connect({ root: `${top}/root` });
     await using session = await inside.session();
@@ -146,7 +146,7 @@ describe('what is missing above a node', () => {
     expect((await client.get(`${top}/root/a`))!.stat.owner).toBe(0);
   });
 
-  test('is made by put, which creates or replaces, whoever else does at the same time', async () => {
+  test('concurrent put() calls create the missing parents, and each creates or replaces the node', async () => {
     const path = `${fresh('put')}/a/b`;
     const puts = Array.from({ length: 20 }, (_, i) => client.put(path, `${i}`));
     const versions = (await Promise.all(puts)).map(({ stat }) => stat.version);
@@ -154,8 +154,8 @@ describe('what is missing above a node', () => {
   });
 });
 
-describe('a root', () => {
-  test('stands in front of every path that goes, and of none that comes back', async () => {
+describe('the root option', () => {
+  test("a client's root is prefixed to every request path and stripped from every returned path", async () => {
     const root = fresh('ns');
     await client.create(root);
     const inside = cluster.connect({ root });
@@ -175,7 +175,7 @@ describe('a root', () => {
     expect(await client.get(`${root}/b`)).toBeUndefined();
   });
 
-  test('holds for watches and sessions, and not for services', async () => {
+  test("a client's root applies to watches and sessions, but not to services", async () => {
     const root = fresh('ns');
     await client.create(root);
     const inside = cluster.connect({ root });
@@ -196,7 +196,7 @@ describe('a root', () => {
     expect((await session.get('/mine'))!.stat.owner).toBe(session.id);
   });
 
-  test('does not make a path of what is none', async () => {
+  test('a client with a root still rejects relative paths and paths with ".."', async () => {
     const inside = cluster.connect({ root: '/somewhere' });
     await expect(inside.get('relative')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
     await expect(inside.get('/../else')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });

@@ -60,7 +60,7 @@ const CALLS: readonly (readonly [string, string, Call])[] = [
 ];
 
 describe('an unknown option', () => {
-  test.each(CALLS)('of %s is refused, and %s is proposed', async (name, right, call) => {
+  test.each(CALLS)('an unknown option of %s is rejected, and %s is suggested', async (name, right, call) => {
     const failure = await Promise.resolve()
       .then(() => call(client))
       .catch((error: unknown) => error);
@@ -69,7 +69,7 @@ describe('an unknown option', () => {
     expect(String(failure)).toMatch(new RegExp(`\\b${right}\\b`));
   });
 
-  test('of a pick is refused before anybody is picked', () => {
+  test('pick() and acquire() reject an unknown option before they pick an instance', () => {
     const view = client.discover('picked');
     expect(() => view.pick(untyped({ tag: {} }))).toThrowErrorMatchingInlineSnapshot(
       `[RollcallError: INVALID_ARGUMENT: pick has no option tag; did you mean tags?]`,
@@ -78,11 +78,11 @@ describe('an unknown option', () => {
     void view.close();
   });
 
-  test('that is undefined is as if it was not there', async () => {
+  test('an unknown option whose value is undefined is ignored', async () => {
     await expect(client.get('/', untyped({ later: undefined }))).resolves.toBeDefined();
   });
 
-  test.each([[null], [5_000], ['5s']])('is %j when options are no object', async (options) => {
+  test.each([[null], [5_000], ['5s']])('passing %j instead of an options object fails with INVALID_ARGUMENT', async (options) => {
     const type = options === null ? 'null' : typeof options;
     const refusal = (call: string) => errorWith('INVALID_ARGUMENT', call, type);
     await expect(client.get('/', untyped(options))).rejects.toThrow(refusal('get'));
@@ -90,7 +90,7 @@ describe('an unknown option', () => {
     await expect(client.create('/n', '', untyped(options))).rejects.toThrow(refusal('create'));
   });
 
-  test('has changed nothing', async () => {
+  test('the calls that were rejected for unknown options have changed nothing', async () => {
     expect(await client.services()).toEqual([]);
     expect(await client.get('/x')).toBeUndefined();
   });

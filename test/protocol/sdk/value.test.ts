@@ -29,7 +29,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-test('is there at once, typed, and follows every change', async () => {
+test('a watched value is parsed and available after ready(), and reflects every change', async () => {
   const path = fresh();
   await client.put(path, '{"rps":100}');
   await using limits = await client.value(path, { parse: parseLimits }).ready();
@@ -41,7 +41,7 @@ test('is there at once, typed, and follows every change', async () => {
   expect([limits.revision, seen]).toEqual([revision, [100, 200]]);
 });
 
-test('is text without a parser; a loop sees the present one first, and ends when it is closed', async () => {
+test('a watched value is a string without a parser; iteration yields the current value first and ends on close', async () => {
   const path = fresh();
   await client.put(path, 'a');
   const name = client.value(path);
@@ -56,7 +56,7 @@ test('is text without a parser; a loop sees the present one first, and ends when
   expect(client.describe().watches.filter((watch) => watch.path === path)).toEqual([]);
 });
 
-test('is confirmed to be none when there is no node, and comes and goes with it', async () => {
+test('a watched value is CONFIRMED_EMPTY while its node does not exist, and LIVE while it does', async () => {
   const path = fresh();
   await using flag = await client.value(path).ready();
   expect([flag.value, flag.state]).toEqual([undefined, 'CONFIRMED_EMPTY']);
@@ -66,7 +66,7 @@ test('is confirmed to be none when there is no node, and comes and goes with it'
   await expect.poll(() => [flag.value, flag.state]).toEqual([undefined, 'CONFIRMED_EMPTY']);
 });
 
-test('keeps the last good value when the data is none, says why, and goes on', async () => {
+test('a watched value keeps its last valid value on a parse error, reports the error, and recovers', async () => {
   const path = fresh();
   await client.put(path, '{"rps":1}');
   await using limits = await client.value(path, { parse: parseLimits }).ready();
@@ -77,7 +77,7 @@ test('keeps the last good value when the data is none, says why, and goes on', a
   await expect.poll(() => [limits.value?.rps, limits.error]).toEqual([2, undefined]);
 });
 
-test('rejects at once when the first data found is none', async () => {
+test('ready() rejects with INVALID_ARGUMENT when the initial data cannot be parsed', async () => {
   const path = fresh();
   await client.put(path, 'nonsense');
   await using limits = client.value(path, { parse: parseLimits });
@@ -85,7 +85,7 @@ test('rejects at once when the first data found is none', async () => {
   await expect(limits.ready()).rejects.toEqual(failure);
 });
 
-test('is not known before a member has answered: ready() says so in time', async () => {
+test('a watched value stays PENDING and ready() times out while no member responds', async () => {
   const own = await startTestCluster({ members: 1 });
   onTestFinished(() => own.close());
   const far = own.connect();
@@ -96,7 +96,7 @@ test('is not known before a member has answered: ready() says so in time', async
   own.resume('r1');
 });
 
-test('ends with its client, and refuses what is no path', async () => {
+test('a watched value closes with its client, and client.value() rejects an invalid path', async () => {
   const own = cluster.connect();
   const value = await own.value(fresh()).ready();
   await own.close();

@@ -33,7 +33,7 @@ async function isUnharmed(): Promise<void> {
   expect(client.describe().endpoints.map(({ use }) => use)).toEqual(['current']);
 }
 
-describe('A call with a value that is none', () => {
+describe('an SDK call with an invalid argument', () => {
   const calls: readonly (readonly [string, RegExp, (it: Client) => Promise<unknown>])[] = [
     ['a numeric path', /get\.path\b.*\b5\b/, (it) => it.get(wrong(5))],
     ['a null path', /get\.path\b.*null/, (it) => it.get(wrong(null))],
@@ -124,12 +124,12 @@ describe('A call with a value that is none', () => {
     ['a missing client for ids()', /\bclient\b/, () => ids(wrong(undefined), 'orders')],
   ];
 
-  test.each(calls)('is refused by its name: %s', async (_what, message, call) => {
+  test.each(calls)('rejects %s with an INVALID_ARGUMENT error that names the argument', async (_what, message, call) => {
     await expect(call(client)).rejects.toEqual(refusal(message));
     await isUnharmed();
   });
 
-  test('changes nothing', async () => {
+  test('SDK calls rejected for invalid arguments leave the tree and the catalog unchanged', async () => {
     const node = await client.get('/a');
     expect(node?.stat.version).toBe(0);
     expect(await client.get('/b')).toBeUndefined();
@@ -137,7 +137,7 @@ describe('A call with a value that is none', () => {
   });
 });
 
-describe('A watch with a value that is none', () => {
+describe('client.watch() with an invalid argument', () => {
   test.each([
     [/path/, 5, {}],
     [/scope/, '/a', { scope: 'bogus' }],
@@ -146,20 +146,20 @@ describe('A watch with a value that is none', () => {
     [/buffer/, '/a', { buffer: Number.NaN }],
     [/onOverflow/, '/a', { onOverflow: 'bogus' }],
     [/signal/, '/a', { signal: {} }],
-  ])('is refused by its name: %s', async (message, path, options) => {
+  ])('client.watch() throws an INVALID_ARGUMENT error that names the invalid argument: %s', async (message, path, options) => {
     expect(() => client.watch(wrong(path), wrong(options))).toThrow(refusal(message));
     await isUnharmed();
   });
 
-  test('is refused when its listener is no function', () => {
+  test('watch.subscribe() throws INVALID_ARGUMENT if the listener is not a function', () => {
     const watch = client.watch('/a');
     expect(() => watch.subscribe(wrong(undefined))).toThrow(refusal(/listener/));
     void watch.close();
   });
 });
 
-describe('A registration that is given nonsense later', () => {
-  test('refuses it, stands as it was, and takes what makes sense', async () => {
+describe('a registration with invalid input', () => {
+  test('a registration rejects an invalid update, stays unchanged, and still accepts a valid one', async () => {
     const mine = await client.register('steady', PLACE);
     for (const patch of [{ tags: { a: 5 } }, { id: 'other' }, { service: 'x' }, { bogus: 1 }]) {
       await expect(mine.set(wrong(patch))).rejects.toEqual(refusal(/./));
@@ -171,7 +171,7 @@ describe('A registration that is given nonsense later', () => {
     await mine.close();
   });
 
-  test('a server that never listens is waited for as long as its caller says', async () => {
+  test('register() with a server that never listens ends on timeout or abort, and removes its event listeners', async () => {
     const server = createServer();
     const before = server.listenerCount('listening');
     const late = client.register('never', server, { timeoutMs: 50 });
@@ -185,8 +185,8 @@ describe('A registration that is given nonsense later', () => {
   });
 });
 
-describe('A view that is asked for nonsense', () => {
-  test('says which option it was', async () => {
+describe('a discovery view with invalid input', () => {
+  test('a discovery view rejects an invalid option with an error that names it', async () => {
     const view = client.discover('viewed');
     const mine = await client.register('viewed', PLACE);
     await view.ready();
@@ -202,7 +202,7 @@ describe('A view that is asked for nonsense', () => {
     await mine.close();
   });
 
-  test('runs what answers without waiting', async () => {
+  test('run() accepts a callback that returns synchronously', async () => {
     const view = client.discover('quick');
     const mine = await client.register('quick', PLACE);
     await view.ready();

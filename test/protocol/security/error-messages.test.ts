@@ -59,7 +59,7 @@ async function dial(port: number, terms: ConnectionOptions = {}): Promise<string
 const serve = (own: CertKeyPair) =>
   listen(createServer({ cert: own.cert, key: own.key }, (socket) => socket.end('hello')));
 
-it('a member that is dialled', async () => {
+it('explains each kind of TLS failure when dialing a member', async () => {
   expect(await dial(await serve(good))).toBe('connected');
   const ended = await serve(await issueMemberCertificate(ca, 'r1', { days: -0.01 }));
   expect(await dial(ended)).toMatchInlineSnapshot(
@@ -84,7 +84,7 @@ it('a member that is dialled', async () => {
   );
 });
 
-it('a caller', async () => {
+it('explains a missing, untrusted or expired certificate of an inbound peer', async () => {
   const terms = { cert: good.cert, key: good.key, ca: ca.cert, requestCert: true };
   const server = createServer({ ...terms, rejectUnauthorized: false });
   const port = await listen(server);
@@ -120,7 +120,7 @@ it.each([
   'Endpoint read failed',
   'Socket closed',
   'connect ECONNREFUSED 10.0.0.1:8656',
-])('"%s", as other stacks have it', (seen) => {
+])('explains the dial error "%s" from another TLS stack', (seen) => {
   expect(describeOutboundTlsError(new Error(seen), 'r1')).toMatchSnapshot();
 });
 
@@ -129,7 +129,7 @@ it.each([
   'CERT_NOT_YET_VALID',
   'INVALID_PURPOSE',
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
-])('a client whose certificate is refused for %s is told what to do', (code) => {
+])('explains to a client what to do when its certificate is rejected with %s', (code) => {
   const shown = { valid_from: 'Jan  1 00:00:00 2026 GMT', valid_to: 'Jan  2 00:00:00 2026 GMT' };
   expect(describeClientCertificateError(code, shown)).toMatchSnapshot();
 });
@@ -139,13 +139,13 @@ it.each([
   ['certificate is not yet valid', true],
   ['tlsv13 alert certificate required', true],
   ['connect ECONNREFUSED 127.0.0.1:1', false],
-])('a member that a client cannot use because of "%s" is told of in words', (seen, isExplained) => {
+])('explains the client connection error "%s" only if it is a TLS error', (seen, isExplained) => {
   const problem = describeMemberTlsError(`Last error: Error: ${seen}`, 'this member');
   if (isExplained) expect(problem).toMatchSnapshot();
   else expect(problem).toBeUndefined();
 });
 
-it('a port on which something else is spoken is told from a member, at both ends', () => {
+it('explains an ALPN mismatch as a wrong port, on both the dialing and the accepting side', () => {
   const seen = (of: string) =>
     `80ACE1B2:error:0A000460:SSL routines:${of}:../deps/openssl/ssl.c:1601:\n`;
   const alert = seen('ssl3_read_bytes:tlsv1 alert no application protocol');

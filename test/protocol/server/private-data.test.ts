@@ -9,7 +9,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { startMember } from '../../../src/server/main.js';
 import { freePorts } from '../../support/ports.js';
 
-test('a member closes a data directory that was open to other users, and says so once', async () => {
+test('a member restricts the permissions of a world-readable data directory at startup, and logs it once', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
   const logged: object[] = [];

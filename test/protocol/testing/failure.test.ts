@@ -9,7 +9,7 @@ import { MemoryMember, TEST_TUNING } from '../../../src/testing/member.js';
 import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
 import { until } from '../../support/drill.js';
 
-test('it counts as killed, and keeps the reason', async () => {
+test('an in-memory member that crashes counts as killed and exposes the error', async () => {
   const wire = new FakeProcess();
   const schedule = (_: number, task: () => void) => wire.defer(task);
   const self = { id: asMemberId('1'.repeat(16)), name: 'r1', peerAddress: 'r1:1' };

@@ -26,7 +26,7 @@ const join = (port: number) =>
     authenticator: undefined,
   });
 
-test('a port for clients', async () => {
+test('joining through a gRPC client port fails with a hint about the peer port', async () => {
   const server = new Server();
   onTestFinished(() => server.forceShutdown());
   const port = await new Promise<number>((resolve, reject) => {
@@ -40,7 +40,7 @@ test('a port for clients', async () => {
   });
 });
 
-test('a port for metrics and health', async () => {
+test('joining through the HTTP metrics port fails with a hint about the peer port', async () => {
   const server = createServer((_, response) => response.end('ok'));
   onTestFinished(() => void server.close());
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

@@ -51,20 +51,20 @@ async function codes(user: string | undefined): Promise<number[]> {
   return found;
 }
 
-it('a user has the roles of his name and password, and nobody else has any', async () => {
+it('a ZooKeeper user gets the roles bound to its digest credentials, and an unauthenticated client gets none', async () => {
   expect(await codes(undefined)).toEqual([code.NO_AUTH, code.NO_AUTH, code.NO_AUTH]);
   expect(await codes('ann')).toEqual([code.OK, code.OK, code.OK]);
   expect(await codes('bob')).toEqual([code.NO_AUTH, code.NO_AUTH, code.OK]);
 });
 
-it('a stranger is told the same of a node that is there and of one that is not', async () => {
+it('an unauthenticated client gets NO_AUTH for both an existing and a missing node', async () => {
   const talk = await ZooKeeperWireClient.begin(address);
   for (const path of ['/config', '/absent'])
     expect((await talk.do(...exists(path))).code).toBe(code.NO_AUTH);
   talk.close();
 });
 
-it('words that tell of others are for operators; whether it lives is for anybody', async () => {
+it('four-letter commands that reveal other clients are denied without a role, while ruok is open to all', async () => {
   const said = async (word: string) => {
     const talk = new ZooKeeperWireClient(address);
     talk.writeRaw(Buffer.from(word));
@@ -75,7 +75,7 @@ it('words that tell of others are for operators; whether it lives is for anybody
     expect(await said(word)).toBe(`${word} is not executed because it is not in the whitelist.\n`);
 });
 
-it('of a stranger who comes and goes no session is left, and of others it is', async () => {
+it('a disconnect ends the session of an unauthenticated client but not that of an authenticated one', async () => {
   const { admin } = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
   const open = async (): Promise<number[]> => {
     const found = [];
@@ -95,7 +95,7 @@ it('of a stranger who comes and goes no session is left, and of others it is', a
   expect(await open()).toContain(known);
 });
 
-it('who has no role when rules begin to be enforced loses his session, and who has one keeps it without a word', async () => {
+it('when enforcement starts, a client without a role loses its session and a client with a role keeps it', async () => {
   const { admin } = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
   await admin.access.setMode('open');
   const [nobody, ann] = [
@@ -119,7 +119,7 @@ it('who has no role when rules begin to be enforced loses his session, and who h
   again.close();
 });
 
-it('who tries one password after the other waits, and is answered in the end', async () => {
+it('a client that keeps guessing passwords is slowed down but still gets responses', async () => {
   const talk = await ZooKeeperWireClient.begin(address);
   for (let i = 0; i < FAILURES_BEFORE_BACKOFF + 4; i++) {
     expect((await talk.do(...auth('digest', `eve:guess ${i}`))).code).toBe(code.OK);
@@ -128,12 +128,12 @@ it('who tries one password after the other waits, and is answered in the end', a
   talk.close();
 });
 
-it('a user whose name could pass for several is nobody', async () => {
+it('rejects a user name that contains a newline with AUTH_FAILED, since it could inject a second identity', async () => {
   const talk = await ZooKeeperWireClient.begin(address);
   expect((await talk.do(...auth('digest', 'eve\ncert:secret'))).code).toBe(code.AUTH_FAILED);
 });
 
-it('a stranger sends no long messages, and who has said who he is does', async () => {
+it('a large frame closes an unauthenticated connection but is accepted after authentication', async () => {
   const data = 'x'.repeat(UNAUTHORIZED_FRAME_BYTES_MAX + 1);
   const stranger = await ZooKeeperWireClient.begin(address);
   await expect(stranger.do(...create('/config/long', data))).rejects.toThrow('is over');

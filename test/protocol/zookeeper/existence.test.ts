@@ -115,13 +115,13 @@ function restOf(frame: JuteReader): string {
 describe.each([
   ['an unauthenticated client', undefined],
   ['a client with unrelated grants', 'bob:secret'],
-])('%s is told the same of what is there and what is not', (_, user) => {
-  test.each(REQUESTS)('by %s', async (_name, asked) => {
+])('%s cannot distinguish existing from missing nodes', (_, user) => {
+  test.each(REQUESTS)('ZooKeeper %s returns identical responses for an existing and a missing node', async (_name, asked) => {
     expect(await told(user, ABSENT, asked)).toBe(await told(user, THERE, asked));
   });
 });
 
-test('a session is refused in the same words whether it is there or not', async () => {
+test('attaching with a wrong password gets the same response whether or not the session exists', async () => {
   const living = await ask.ZooKeeperWireClient.begin(address);
   const password = Buffer.alloc(16, 7);
   const other = (session: number) => ask.ZooKeeperWireClient.begin(address, { session, password });

@@ -19,7 +19,7 @@ import {
   ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/talk.js';
 
-it('requests by type and result, connections and watches', async () => {
+it('ZooKeeper metrics count requests by type and result, connections and watches', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'rollcall-zookeeper-'));
   const time = new FastForwardClock();
   const member = await startMember({

@@ -48,20 +48,20 @@ function numbersIn({ body }: ReplyFrame): readonly number[] {
 }
 
 test.each(['/', '/services', '/services/web-pay', '/services/web-pay/a'])(
-  'he may look whether %s is there, and learns no more of it',
+  'a register-only client can check that %s exists, but gets a zeroed stat',
   async (path) => {
     const heard = await talk.do(...exists(path));
     expect([heard.code, new Set(numbersIn(heard))]).toEqual([OK, new Set([0])]);
   },
 );
 
-test('he sees all of his own instance', async () => {
+test('a register-only client gets the real stat of its own instance', async () => {
   const path = '/services/web-pay/b';
   await talk.do(...create(path, JSON.stringify(AT), EPHEMERAL));
   expect(Math.max(...numbersIn(await talk.do(...exists(path))))).toBeGreaterThan(0);
 });
 
-test('he learns nothing of other places, and is told of no changes on the way to his own', async () => {
+test('a register-only client gets NO_AUTH for other paths, and no watch events for the ancestors of its instances', async () => {
   for (const path of ['/services/db', '/services/db/a', '/config'])
     expect((await talk.do(...exists(path))).code).toBe(NO_AUTH);
   await talk.do(...exists('/services/web-pay', true));

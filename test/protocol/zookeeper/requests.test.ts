@@ -47,7 +47,7 @@ async function codes(requests: readonly Request[], by = talk): Promise<number[]>
 
 const path = (opcode: number, at: string): Request => [opcode, (writer) => writer.text(at)];
 
-it('failures have the numbers that clients know', async () => {
+it('failed requests return the standard ZooKeeper error codes', async () => {
   const wanted: [Request, number][] = [
     [create(`${root}/a`), code.OK],
     [create(`${root}/a`), code.NODE_EXISTS],
@@ -73,7 +73,7 @@ it('failures have the numbers that clients know', async () => {
   expect(await codes(wanted.map(([request]) => request))).toEqual(wanted.map(([, one]) => one));
 });
 
-it('answers come in the order of the requests, each with its number and a zxid that never falls', async () => {
+it('pipelined responses arrive in request order, each with its xid and a non-decreasing zxid', async () => {
   const requests = Array.from({ length: 3_000 }, (_, i): Request => {
     if (i % 3 === 0) return create(`${root}/${i}`);
     return i % 3 === 1 ? get(`${root}/${i - 1}`) : get(`${root}/${i + 1}`);
@@ -86,7 +86,7 @@ it('answers come in the order of the requests, each with its number and a zxid t
   }
 });
 
-it('sequence numbers go on from all that were ever created', async () => {
+it('sequence numbers count all children ever created, including deleted ones', async () => {
   const sequential = create(`${root}/s-`, '', SEQUENTIAL);
   const heard = await answers([create(`${root}/a`), remove(`${root}/a`), sequential, sequential]);
   expect(heard.slice(2).map(({ body }) => body.text())).toEqual([
@@ -95,7 +95,7 @@ it('sequence numbers go on from all that were ever created', async () => {
   ]);
 });
 
-it('a transaction happens whole or not at all, and says which operation was in its way', async () => {
+it('a multi is atomic and reports which operation failed', async () => {
   const good = [
     create(`${root}/a`),
     set(`${root}/a`, '1'),
@@ -130,7 +130,7 @@ function resultsIn({ body }: ReplyFrame): number[] {
   }
 }
 
-it('several reads are one answer of one moment, a missing node among them', async () => {
+it('a multiRead returns all results in one response, including NO_NODE for a missing node', async () => {
   const reads: Request = [
     op.MULTI_READ,
     (writer) => {
@@ -154,7 +154,7 @@ it('several reads are one answer of one moment, a missing node among them', asyn
   expect([body.int(), body.flag(), body.int(), body.int()]).toEqual([-1, false, -101, -101]);
 });
 
-it('lists keep out whom they do not name, and open to who proves to be somebody', async () => {
+it('an ACL denies clients that it does not list, and admits a client once it authenticates', async () => {
   const [ann, bob] = await Promise.all([begin(), begin()]);
   expect(await codes([auth('digest', 'ann:secret')], ann)).toEqual([code.OK]);
   const own = [{ permissions: 31, scheme: 'auth', id: '' }];
@@ -192,19 +192,19 @@ it('lists keep out whom they do not name, and open to who proves to be somebody'
   bob.close();
 });
 
-it('an unknown way to prove oneself is refused, and ends the connection', async () => {
+it('an unknown auth scheme fails with AUTH_FAILED and closes the connection', async () => {
   const stranger = await begin();
   expect(await codes([auth('kerberos', 'x')], stranger)).toEqual([code.AUTH_FAILED]);
   await stranger.ended();
 });
 
-it('an operation that there is not is refused, and ends the connection', async () => {
+it('an unknown opcode fails with UNIMPLEMENTED and closes the connection', async () => {
   const stranger = await begin();
   expect(await codes([[4711]], stranger)).toEqual([code.UNIMPLEMENTED]);
   await stranger.ended();
 });
 
-it('the nodes that clients look for are there', async () => {
+it('the system nodes /zookeeper/config and /zookeeper/quota exist, and the config node is read-only', async () => {
   const [top, config] = await answers([children('/zookeeper'), get('/zookeeper/config')]);
   const names = Array.from({ length: top!.body.int() }, () => top!.body.text());
   expect(names).toEqual(['config', 'quota']);
@@ -212,7 +212,7 @@ it('the nodes that clients look for are there', async () => {
   expect(await codes([set('/zookeeper/config', 'x')])).toEqual([code.NO_AUTH]);
 });
 
-it('what a session owns, how much is below a node, and who asks', async () => {
+it("getEphemerals, getAllChildrenNumber and whoAmI return the session's nodes, the descendant count and the identity", async () => {
   await codes([create(`${root}/a`), create(`${root}/a/e`, '', EPHEMERAL), create(`${root}/b`)]);
   const [own, count, self] = await answers([
     path(op.GET_EPHEMERALS, `${root}/`),

@@ -25,7 +25,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-it('a session has an id, a password, and a timeout within the bounds', async () => {
+it('a new ZooKeeper session has an ID, a password and a timeout clamped to the allowed range', async () => {
   const talk = await ZooKeeperWireClient.begin(first, { timeoutMs: 3_333 });
   expect(talk.connectResponse.session).toBeGreaterThan(0);
   expect(talk.connectResponse.password).toHaveLength(16);
@@ -39,7 +39,7 @@ it('a session has an id, a password, and a timeout within the bounds', async () 
   for (const each of [talk, hasty!, patient!]) each.close();
 });
 
-it('who does not know of read-only members is not told of them', async () => {
+it('the connect response omits the read-only flag if the client did not send it', async () => {
   const old = await ZooKeeperWireClient.begin(first);
   const current = await ZooKeeperWireClient.begin(first, { isReadOnly: false });
   expect([old.connectResponse.isReadOnly, current.connectResponse.isReadOnly]).toEqual([
@@ -50,7 +50,7 @@ it('who does not know of read-only members is not told of them', async () => {
   current.close();
 });
 
-it('a session goes on at another member, and the connection that it had is closed', async () => {
+it('a ZooKeeper session can move to another member, which closes its previous connection', async () => {
   const before = await ZooKeeperWireClient.begin(first);
   const { code, zxid } = await before.do(...create('/moves', '', EPHEMERAL));
   expect(code).toBe(OK);
@@ -65,7 +65,7 @@ it('a session goes on at another member, and the connection that it had is close
   after.close();
 });
 
-it('a session that is closed takes its nodes with it, and is over at every member', async () => {
+it('closing a ZooKeeper session deletes its ephemeral nodes and ends it on every member', async () => {
   const talk = await ZooKeeperWireClient.begin(first);
   await talk.do(...create('/goes', '', EPHEMERAL));
   expect((await talk.do(...CLOSE)).code).toBe(OK);
@@ -76,7 +76,7 @@ it('a session that is closed takes its nodes with it, and is over at every membe
   await again.ended();
 });
 
-it('a wrong password and a session that never was are answered as an ended one', async () => {
+it('a wrong password and an unknown session ID both get the response for an expired session', async () => {
   const talk = await ZooKeeperWireClient.begin(first);
   const password = Buffer.from('not the password');
   for (const session of [talk.connectResponse.session, 4_711_000_000, Number.MAX_SAFE_INTEGER]) {
@@ -88,7 +88,7 @@ it('a wrong password and a session that never was are answered as an ended one',
   talk.close();
 });
 
-it('who has seen more than this cluster ever did comes from another one, and gets a new session', async () => {
+it('a client whose last zxid is ahead of the cluster gets a new session, and its restored watches fire', async () => {
   const talk = await ZooKeeperWireClient.begin(second, { lastZxid: 10 ** 12 });
   expect(talk.connectResponse.session).toBeGreaterThan(0);
   await talk.do(...create('/foreign', 'here'));
@@ -102,7 +102,7 @@ it('who has seen more than this cluster ever did comes from another one, and get
   other.close();
 });
 
-it('a session whose client has seen what never was here is over, and its nodes are gone', async () => {
+it('reattaching with a last zxid ahead of the cluster ends the session and deletes its ephemeral nodes', async () => {
   const talk = await ZooKeeperWireClient.begin(first);
   await talk.do(...create('/misled', '', EPHEMERAL));
   const again = await ZooKeeperWireClient.begin(second, {

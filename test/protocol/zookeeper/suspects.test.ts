@@ -129,7 +129,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
   test.each([
     ['open', OPEN],
     ['private', PRIVATE],
-  ])('every request for a suspect whose ACL is %s fails with NoNode', async (name, acl) => {
+  ])('every ZooKeeper request for a suspect instance whose ACL is %s fails with NoNode', async (name, acl) => {
     const { parent, path, timeOut, talk } = await prepare(`absent-${name}`, { acl });
     await timeOut();
     const reads = [exists(path), get(path), children(path), about(op.GET_ACL, path), count(path)];
@@ -141,7 +141,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     expect((await client.get(parent))?.stat.childCount).toBe(2);
   });
 
-  test('names, counts and the stat of the parent omit a suspect', async () => {
+  test("child lists, descendant counts and the parent's stat omit a suspect instance", async () => {
     const { parent, timeOut, talk } = await prepare('counted');
     const body = async (request: Request) => (await talk.do(...request)).body;
     const counts = async () => {
@@ -163,7 +163,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     expect(stats.map((stat) => statIn(stat).numChildren)).toEqual(stats.map(() => 1));
   });
 
-  test('watches fire when a suspect begins and is reclaimed, and not in between', async () => {
+  test('watches fire when an instance becomes a suspect and when it registers again, and not in between', async () => {
     const { parent, path, timeOut, talk } = await prepare('watched');
     const [persistent, recursive] = [await begin(), await begin()];
     await persistent.pipeline([addWatch(path, false), addWatch(parent, false)]);
@@ -196,7 +196,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     expect(namesIn((await talk.do(...children(parent))).body)).toEqual(['live', 'lost']);
   });
 
-  test('a create over a suspect fires only `created`', async () => {
+  test('creating a node over a suspect instance fires a created event and no deleted event', async () => {
     const { parent, path, timeOut, talk } = await prepare('recreated');
     await timeOut();
     await talk.pipeline([addWatch(path, false), addWatch(parent, false)]);
@@ -205,7 +205,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     expect(await eventsOf(talk)).toEqual([`created ${path}`, `childrenChanged ${parent}`]);
   });
 
-  test('watches that resume after a reconnect report the loss and the reclaim', async () => {
+  test('watches restored after a reconnect report that an instance became a suspect or registered again', async () => {
     const { parent, path, timeOut, talk } = await prepare('resumed');
     const resume = async (zxid: number, watches: Parameters<typeof setWatches>[1]) => {
       const back = await begin({ ...talk.connectResponse, lastZxid: zxid });
@@ -235,7 +235,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     await expectEvents(afterLoss, 'exist', 'created');
   });
 
-  test('a service with only suspects can be deleted', async () => {
+  test('a service node whose only children are suspects can be deleted', async () => {
     const { parent, timeOut, talk } = await prepare('emptied');
     await timeOut();
     const responses = await talk.pipeline([parent, `${parent}/live`, parent].map((p) => remove(p)));
@@ -257,7 +257,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
       return !enabled;
     });
 
-  test('an instance with weight 0 is disabled until the last weighted one times out', async () => {
+  test('an instance with weight 0 is disabled until the last instance with a positive weight times out', async () => {
     const { parent, timeOut, talk } = await prepare('weighted', { fields: { weight: 0 } });
     const path = `${parent}/live`;
     await untilDisabled(path);
@@ -269,7 +269,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     expect(after.mzxid).not.toBe(before.mzxid);
   });
 
-  test('a version at 0 % is enabled when the other has only suspects', async () => {
+  test('a version at 0 % of a split is enabled when the other version has only suspects', async () => {
     const fields = { tags: { version: '8' } };
     const { parent, timeOut, talk } = await prepare('split', { fields });
     const split = toSplitFields({ tag: 'version', value: '8', weight: 0, seed: 's' });
@@ -279,7 +279,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     expect((await read(talk, `${parent}/live`)).enabled).toBe(true);
   });
 
-  test('the watches of the adapter do not count as subscribers', async () => {
+  test("the ZooKeeper adapter's internal watches do not count as subscribers of a service", async () => {
     await register('unwatched', 'spare', { weight: 0 });
     await register('unwatched', 'main');
     await untilDisabled('/services/unwatched/spare');

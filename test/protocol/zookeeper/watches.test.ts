@@ -51,7 +51,7 @@ async function hears(
   return heard;
 }
 
-it('each read sets a watch that tells once, in its place among the answers', async () => {
+it('a watch set by a read fires once, and its event is ordered correctly among the responses', async () => {
   const talk = await begin();
   await talk.do(...create('/once'));
   const requests = [get('/once', true), set('/once', '1'), set('/once', '2'), get('/once')];
@@ -73,7 +73,7 @@ it('each read sets a watch that tells once, in its place among the answers', asy
   talk.close();
 });
 
-it('a node that is not there can be waited for; a read that fails sets nothing', async () => {
+it('exists sets a watch on a missing node, but a getData that fails with NO_NODE does not', async () => {
   const talk = await begin();
   expect(await hears(talk, [exists('/late', true), get('/late', true)], 2)).toEqual([
     NO_NODE,
@@ -87,7 +87,7 @@ it('a node that is not there can be waited for; a read that fails sets nothing',
   talk.close();
 });
 
-it('the end of a node is told once to who watches its data and its children, and to its parent', async () => {
+it('deleting a node sends one event for its data and child watches, and one for the parent’s child watch', async () => {
   const talk = await begin();
   await hears(talk, [create('/above'), create('/above/below')], 2);
   const watches = [get('/above/below', true), children('/above/below', true)];
@@ -100,7 +100,7 @@ it('the end of a node is told once to who watches its data and its children, and
   talk.close();
 });
 
-it('what others do is told before any answer that shows it', async () => {
+it('a watch event for another client’s write arrives before any response that reflects the write', async () => {
   const [watcher, actor] = await Promise.all([begin(), begin()]);
   await actor.do(...create('/seen', '0'));
   for (let round = 1; round <= 50; round++) {
@@ -119,7 +119,7 @@ it('what others do is told before any answer that shows it', async () => {
   actor.close();
 });
 
-it('persistent watches tell again and again; recursive ones of everything below, and never of lists', async () => {
+it('persistent watches fire repeatedly, and recursive watches report descendants but never childrenChanged', async () => {
   const [watcher, actor] = await Promise.all([begin(), begin()]);
   await actor.do(...create('/long'));
   expect(await hears(watcher, [addWatch('/long', false)], 1)).toEqual([OK]);
@@ -138,7 +138,7 @@ it('persistent watches tell again and again; recursive ones of everything below,
   actor.close();
 });
 
-it('a transaction is told operation by operation', async () => {
+it('a transaction triggers watch events for each of its operations in order', async () => {
   const talk = await begin();
   await hears(talk, [create('/many'), exists('/many/a', true), addWatch('/many', false)], 3);
   const operations = [create('/many/a'), set('/many', '1'), remove('/many/a'), remove('/many')];
@@ -153,7 +153,7 @@ it('a transaction is told operation by operation', async () => {
   talk.close();
 });
 
-it('watches are looked for and taken away by their kind', async () => {
+it('checkWatches and removeWatches match only watches of the requested type', async () => {
   const talk = await begin();
   await hears(talk, [create('/kinds'), get('/kinds', true)], 2);
   const ask = (opcode: number, kind: number): Request => [
@@ -184,7 +184,7 @@ it('watches are looked for and taken away by their kind', async () => {
   talk.close();
 });
 
-it('who comes back is told at once what has changed, and the other watches stand', async () => {
+it('setWatches after a reconnect fires watches on changed nodes immediately and keeps the others', async () => {
   const [before, actor] = await Promise.all([begin(), begin()]);
   const paths = ['/b', '/b/data', '/b/same', '/b/gone', '/b/child', '/b/quiet'];
   await hears(
@@ -221,7 +221,7 @@ it('who comes back is told at once what has changed, and the other watches stand
   actor.close();
 });
 
-it('what a client is told while it comes back has taken its one-time watch there', async () => {
+it('an event replayed during setWatches consumes the one-time watch on that path', async () => {
   const [before, actor] = await Promise.all([begin(), begin()]);
   const { zxid } = await before.do(...create('/passing'));
   before.close();
@@ -248,7 +248,7 @@ it('what a client is told while it comes back has taken its one-time watch there
   actor.close();
 });
 
-it('persistent watches are told what happened while their client was away', async () => {
+it('persistent watches replay the events that occurred while the client was disconnected', async () => {
   const [before, actor] = await Promise.all([begin(), begin()]);
   await hears(actor, [create('/away'), create('/away/a')], 2);
   const { zxid } = await before.do(9, (writer) => writer.text('/'));
@@ -277,7 +277,7 @@ it('persistent watches are told what happened while their client was away', asyn
   actor.close();
 });
 
-it('thousands of watches come back in one request', async () => {
+it('a single setWatches request restores thousands of watches', async () => {
   const [talk, actor] = await Promise.all([begin(), begin()]);
   const paths = Array.from({ length: 5_000 }, (_, i) => `/c${i}`);
   const { zxid } = await talk.do(9, (writer) => writer.text('/'));

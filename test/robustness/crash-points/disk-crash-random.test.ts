@@ -72,7 +72,7 @@ let reached = 0;
 
 for (const role of ['leader', 'follower'] as const) {
   test.for(points(WHILE_RUNNING, role.length))(
-    `A4, C20: point %i: a ${role} killed inside %s %i`,
+    `A4, C20: crash point %i: no acknowledged write is lost when a ${role} is killed in syscall %s, call %i`,
     { timeout: 60_000 },
     async ([i, calls, nth], context) => {
       skipIfMissing(context, straceSkipReason);
@@ -84,7 +84,7 @@ for (const role of ['leader', 'follower'] as const) {
 }
 
 test.for(points(WHILE_STARTING, 0))(
-  'C14: point %i: a member killed inside %s %i while it starts far behind',
+  'C14: crash point %i: no acknowledged write is lost when a member catching up at startup is killed in syscall %s, call %i',
   { timeout: 60_000 },
   async ([i, calls, nth], context) => {
     skipIfMissing(context, straceSkipReason);
@@ -94,7 +94,7 @@ test.for(points(WHILE_STARTING, 0))(
   },
 );
 
-test('A4, C14, C20: most of these points are come to', (context) => {
+test('A4, C14, C20: enough of the random crash points are actually reached', (context) => {
   skipIfMissing(context, straceSkipReason);
   expect(reached).toBeGreaterThan(POINTS);
 });

@@ -14,7 +14,7 @@ import { WriteLoad } from '../../support/write-load.js';
 
 const NONE = { lost: [], twice: [], unwanted: [] };
 
-test('C10: a member with a damaged log is refilled while the others serve', async () => {
+test('C10: a member with a corrupted log is quarantined and resynchronized while the others keep serving', async () => {
   const cluster = await TestCluster.start();
   const client = clientOf(cluster.endpoints);
   const load = await WriteLoad.start(client);
@@ -41,7 +41,7 @@ test('C10: a member with a damaged log is refilled while the others serve', asyn
   expect(await load.compare(clientOf([damaged.clientAddress]))).toEqual(NONE);
 });
 
-test('C12: a member that may have lost its vote does not start, and names the hint', async () => {
+test('C12: a member that may have lost its vote refuses to start and explains how to replace it', async () => {
   const cluster = await TestCluster.start();
   const client = clientOf(cluster.endpoints);
   await client.create('/a', '');

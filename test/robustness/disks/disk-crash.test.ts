@@ -46,7 +46,7 @@ const RUNNING: readonly Running[] = [
 ];
 
 test.for(RUNNING)(
-  '%s: a %s killed inside %s %i (%s)',
+  '%s: no acknowledged write is lost when a %s is killed in syscall %s, call %i (%s)',
   { timeout: 120_000 },
   async ([id, role, calls, nth], context) => {
     skipIfMissing(context, straceSkipReason);
@@ -60,7 +60,7 @@ test.for([
   ['fdatasync', 8],
   ['rename,renameat', 4],
 ] as const)(
-  'C14: a member killed inside %s %i while it starts and fetches the state',
+  'C14: no acknowledged write is lost when a member is killed in syscall %s, call %i, while it fetches the state at startup',
   { timeout: 120_000 },
   async ([calls, nth], context) => {
     skipIfMissing(context, straceSkipReason);

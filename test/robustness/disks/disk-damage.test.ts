@@ -70,7 +70,7 @@ test.each<Cut>([
   ['behind its first sector', 1, 'short'],
   ['before its last sector', -1, 'zeroed'],
 ])(
-  'C9: the last record of the log cut %s (%i), %s: nothing is missing',
+  'C9: no write is lost when the last log record is torn %s (sector %i, %s)',
   async (...how) => {
     const [, sector, form] = how;
     await strike(`/torn-${sector}-${form}`, (dataDir) => {
@@ -103,7 +103,7 @@ test.each<Damage>([
   ['the first record of the log zeroed', (dir) => zeroFirst(listLogSegments(dir))],
   ['the log removed', (dir) => listLogSegments(dir).forEach((file) => void rmSync(file))],
 ])(
-  'C12: %s: the member refuses to start under its id',
+  'C12: with %s, the member refuses to start under its ID and reports CORRUPT',
   async (what, damage) => {
     const restore = await strike(`/${what.replaceAll(' ', '-')}`, damage);
     const { code, log } = await waitForExit(cluster, victim.name);

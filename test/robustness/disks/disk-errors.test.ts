@@ -61,7 +61,7 @@ const FAILURES: readonly Failure[] = [
 ];
 
 test.for(FAILURES)(
-  '%s: %s: the member stops at once, and loses nothing',
+  '%s: when %s, the member stops immediately and no acknowledged write is lost',
   { timeout: 60_000 },
   async ([_, what, role, calls, inject, code], context) => {
     skipIfMissing(context, straceSkipReason);
@@ -79,7 +79,7 @@ test.for(FAILURES)(
   },
 );
 
-test('C6: after a failed write the next start writes the end of its log again', async (context) => {
+test('C6: after a failed log write, the next start rewrites the last log record', async (context) => {
   skipIfMissing(context, straceSkipReason);
   const rig = await startRigOn(shared, { parent: '/tail' });
   const { name, pid, dataDir } = await findMemberByRole(shared, 'follower');
@@ -102,7 +102,7 @@ test('C6: after a failed write the next start writes the end of its log again', 
   await expectNoWritesLost(rig);
 });
 
-test('C5: a log that cannot be read keeps its member down, untouched', async (context) => {
+test('C5: a member whose log cannot be read exits and leaves the log unmodified', async (context) => {
   skipIfMissing(context, straceSkipReason);
   const rig = await startRigOn(shared, { parent: '/read' });
   const { name, dataDir } = await findMemberByRole(shared, 'follower');
@@ -120,7 +120,7 @@ test('C5: a log that cannot be read keeps its member down, untouched', async (co
   await expectNoWritesLost(rig);
 });
 
-test('C8: power lost under every member: what was acknowledged was on the disks', async (context) => {
+test('C8: no acknowledged write is lost when all members lose power at once', async (context) => {
   skipIfMissing(context, ext4Missing);
   const disk = SmallDisk.mount('ext4', 256 * 1024 * 1024);
   const rig = await startRig({ dataDir: (name) => join(disk.path, name) });
@@ -136,7 +136,7 @@ test('C8: power lost under every member: what was acknowledged was on the disks'
 });
 
 /** This must be the last test on the shared cluster, because the member never rejoins it. */
-test('C17: the data directory removed under a member: it stops, and does not come back as itself', async () => {
+test('C17: a member whose data directory is deleted stops, and cannot restart under its old identity', async () => {
   const rig = await startRigOn(shared, { parent: '/removed' });
   const { name, dataDir } = await findMemberByRole(rig.cluster, 'follower');
   rmSync(dataDir, { recursive: true });

@@ -15,7 +15,7 @@ import { skipIfMissing } from '../../support/needs.js';
 import { logEvents } from '../../support/process-output.js';
 import { faultyMemberLaunch, injectFault, straceSkipReason } from '../../support/strace.js';
 
-test(`C3: no room for a leader's write of the log: another leads, and the write is made once`, async (context) => {
+test("C3: when the leader's log write fails with ENOSPC, another member takes over and the write is applied once", async (context) => {
   skipIfMissing(context, straceSkipReason);
   const rig = await startRig();
   const { cluster, load } = rig;
@@ -34,7 +34,7 @@ test(`C3: no room for a leader's write of the log: another leads, and the write 
   await expectNoWritesLost(rig);
 });
 
-test('C4: no room for a checkpoint: the member stops and comes back with the state before', async (context) => {
+test('C4: when a checkpoint fails with ENOSPC, the member stops and restarts from its previous state', async (context) => {
   skipIfMissing(context, straceSkipReason);
   const launch = faultyMemberLaunch({ limits: { CHECKPOINT_ENTRIES: 100 } });
   const rig = await startRig({ launch });

@@ -19,7 +19,7 @@ import { faultyMemberLaunch } from '../../support/strace.js';
 
 const DISK_BYTES = 24 * 1024 * 1024;
 
-test('C3: no room for the log of a member: it says so before, stops when it is so, and comes back with room', async (context) => {
+test('C3: a member warns about low disk space, stops when the disk is full, and recovers once space is freed', async (context) => {
   skipIfMissing(context, tmpfsMissing);
   const disk = SmallDisk.mount('tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r2' ? `${disk.path}/r2` : undefined);
@@ -42,7 +42,7 @@ test('C3: no room for the log of a member: it says so before, stops when it is s
   await expectNoWritesLost(rig);
 });
 
-test('C4: no room for a state that is fetched: the member stops, and fetches it again with room', async (context) => {
+test('C4: a member stops when its disk fills up during a state transfer, and refetches once space is freed', async (context) => {
   skipIfMissing(context, tmpfsMissing);
   const disk = SmallDisk.mount('tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r2' ? `${disk.path}/r2` : undefined);

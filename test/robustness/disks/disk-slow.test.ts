@@ -16,7 +16,7 @@ import { skipIfMissing } from '../../support/needs.js';
 import { logEvents } from '../../support/process-output.js';
 import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/strace.js';
 
-test('C1: syncs of 300 ms on a leader: it leads on, slower, and loses nothing', async (context) => {
+test('C1: a leader whose syncs take 300 ms stays the leader and loses no write', async (context) => {
   skipIfMissing(context, straceSkipReason);
   const rig = await startRig();
   const { name, pid } = await findMemberByRole(rig.cluster, 'leader');
@@ -28,7 +28,7 @@ test('C1: syncs of 300 ms on a leader: it leads on, slower, and loses nothing', 
   await expectNoWritesLost(rig);
 });
 
-test('C1: syncs of a second on a follower: the others wait for none of them', async (context) => {
+test('C1: a follower whose syncs take one second does not delay write acknowledgements', async (context) => {
   skipIfMissing(context, straceSkipReason);
   const cluster = await TestCluster.start();
   const leader = await findMemberByRole(cluster, 'leader');

@@ -82,7 +82,7 @@ test.each<Flip>([
   ['MANIFEST', /^MANIFEST-/, somewhere, true],
   ['CURRENT', /^CURRENT$/, somewhere, true],
 ])(
-  'C11, C13: a bit of the state flipped in its %s: nothing of it is served',
+  "C11, C13: a bit flipped in the state's LevelDB %s file is never served and loses no write",
   async (...of) => {
     const [what, name, damage, isQuarantined] = of;
     await cluster.untilReady(victim.name);
@@ -104,7 +104,7 @@ test.each<Flip>([
   60_000,
 );
 
-test('C15: segments that were to be removed and are still there: dropped at the next start', async () => {
+test('C15: leftover log segments that should have been deleted are removed at the next start', async () => {
   await cluster.untilReady(victim.name);
   rig = await startRigOn(cluster, { parent: '/stale', bytes: 1_000 });
   await waitForWrites(rig.load, 60);
@@ -119,7 +119,7 @@ test('C15: segments that were to be removed and are still there: dropped at the 
   expect(existsSync(old)).toBe(false);
 });
 
-test('C13: a state that goes bad on its way is refused, and fetched again', async () => {
+test('C13: a state that is corrupted in transit is rejected by its digest and fetched again', async () => {
   const transit = faultyMemberLaunch({ limits: LIMITS, affliction: 'transit' });
   const rigged = await startRig({ launch: transit }, { bytes: 500 });
   const { cluster: own } = rigged;
@@ -131,7 +131,7 @@ test('C13: a state that goes bad on its way is refused, and fetched again', asyn
   await expectNoWritesLost(rigged);
 });
 
-test('C19: the same record damaged on a majority: the cluster halts, says so, and guesses nothing', async () => {
+test('C19: when a majority has the same log record corrupted, the cluster halts and logs why', async () => {
   const rigged = await startRig();
   const { cluster: own, load, client } = rigged;
   await load.stop();

@@ -16,7 +16,7 @@ import { WriteLoad } from '../../support/write-load.js';
 
 const NONE = { lost: [], twice: [], unwanted: [] };
 
-test('C11: a row and its digest changed together: found, fenced, refetched, served on', async () => {
+test('C11: a member whose row and digest were changed together is detected, fenced and resynchronized', async () => {
   const cluster = await TestCluster.start();
   const client = clientOf(cluster.endpoints);
   await client.create('/node', 'data');

@@ -37,7 +37,7 @@ function setAsideIn(output: string, disk: SmallDisk): string | undefined {
     .find((path) => output.includes(path) && existsSync(join(path, 'identity.json')));
 }
 
-test('a cluster is recovered, and restored from a backup, on the mounted disk itself', async (context) => {
+test('recover and backup restore work in place when the data directory is a mount point', async (context) => {
   skipIfMissing(context, tmpfsMissing);
   // Prefer ext4, because its root contains `lost+found`, which only root may read.
   const disk = SmallDisk.mount(ext4Missing === undefined ? 'ext4' : 'tmpfs', DISK_BYTES);

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { skipIfMissing } from '../../support/needs.js';
 import { ext4Missing, SmallDisk } from '../../support/small-disk.js';
 
-test('a disk works again after a power cut, also while a process elsewhere has a copy of its mounts', async (context) => {
+test('a SmallDisk works again after a simulated power cut, even if another mount namespace still has it mounted', async (context) => {
   skipIfMissing(context, ext4Missing);
   const disk = SmallDisk.mount('ext4', 16 * 1024 * 1024);
   const file = join(disk.path, 'kept');

@@ -15,7 +15,7 @@ import { WriteLoad } from '../../support/write-load.js';
 const NONE = { lost: [], twice: [], unwanted: [] };
 const STALL_MS = 6_000;
 
-test('C2: a leader whose syncs do not end gives up the lead', async (context) => {
+test('C2: a leader whose disk syncs stall gives up leadership, and no write is lost', async (context) => {
   skipIfMissing(context, straceSkipReason);
   const cluster = await TestCluster.start();
   const client = connect(cluster.endpoints);

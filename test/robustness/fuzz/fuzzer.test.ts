@@ -10,7 +10,7 @@ import { createRandom } from '../../support/storage/wal-support.js';
 
 const INPUTS = 400_000;
 
-it('finds what coverage leads to, and makes it small', async () => {
+it('the fuzzer finds a bug by following coverage and minimizes the failing input', async () => {
   const coverage = new Coverage((url) => url.includes('locked'));
   const options = { random: createRandom(3), inputs: INPUTS };
   const { finding, kept } = await fuzz(LOCKED, { ...options, coverage });
@@ -20,7 +20,7 @@ it('finds what coverage leads to, and makes it small', async () => {
   expect(kept).toBeGreaterThan(0);
 });
 
-it('does not without: the target is no easy one', async () => {
+it('the fuzzer does not find the same bug without coverage guidance', async () => {
   const { finding } = await fuzz(LOCKED, { random: createRandom(3), inputs: INPUTS });
   expect(finding).toBeUndefined();
 });

@@ -43,7 +43,7 @@ async function bystander(rig: Rig) {
   return { session, isWell: () => session.state === 'CONNECTED' && !states.includes('LOST') };
 }
 
-test('E2 a hundred thousand watches at one member, then a change: everybody is told, in order', async () => {
+test('E2 100,000 watches on one member all receive each change in order', async () => {
   const rig = await startLoaded();
   const one = endpointsOf(rig).slice(0, 1);
   const writer = client(endpointsOf(rig));
@@ -81,7 +81,7 @@ const WATCH = {
   response: 'WatchResponse',
 } as const;
 
-test('E3 five thousand streams, events of 3 KB: memory stays bounded, also when all catch up at once', async () => {
+test('E3 memory stays bounded when 5,000 streams with 3 KB events all catch up at once', async () => {
   const rig = await startLoaded();
   const [one] = endpointsOf(rig);
   const writer = client(endpointsOf(rig));
@@ -120,7 +120,7 @@ test('E3 five thousand streams, events of 3 KB: memory stays bounded, also when 
  */
 const STORM_SESSIONS_MS = 500_000;
 
-test('E4 three thousand sessions look for another member at once: none ends', async () => {
+test('E4 no session expires when 3,000 sessions fail over after the leader is killed', async () => {
   const rig = await startLoaded();
   const roll = await LiveInstances.start({
     endpoints: endpointsOf(rig),
@@ -140,7 +140,7 @@ test('E4 three thousand sessions look for another member at once: none ends', as
   expect(roll.disruptions).toEqual([]);
 }, 400_000);
 
-test('E5 two thousand sessions end at once: each at one revision, and nobody else suffers', async () => {
+test('E5 2,000 sessions that expire at once each lose their nodes at one revision, without affecting other clients', async () => {
   const rig = await startLoaded();
   const dying = await Promise.all(
     Array.from({ length: 10 }, async (_, i) => {
@@ -178,7 +178,7 @@ test('E5 two thousand sessions end at once: each at one revision, and nobody els
   expect(isWell()).toBe(true);
 }, 300_000);
 
-test('E7, E8 three hundred thousand children: the leader keeps its heartbeats, lists come in pages', async () => {
+test('E7, E8 with 300,000 children of one node, the leader stays stable and listings are paginated', async () => {
   const limits = { CHECKPOINT_ENTRIES: 50, CHECKPOINT_INTERVAL_MS: 2_000 };
   const rig = await startLoaded({ launch: faultyMemberLaunch({ limits }) });
   const { isWell } = await bystander(rig);
@@ -210,7 +210,7 @@ test('E7, E8 three hundred thousand children: the leader keeps its heartbeats, l
   expect(isWell()).toBe(true);
 }, 600_000);
 
-test('E10 fifty writers want one node by its version: each gets through, and no session suffers', async () => {
+test('E10 50 writers that compete with compare-and-set on one node all succeed, and no session is lost', async () => {
   const rig = await startLoaded();
   const { isWell } = await bystander(rig);
   const setUp = client(endpointsOf(rig));
@@ -242,7 +242,7 @@ test('E10 fifty writers want one node by its version: each gets through, and no 
   expect(isWell()).toBe(true);
 }, 180_000);
 
-test('E11 one client floods with reads and writes: watches, sessions and others are served', async () => {
+test("E11 other clients' watches, sessions and writes are served while one client floods the cluster", async () => {
   const rig = await startLoaded();
   const { isWell } = await bystander(rig);
   const other = client(endpointsOf(rig));
@@ -274,7 +274,7 @@ test('E11 one client floods with reads and writes: watches, sessions and others 
   expect(isWell()).toBe(true);
 }, 180_000);
 
-test('E12 a follower behind a thin link, under heavy writes: it catches up, and fetches few states', async () => {
+test('E12 a follower that falls behind on a 1 Mbit/s link under heavy writes catches up afterwards', async () => {
   const rig = await startRig();
   const [behind, other] = await rig.followers();
   const writer = client(endpointsOf(rig).filter((_, i) => rig.names[i] !== behind));

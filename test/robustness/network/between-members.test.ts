@@ -104,7 +104,7 @@ async function expectSameEverywhere(load: WriteLoad): Promise<void> {
   }
 }
 
-test('links cut in the middle of a message', async () => {
+test('members stay consistent when peer links are cut in the middle of a message', async () => {
   const random = createSeededRandom(seed);
   const act = async (round: number) => {
     for (const proxy of all()) {
@@ -116,7 +116,7 @@ test('links cut in the middle of a message', async () => {
   await writeThrough({ parent: '/cut', act });
 }, 180_000);
 
-test('bytes flipped on the way: no member takes in anything wrong', async () => {
+test('no member accepts corrupted data when bytes are flipped on peer links', async () => {
   const act = async () => {
     for (const proxy of all()) {
       proxy.flipWithinEvery(FLIP_BYTES);
@@ -130,7 +130,7 @@ test('bytes flipped on the way: no member takes in anything wrong', async () => 
   await writeThrough({ parent: '/flip', act, rounds: scaled(6, 60), bytes: 500 });
 }, 180_000);
 
-test('slow links', async () => {
+test('members stay consistent when peer links are slow', async () => {
   const act = async () => {
     for (const proxy of all()) proxy.delay(1, 40);
     await sleep(400);
@@ -138,7 +138,7 @@ test('slow links', async () => {
   await writeThrough({ parent: '/slow', act, rounds: scaled(2, 20) });
 }, 120_000);
 
-test('a leader that hears nobody for 2 s, though all can hear it', async () => {
+test('members stay consistent when the leader can send but receives nothing for 2 s', async () => {
   const act = async () => {
     const leader = await cluster.untilLeader();
     proxies.get(leader)!.blackhole();

@@ -26,7 +26,7 @@ async function failureOf(call: Promise<unknown>): Promise<string> {
   return isRollcallError(error) ? `${error.code} ${error.outcome}` : String(error);
 }
 
-test('B11 a client that reaches only a member without a quorum is told so, and moves when it can', async () => {
+test('B11 a client that reaches only a member without a quorum gets an error, and fails over when it can', async () => {
   const rig = await startRig();
   const [minority] = await rig.followers();
   const client = await behindDoor(rig, 'client');
@@ -56,7 +56,7 @@ test('B11 a client that reaches only a member without a quorum is told so, and m
   expect((await rig.connectDirectly().get('/before'))?.stat.modifyRevision).toBe(moved.revision);
 });
 
-test('E13 the answers to session opens and sequential creates are lost: one session, one node each', async () => {
+test('E13 session opens and sequential creates take effect exactly once when their responses are lost', async () => {
   const rig = await startRig();
   const client = await behindDoor(rig, 'client');
   await client.create('/line', '');
@@ -111,7 +111,7 @@ function startHolder(endpoints: readonly string[]): { child: ChildProcess; told:
   return { child, told };
 }
 
-test('D4 a holder sleeps past its session: another holds with a higher token, and it is told when it wakes', async () => {
+test('D4 a lock holder suspended past its session loses the lock to a higher fencing token and is notified on resume', async () => {
   const rig = await startRig();
   const endpoints = rig.members.map(({ clientAddress }) => clientAddress);
   const { child, told } = startHolder(endpoints);

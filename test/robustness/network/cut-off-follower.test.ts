@@ -80,7 +80,7 @@ async function observe(states: AsyncIterable<SessionState>): Promise<SessionStat
   return seen;
 }
 
-test('a follower cut off from the leader but not from its clients', async () => {
+test('a follower partitioned from the leader turns its streams STALE, and its clients fail over or keep their lists', async () => {
   const cluster = await startCluster();
   const leader = await cluster.untilLeader();
   const cut = cluster.members.find(({ name }) => name !== leader)!;

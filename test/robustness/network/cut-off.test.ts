@@ -73,7 +73,7 @@ async function cutFor(ms: number, how: 'close' | 'blackhole'): Promise<void> {
 }
 
 test.each(['close', 'blackhole'] as const)(
-  'every registered session cut off for 3 s (%s): none ends',
+  'no session expires when all clients are disconnected for 3 s (%s)',
   async (how) => {
     onTestFinished(healAll);
     const roll = await LiveInstances.start({
@@ -133,7 +133,7 @@ async function writeThrough(parent: string, harm: (i: number) => Promise<void>):
   recordMeasurement(`writes acknowledged, none lost or doubled, ${parent}`, load.count);
 }
 
-test('connections cut in the middle of a message: no write lost or doubled', async () => {
+test('no write is lost or duplicated when client connections are cut in the middle of a message', async () => {
   const random = createSeededRandom(seed);
   await writeThrough('/cut', async (i) => {
     const direction = i % 2 === 0 ? 'toTarget' : 'toClient';
@@ -145,7 +145,7 @@ test('connections cut in the middle of a message: no write lost or doubled', asy
   });
 }, 120_000);
 
-test('a byte flipped on the way: no write lost or doubled', async () => {
+test('no write is lost or duplicated when a byte is flipped on a client connection', async () => {
   const random = createSeededRandom(seed + 1);
   await writeThrough('/framing', async () => {
     for (const proxy of proxies) {
@@ -156,7 +156,7 @@ test('a byte flipped on the way: no write lost or doubled', async () => {
   });
 }, 120_000);
 
-test('a slow network: no write lost or doubled, and none refused', async () => {
+test('no write is lost, duplicated or rejected on a slow client network', async () => {
   await writeThrough('/slow', async () => {
     for (const proxy of proxies) proxy.delay(5, 60);
     await sleep(150);

@@ -10,7 +10,7 @@ import type { Rig } from '../../support/rig.js';
 import { lostSessions, runFaultScenario, startRig } from '../../support/rig-row.js';
 import { faultyMemberLaunch } from '../../support/strace.js';
 
-test('B1 five members fall into random halves, again and again', async () => {
+test('B1 client histories stay consistent when five members are repeatedly partitioned at random', async () => {
   const rig = await startRig({ members: 5 });
   await runFaultScenario(rig, async (run) => {
     for (let i = 0; i < 5; i++) {
@@ -24,7 +24,7 @@ test('B1 five members fall into random halves, again and again', async () => {
   });
 }, 120_000);
 
-test('B4 the link of one member flaps every 200 ms: few elections, and no session ends', async () => {
+test('B4 a follower link that flaps every 200 ms causes at most two elections and no session expiry', async () => {
   const rig = await startRig();
   const history = await runFaultScenario(rig, async (run) => {
     const [flapping] = await rig.followers();
@@ -42,7 +42,7 @@ test('B4 the link of one member flaps every 200 ms: few elections, and no sessio
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
 
-test('B5 loss of 1 to 50 %, and delays of 75 ± 50 ms and of a second: slower and nothing else', async () => {
+test('B5 packet loss of 1 to 50 % and delays of 75 ± 50 ms or one second only slow the cluster down', async () => {
   const rig = await startRig();
   await runFaultScenario(
     rig,
@@ -64,7 +64,7 @@ test('B5 loss of 1 to 50 %, and delays of 75 ± 50 ms and of a second: slower an
   );
 }, 120_000);
 
-test('B6 links stop one after the other, and go on in another order', async () => {
+test('B6 client histories stay consistent when links clog one after another and unclog in a different order', async () => {
   const rig = await startRig({ members: 5 });
   await runFaultScenario(rig, async (run) => {
     for (let i = 0; i < 3; i++) {
@@ -84,7 +84,7 @@ test('B6 links stop one after the other, and go on in another order', async () =
   });
 }, 120_000);
 
-test('B8 connections of clients and members fall silent without an end: others are made, watches go on', async () => {
+test("B8 clients fail over and keep their sessions when the leader's connections go silent without closing", async () => {
   const rig = await startRig();
   const history = await runFaultScenario(rig, async (run) => {
     const leader = await rig.untilLeader();
@@ -138,7 +138,7 @@ async function startBehind(): Promise<{ rig: Rig; behind: string; leader: string
   return { rig, behind: behind!, leader };
 }
 
-test('B9 a state crosses a link of 1 Mbit/s: it arrives, and heartbeats are not starved', async () => {
+test('B9 a snapshot transfer over a 1 Mbit/s link completes without starving heartbeats', async () => {
   const { rig, behind } = await startBehind();
   const before = await rig.term();
   const history = await runFaultScenario(rig, async () => {
@@ -153,7 +153,7 @@ test('B9 a state crosses a link of 1 Mbit/s: it arrives, and heartbeats are not 
   expect(await rig.term()).toBe(before);
 }, 240_000);
 
-test('B10 the link breaks again and again in the middle of a state: it is complete or not there', async () => {
+test('B10 a snapshot transfer that is repeatedly interrupted is installed completely or not at all', async () => {
   const { rig, behind } = await startBehind();
   await runFaultScenario(rig, async (run) => {
     const others = rig.names.filter((name) => name !== behind);

@@ -26,7 +26,7 @@ function startNames() {
   return { say, env: { ROLLCALL_TEST_NAMES: file, NODE_OPTIONS: `--import=${HOOK}` } };
 }
 
-test('B12 names cannot be resolved while links break, then lead elsewhere: links come back', async () => {
+test('B12 peer links recover after host names fail to resolve and then resolve to a new address', async () => {
   const names = startNames();
   const home = { 'r1.test': '127.0.0.1', 'r2.test': '127.0.0.1', 'r3.test': '127.0.0.1' };
   names.say(home);

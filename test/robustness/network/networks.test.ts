@@ -21,7 +21,7 @@ afterAll(async () => {
   for (const close of closings) await close();
 });
 
-test('B1 the leader is isolated, then a follower: another leads, and healing costs no election', async () => {
+test('B1 an isolated leader is replaced, and an isolated follower rejoins without an election', async () => {
   const history = await runFaultScenario(rig, async (run) => {
     const leader = await rig.untilLeader();
     const undo = rig.isolate(leader);
@@ -39,7 +39,7 @@ test('B1 the leader is isolated, then a follower: another leads, and healing cos
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
 
-test('B2 a leader that sends but does not hear, and one that hears but cannot send, gives up the lead', async () => {
+test('B2 a leader that can only send, or only receive, gives up leadership', async () => {
   await runFaultScenario(rig, async (run) => {
     for (const isDeaf of [true, false]) {
       const leader = await rig.untilLeader();
@@ -57,7 +57,7 @@ test('B2 a leader that sends but does not hear, and one that hears but cannot se
   });
 }, 120_000);
 
-test('B3 two members cannot reach each other and both reach the third: one leads', async () => {
+test('B3 leadership stays stable when two members cannot reach each other but both reach the third', async () => {
   await runFaultScenario(rig, async (run) => {
     const leader = await rig.untilLeader();
     const [other] = await rig.followers();

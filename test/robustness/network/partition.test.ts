@@ -156,7 +156,7 @@ function summarize(service: Service, history: readonly Second[], way: 'sdk' | 'd
   };
 }
 
-test('callers do not notice that instances are cut off from the members', async (context) => {
+test('callers see no errors while instances are partitioned from the members', async (context) => {
   skipIfMissing(context, describeMissingNamespaceSupport());
   const directory = temporaryDirectory();
   const hosts = new Hosts();

@@ -166,8 +166,8 @@ function openAndReset(stream: number): Buffer {
   return Buffer.concat([open(stream, END_HEADERS | END_STREAM), reset]);
 }
 
-describe('F14: at a member', () => {
-  it.each(ABUSES)('%s: nobody else notices', { timeout: 40_000 }, async (_, abuse) => {
+describe('F14: hostile HTTP/2 traffic sent to a member', () => {
+  it.each(ABUSES)('a member keeps serving other clients with bounded memory when one client sends %s', { timeout: 40_000 }, async (_, abuse) => {
     const before = residentBytes();
     const writes = load.count;
     const connection = await openRawHttp2(member().clientAddress);
@@ -180,7 +180,7 @@ describe('F14: at a member', () => {
     expect(load.failures).toEqual([]);
   });
 
-  it('E16: hundreds of connections that never ask anything take nothing from others', async () => {
+  it("E16: 400 idle HTTP/2 connections do not block writes or exhaust the member's memory", async () => {
     const before = residentBytes();
     const connections = await Promise.all(
       Array.from({ length: 400 }, () => openRawHttp2(member().clientAddress)),
@@ -193,7 +193,7 @@ describe('F14: at a member', () => {
     expect(member().pid).toBe(pid);
   });
 
-  it('and the ledger of those who wrote meanwhile is right', async () => {
+  it('every write acknowledged during the HTTP/2 attacks is stored exactly once', async () => {
     await load.stop();
     expect(await load.compare(client)).toEqual(NONE);
     expect(load.failures).toEqual([]);
@@ -230,7 +230,7 @@ async function pour(socket: Socket, frames: (i: number) => Buffer): Promise<void
 
 const status = (code: string) => encodeHeaderBlock({ ':status': code });
 
-describe('F14: at our client', () => {
+describe('F14: hostile HTTP/2 traffic sent to the SDK client', () => {
   it.each([
     ['ORIGIN frames', () => encodeRawFrame({ type: 'origin', payload: Buffer.alloc(64) })],
     ['SETTINGS frames', () => encodeRawFrame({ type: 'settings', payload: setting() })],
@@ -261,7 +261,7 @@ describe('F14: at our client', () => {
         }),
     ],
     ['HTTP/1.1 responses', () => Buffer.from('HTTP/1.1 200 OK\r\n\r\n')],
-  ])('%s: the call fails in time, with a code', async (_, frames) => {
+  ])('an SDK call fails in time with an error code when the server floods it with %s', async (_, frames) => {
     const hostile = connect([await hostileServer(frames)], { timeoutMs: 1_500 });
     onTestFinished(() => hostile.close());
     const before = process.memoryUsage.rss();

@@ -55,7 +55,7 @@ async function proofs(): Promise<{
 
 const WRONG_SECRET = /\br4\b.*\br1\b.*--join-secret-file/;
 
-test('G1: members with certificates and a secret replace a lost disk, and let nobody else in', async () => {
+test('G1: members with certificates and a join secret replace a lost disk and reject a member with the wrong secret', async () => {
   const { right, wrong, ca } = await proofs();
   const cluster = await TestCluster.start({ launch: { env: right } });
   const client = connect(cluster.endpoints, { tls: { ca } });

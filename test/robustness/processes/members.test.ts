@@ -16,7 +16,7 @@ function shuffled(rig: Rig): string[] {
     .map(({ name }) => name);
 }
 
-test('A2 a follower, then a majority, then all are killed, and start in random order', async () => {
+test('A2 client histories stay consistent when one, three and all five members are killed and restart in random order', async () => {
   const rig = await startRig({ members: 5 });
   await runFaultScenario(rig, async (run) => {
     for (const dead of [1, 3, 5]) {
@@ -35,7 +35,7 @@ test('A2 a follower, then a majority, then all are killed, and start in random o
 
 const CALLS = 'fsync,fdatasync,pwrite64,rename,unlink,ftruncate';
 
-test('A4 a member is killed at its n-th write, sync, rename or removal of a file, for many n', async (context) => {
+test('A4 a member recovers when it is killed at its n-th file write, sync, rename or removal, for many n', async (context) => {
   if (straceSkipReason !== undefined) context.skip(straceSkipReason);
   const rig = await startRig();
   await runFaultScenario(rig, async (run) => {
@@ -58,7 +58,7 @@ test('A4 a member is killed at its n-th write, sync, rename or removal of a file
   });
 }, 180_000);
 
-test('A5 a member crashes every one to two seconds: the others go on, and terms do not rise with it', async () => {
+test('A5 a follower that crashes every one to two seconds neither stops the others nor inflates the term', async () => {
   const rig = await startRig();
   const history = await runFaultScenario(rig, async (run) => {
     const [looping] = await rig.followers();
@@ -75,7 +75,7 @@ test('A5 a member crashes every one to two seconds: the others go on, and terms 
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
 
-test('A7 a follower hangs, then two of three: as if they were cut off, and they catch up', async () => {
+test('A7 no session expires when one and then both followers hang, and they catch up after resuming', async () => {
   const rig = await startRig();
   const history = await runFaultScenario(rig, async (run) => {
     const followers = await rig.followers();
@@ -93,7 +93,7 @@ test('A7 a follower hangs, then two of three: as if they were cut off, and they 
 /** How long all members are suspended. The sessions must survive it. */
 const SLEEP_MS = 60_000;
 
-test('D3 all members are suspended for a minute: no session that lives longer ends when they resume', async () => {
+test('D3 sessions with a longer timeout survive when all members are suspended for a minute', async () => {
   const rig = await startRig();
   const history = await runFaultScenario(
     rig,

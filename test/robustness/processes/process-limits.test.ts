@@ -40,7 +40,7 @@ const prlimitMissing =
     : 'no prlimit: apt install util-linux';
 const FILES_MAX = 400;
 
-test('A13: no descriptors for another client: it waits, members and files go on', async (context) => {
+test('A13: a member at its file descriptor limit refuses extra clients and keeps replicating and checkpointing', async (context) => {
   skipIfMissing(context, prlimitMissing);
   const { name, clientAddress } = await findMemberByRole(cluster, 'follower');
   await cluster.kill(name);
@@ -116,7 +116,7 @@ function removed(path: string): boolean {
   }
 }
 
-test('A9: a tenth of a processor for the leader: slower or led by another, and nothing lost', async (context) => {
+test('A9: no write is lost when the leader is throttled to a tenth of a CPU', async (context) => {
   skipIfMissing(context, cpuMissing);
   const { name, pid } = await findMemberByRole(cluster, 'leader');
   const rig = await startRigOn(cluster, { parent: '/slow' });
@@ -126,7 +126,7 @@ test('A9: a tenth of a processor for the leader: slower or led by another, and n
   await expectNoWritesLost(rig);
 });
 
-test('A9: killed for the memory it takes: nothing acknowledged is lost', async (context) => {
+test('A9: no acknowledged write is lost when the leader is killed for exceeding its memory limit', async (context) => {
   skipIfMissing(context, memoryMissing);
   const { name, pid } = await findMemberByRole(cluster, 'leader');
   const rig = await startRigOn(cluster, { parent: '/memory', bytes: 50_000, perSecond: 20 });

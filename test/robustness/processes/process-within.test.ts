@@ -62,7 +62,7 @@ async function makeLeader(name: string): Promise<void> {
   }
 }
 
-test('A8: the event loop of a leader blocked for five seconds: another leads, nobody expires', async () => {
+test("A8: when the leader's event loop is blocked for five seconds, another member takes over and no session expires", async () => {
   const { name } = await afflict('block', 'follower');
   await makeLeader(name);
   const rig = await startRigOn(cluster, { parent: '/blocked' });
@@ -94,7 +94,7 @@ function getOf(address: string, path: string): Promise<string> {
   }).finally(() => caller.close());
 }
 
-test('A10: an exception in the handler of a call: that call fails, the next is answered', async () => {
+test('A10: an exception in a unary handler fails that call with INTERNAL, and the next call succeeds', async () => {
   const { name, clientAddress, pid } = await afflict('unary handler', 'follower');
   const rig = await startRigOn(cluster, { parent: '/handler' });
   expect(await getOf(clientAddress, '/handler')).toBe('OK');
@@ -110,7 +110,7 @@ test.each([
   ['in a stream's request handler', 'stream handler'],
   ['while writing a stream's response', 'delivery'],
 ])(
-  'A10: an exception %s: that stream ends, its client goes on, the process lives',
+  'A10: an exception %s closes only that stream, and the client and the member keep working',
   async (_, what) => {
     const { name, clientAddress, pid } = await afflict(what, 'follower');
     const parent = `/${what.replace(' ', '-')}`;
@@ -125,7 +125,7 @@ test.each([
   60_000,
 );
 
-test('A10: an exception in the core: the process ends, and the others serve', async () => {
+test('A10: an exception in the core stops the member, and the other members keep serving', async () => {
   const { name } = await afflict('core', 'follower');
   const rig = await startRigOn(cluster, { parent: '/core' });
   cluster.signal(name, 'SIGURG');
@@ -137,7 +137,7 @@ test('A10: an exception in the core: the process ends, and the others serve', as
   await expectNoWritesLost(rig);
 });
 
-test('A12: a change that fails half made on one member: it ends, and replays the whole of it', async () => {
+test('A12: a member that fails halfway through applying a write exits and applies it fully after a restart', async () => {
   const { name } = await afflict('apply', 'follower');
   const rig = await startRigOn(cluster, { parent: '/half' });
   const others = cluster.members.filter((member) => member.name !== name);
@@ -153,7 +153,7 @@ test('A12: a change that fails half made on one member: it ends, and replays the
   await expectNoWritesLost(rig);
 });
 
-test('D1: a leader whose wall clock jumps by hours: no expiry, no election, stamps only rise', async () => {
+test("D1: jumps of the leader's wall clock cause no expiry or election, and timestamps never decrease", async () => {
   const { name } = await afflict('clock', 'follower');
   await makeLeader(name);
   const term = await readMetric(cluster.member(name), 'rollcall_raft_term');

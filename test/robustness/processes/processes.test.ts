@@ -18,7 +18,7 @@ afterAll(async () => {
   for (const close of closings) await close();
 });
 
-test('A1 the leader is killed under load: nothing is lost, no session ends', async () => {
+test('A1 killing the leader under load loses no write and expires no session', async () => {
   const history = await runFaultScenario(rig, async (run) => {
     await rig.kill(await rig.untilLeader());
     await run.untilOperations(80);
@@ -26,7 +26,7 @@ test('A1 the leader is killed under load: nothing is lost, no session ends', asy
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
 
-test('A3 all are killed, and again while they start: nothing empty or old is shown', async () => {
+test('A3 clients see no empty or stale state when all members are killed, and killed again during startup', async () => {
   await runFaultScenario(rig, async () => {
     await Promise.all(rig.names.map((name) => rig.kill(name)));
     for (const name of rig.names) rig.startMember(name);
@@ -37,7 +37,7 @@ test('A3 all are killed, and again while they start: nothing empty or old is sho
   });
 }, 120_000);
 
-test('A6 the leader hangs for longer than an election: nothing stale when it wakes, no session ends', async () => {
+test('A6 a leader that hangs past an election serves no stale read when it resumes, and no session expires', async () => {
   const history = await runFaultScenario(rig, async (run) => {
     const leader = await rig.untilLeader();
     rig.pause(leader);

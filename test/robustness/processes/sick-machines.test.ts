@@ -58,7 +58,7 @@ function finds(cluster: TestCluster, ...wanted: readonly RegExp[]): Promise<unkn
 }
 
 test(
-  'few files, a clock that is a minute off, and an old build',
+  'doctor reports a low file descriptor limit, a clock that is a minute behind, and an old build',
   async () => {
     const cluster = await TestCluster.create();
     const late = 'const now = Date.now; Date.now = () => now() - 60_000;';
@@ -80,7 +80,7 @@ test(
 );
 
 test(
-  'a slow disk, a disk that is nearly full, and a member that is gone',
+  'doctor reports a slow disk, a nearly full disk, and an unreachable member',
   async (context) => {
     skipIfMissing(context, straceSkipReason);
     skipIfMissing(context, tmpfsMissing);
@@ -102,7 +102,7 @@ test(
 );
 
 test(
-  'a port between members that a firewall has closed, and what that does to the quorum',
+  'doctor reports a blocked peer port from each member that cannot reach it',
   async () => {
     const proxies = new Map<string, FaultProxy>();
     const cluster = await TestCluster.start({
@@ -123,7 +123,7 @@ test(
 );
 
 test(
-  'a service that is short of instances, and a cluster of one',
+  'doctor reports a service below its expected size and a cluster that tolerates no failure',
   async () => {
     const cluster = await TestCluster.start({ members: 1 });
     processes.endpoints = cluster.endpoints;

@@ -47,7 +47,7 @@ async function voters(client: Client): Promise<string[]> {
   return members.filter(({ voter }) => voter).map(({ name, id }) => `${name} ${id}`);
 }
 
-test('an emptied disk is replaced by one command: three voters again, nothing lost, no session ended', async () => {
+test('a wiped disk is replaced with one command, restoring three voters without losing a write or a session', async () => {
   const { cluster, client } = await startCluster();
   const session = await client.session({ timeoutMs: 3_000 });
   await session.create('/alive', '', { kind: 'ephemeral' });
@@ -114,7 +114,7 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   `);
 }, 120_000);
 
-test('two of three disks emptied at once: both wait, and say what would help', async () => {
+test('when two of three disks are wiped at once, both members wait and suggest rollcall recover', async () => {
   const { cluster } = await startCluster();
   await Promise.all(['r2', 'r3'].map((name) => cluster.kill(name)));
   for (const name of ['r2', 'r3']) cluster.rejoinWithEmptyDisk(name);
@@ -126,7 +126,7 @@ test('two of three disks emptied at once: both wait, and say what would help', a
   expect(cluster.member('r2').pid).toBeDefined();
 });
 
-test('a member that an operator removed stays out until it is added again', async () => {
+test('a member that an operator removed cannot rejoin until it is added again', async () => {
   const { cluster, client } = await startCluster();
   const processes = commands(cluster);
   const dry = await processes.run('members', 'remove', 'r3', '--dry-run');

@@ -12,7 +12,7 @@ import { mentioning } from '../../support/errors.js';
 import { exitMessage, extractNumbers, normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
-test('H16: it is recovered from one disk, whole again with two newcomers, and an old member stops', async () => {
+test('H16: a cluster recovers from one disk, regains three voters, and rejects a member from before the recovery', async () => {
   const cluster = await TestCluster.start();
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());

@@ -59,7 +59,7 @@ interface Drill {
 
 const random = createSeededRandom(seed);
 
-test('H5 three members become five and three again, every disk replaced: nothing lost, no session ended, every watch told all', async () => {
+test('H5 growing to five members, replacing every disk and shrinking to three loses no write, session or watch event', async () => {
   const drill = await startDrill();
   const { client } = drill;
   await change(drill, 'voters 5, r4 and r5 join', async () => {

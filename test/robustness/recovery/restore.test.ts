@@ -13,7 +13,7 @@ import { logEvents } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 import { WriteLoad } from '../../support/write-load.js';
 
-test('a newcomer joins the restored cluster once the last member of before has ended', async () => {
+test('a new member joins the restored cluster once the last member of the old cluster has stopped', async () => {
   const cluster = await TestCluster.start();
   const { endpoints, dir } = cluster;
   const processes = new Processes();
@@ -37,7 +37,7 @@ test('a newcomer joins the restored cluster once the last member of before has e
   await cluster.untilReady('r3', 40_000);
 }, 180_000);
 
-test('H14: it is restored twice under living clients, beside members of before', async () => {
+test('H14: connected clients keep working through two restores, and members of the old cluster are rejected', async () => {
   const cluster = await TestCluster.start();
   const { endpoints, dir } = cluster;
   const processes = new Processes();

@@ -101,7 +101,7 @@ function setOverGrpc(address: string): () => Promise<number> {
     });
 }
 
-test('H14: clients of every kind live through two restores of one backup: no number comes again, no call fails', async () => {
+test('H14: across two restores of one backup, no revision, zxid or fencing token repeats and no service call fails', async () => {
   const cluster = await TestCluster.start({ zookeeper: true });
   const { endpoints, dir } = cluster;
   const processes = new Processes();

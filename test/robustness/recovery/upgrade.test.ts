@@ -68,7 +68,7 @@ function failures({ operations }: History): string[] {
     );
 }
 
-test('H11, H12 members are upgraded one by one, go back, and cannot once the operator has said so', async () => {
+test('H11, H12: a rolling upgrade and rollback lose no request, and rollback is refused after `rollcall upgrade`', async () => {
   const rig = await startRig();
   const upgrader = new Upgrader(rig);
   const harm = async () => {

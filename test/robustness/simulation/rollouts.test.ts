@@ -23,7 +23,7 @@ function measure(scenario: Scenario, runs: number) {
   return outcomes;
 }
 
-test('at most one correct version in 500 is rolled back', { timeout: TIMEOUT_MS }, () => {
+test('simulated rollouts roll back at most one correct version in 500', { timeout: TIMEOUT_MS }, () => {
   const runs = scaled(500, 5_000);
   const all = CORRECT_SCENARIOS.map((scenario) =>
     measure(scenario, runs / CORRECT_SCENARIOS.length),

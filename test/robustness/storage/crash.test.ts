@@ -102,7 +102,7 @@ async function runUntilStopped(log: LogStore, start: Model, random: Random): Pro
 
 describe('the log after a power loss', () => {
   it.each([1, 2, 3, 4])(
-    'has all that was acknowledged and nothing else (seed %i)',
+    'after a power loss, the log has every acknowledged entry and no entry that was never written (seed %i)',
     async (seed) => {
       const random = createRandom(seed);
       const { disk, stopAfter } = createStoppingDisk();
@@ -132,8 +132,8 @@ describe('the log after a power loss', () => {
   );
 });
 
-describe('a frame that a killed process left without its sync', () => {
-  it('is whole or gone, however the next start is cut short', async () => {
+describe('an unsynced frame left by a killed process', () => {
+  it('an unsynced log frame is recovered completely or not at all, wherever the next start is interrupted', async () => {
     const seen = new Set<string>();
     for (let trial = 0; trial < 400; trial++) {
       const random = createRandom(trial);
@@ -155,8 +155,8 @@ describe('a frame that a killed process left without its sync', () => {
   });
 });
 
-describe('a segment that a killed process left without its sync', () => {
-  it('is there or was never begun, however the next start is cut short', async () => {
+describe('an unsynced segment left by a killed process', () => {
+  it('an unsynced log segment is recovered completely or not at all, wherever the next start is interrupted', async () => {
     const seen = new Set<string>();
     for (let trial = 0; trial < 900; trial++) {
       const random = createRandom(trial);

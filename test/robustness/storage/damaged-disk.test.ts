@@ -30,7 +30,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-test('a flipped byte in the middle of the log', async () => {
+test('a member recovers from a flipped bit in the middle of its log', async () => {
   const cluster = await startCluster({ onEnd });
   const { config } = await stopFollower(cluster);
   const name = readdirSync(config.dataDir).find((file) => file.endsWith('.wal'))!;
@@ -38,7 +38,7 @@ test('a flipped byte in the middle of the log', async () => {
   await comesBack(cluster, config);
 });
 
-test('flipped bytes all over the sorted files of the state', async () => {
+test('a member recovers from flipped bits throughout its LevelDB tables', async () => {
   const cluster = await startCluster({ onEnd });
   const { config } = await stopFollower(cluster);
   // LevelDB moves the contents of its own log into sorted tables when it is opened.
@@ -51,21 +51,21 @@ test('flipped bytes all over the sorted files of the state', async () => {
   await comesBack(cluster, config);
 });
 
-test('a description of the state that names nothing', async () => {
+test('a member recovers from a LevelDB CURRENT file that names no manifest', async () => {
   const cluster = await startCluster({ onEnd });
   const { config } = await stopFollower(cluster);
   writeFileSync(join(config.dataDir, stateOf(config), 'CURRENT'), 'nothing that LevelDB wrote');
   await comesBack(cluster, config);
 });
 
-test('a state directory that is gone', async () => {
+test('a member recovers from a missing state directory', async () => {
   const cluster = await startCluster({ onEnd });
   const { config } = await stopFollower(cluster);
   await rm(join(config.dataDir, stateOf(config)), { recursive: true });
   await comesBack(cluster, config);
 });
 
-test('a state in which one row and the digest beside it were changed together', async () => {
+test('a member whose state row and digest were changed together is fenced and resynced', async () => {
   const listens: string[] = [];
   const open: ProtocolServerFactory = async ({ listen }) => {
     listens.push(listen);
@@ -99,7 +99,7 @@ test('a state in which one row and the digest beside it were changed together', 
   await until(() => getCore(other).tree.digest() === getCore(member).tree.digest());
 });
 
-test('a member that is told to stop while it begins anew', async () => {
+test('a member that is stopped while it restarts after fencing recovers at its next start', async () => {
   const cluster = await startCluster({ onEnd });
   const { config } = await stopFollower(cluster);
   await diverge(config);

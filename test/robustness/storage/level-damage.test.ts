@@ -28,7 +28,7 @@ import {
 const SEEDS = 120;
 const MEGABYTES_MAX = 400;
 
-test('a state with a damaged file is told from a whole one, whichever file and place', async () => {
+test('damage to any LevelDB file at any offset is detected, or leaves the state readable and correct', async () => {
   const script = new URL('../../support/programs/damaged-state.mjs', import.meta.url).pathname;
   const folder = await mkdtemp(join(tmpdir(), 'rollcall-damaged-'));
   const child = spawn(process.execPath, [script, folder, '1', String(SEEDS + 1)]);
@@ -60,7 +60,7 @@ test('a state with a damaged file is told from a whole one, whichever file and p
   expect(memory).toBeLessThan(MEGABYTES_MAX);
 });
 
-describe('tables of a state', () => {
+describe('LevelDB table verification', () => {
   let directory: string;
   const at = (name: string) => join(directory, 'state-1', name);
   beforeEach(async () => {
@@ -97,7 +97,7 @@ describe('tables of a state', () => {
     await writeFile(at(name), bytes);
   }
 
-  it('are named with the place of the damage', async () => {
+  it('a corrupt LevelDB table is reported with its name and the offset of the damaged block', async () => {
     const table = await store(100, { compression: false });
     expect(await count()).toBe(100);
     await flip(table, () => 5_000);
@@ -107,7 +107,7 @@ describe('tables of a state', () => {
     );
   });
 
-  it('may be compressed, by an earlier version, and are verified as far as that lets us', async () => {
+  it('compressed LevelDB tables from an earlier version are readable, and their checksums are verified', async () => {
     const table = await store(1_000, { compression: true });
     expect(await count()).toBe(1_000);
     const footer = (await readFile(at(table))).subarray(-48 - 5);
@@ -116,7 +116,7 @@ describe('tables of a state', () => {
     await expect(count()).rejects.toMatchObject({ name: 'StateDamage' });
   });
 
-  it('count only when the manifest has them: a crash leaves others half written', async () => {
+  it('only LevelDB tables listed in the manifest are verified, since a crash can leave others half written', async () => {
     const table = await store(100, { compression: false });
     const bytes = await readFile(at(table));
     await writeFile(at('000999.ldb'), bytes.subarray(0, 1_000));
@@ -127,8 +127,8 @@ describe('tables of a state', () => {
   });
 });
 
-describe('a manifest', () => {
-  it('has records of any length, cut at the borders of blocks', () => {
+describe('the LevelDB manifest parser', () => {
+  it('the manifest parser reassembles a record that spans several blocks', () => {
     const record = encodeAddedTables(128, 128 + 9_000);
     const room = LOG_BLOCK_BYTES - 7;
     const manifest = new Manifest();
@@ -138,7 +138,7 @@ describe('a manifest', () => {
     expect(manifest.tables.size).toBe(9_000);
   });
 
-  it('may end in the middle of a record, and nowhere else', () => {
+  it('the manifest parser tolerates a truncated last record but rejects incomplete records elsewhere', () => {
     const whole = encodeFragment(FULL, encodeAddedTables(128, 130));
     const more = encodeFragment(FULL, encodeAddedTables(130, 131));
     for (let length = 0; length < more.length; length++) {
@@ -156,7 +156,7 @@ describe('a manifest', () => {
   });
 });
 
-test('CRC-32C is the published one, in one go or in parts', () => {
+test('crc32c matches the published test vectors, both in one call and incrementally', () => {
   expect(crc32c(Buffer.from('123456789'))).toBe(0xe3069283);
   expect(crc32c(new Uint8Array(32))).toBe(0x8a9136aa);
   expect(crc32c(Buffer.from('6789'), crc32c(Buffer.from('12345')))).toBe(0xe3069283);

@@ -76,8 +76,8 @@ function judge(seen: ReadonlyMap<string, string>): void {
   expect(new Set(seen.values())).toEqual(new Set(KINDS));
 }
 
-describe('in memory', () => {
-  test('every file, mutated in every way', async () => {
+describe('with in-memory storage', () => {
+  test('a member starts intact, quarantines itself or refuses to start after any mutation of an in-memory file', async () => {
     const seen = new Map<string, string>();
     for (let seed = 1; seed <= MEMORY_SEEDS; seed++) {
       const random = createRandom(seed);
@@ -104,7 +104,7 @@ describe('in memory', () => {
     ['log-000000000002.wal', 'gone', 'quarantine'],
     ['quarantine.json', 'damaged', 'refused'],
     ['the state', 'damaged', 'quarantine'],
-  ])('%s %s: %s', async (name, how, expected) => {
+  ])('when %s is %s, the outcome of the next start is %s', async (name, how, expected) => {
     const disk = new MemoryDisk();
     const databases = new MemoryStateDatabases();
     const open = () => openMemoryStorage({ disk, databases, random: createRandom(1), ...SIZES });
@@ -119,7 +119,7 @@ describe('in memory', () => {
     expect(await live(open, stored)).toBe(expected);
   });
 
-  test('a row that was changed, added or lost is found by the digest', async () => {
+  test('a changed or deleted state row is detected by the digest at startup and causes quarantine', async () => {
     for (let seed = 1; seed <= 40; seed++) {
       const random = createRandom(seed);
       const disk = new MemoryDisk();
@@ -140,7 +140,7 @@ describe('in memory', () => {
   });
 });
 
-describe('in a directory', () => {
+describe('with a real data directory', () => {
   let folder: string;
   let stored: StoredHistory;
 
@@ -150,7 +150,7 @@ describe('in a directory', () => {
   });
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-  test('every file, LevelDB’s too, mutated in every way', async () => {
+  test('a member starts intact, quarantines itself or refuses to start after any mutation of a file on disk', async () => {
     const seen = new Map<string, string>();
     for (let seed = 1; seed <= DIRECTORY_SEEDS; seed++) {
       const random = createRandom(seed);

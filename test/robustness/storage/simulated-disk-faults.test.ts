@@ -60,7 +60,7 @@ function findingsOf({ said, world }: DamagedCluster): number {
 const BORNE: readonly DiskFaultKind[] = ['slow syncs', 'hung sync'];
 
 for (const kind of DISK_FAULT_KINDS)
-  test(`${kind}: it is found, and nothing is lost`, { timeout: 60_000 }, async () => {
+  test(`the disk fault "${kind}" is detected or tolerated, and loses no acknowledged write`, { timeout: 60_000 }, async () => {
     let [struck, found] = [0, 0];
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const { cluster } = await disturbed(seed, new Map([[kind, 700]]));
@@ -72,14 +72,14 @@ for (const kind of DISK_FAULT_KINDS)
     if (!BORNE.includes(kind)) expect(found).toBeGreaterThan(0);
   });
 
-test(`${SEEDS} seeds of several kinds together lose nothing`, async () => {
+test(`${SEEDS} seeds with several kinds of disk fault combined lose no acknowledged write`, async () => {
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
     const { cluster } = await disturbed(seed, drawDiskFaults(new SeededRandom(~seed)));
     expect([seed, problemsOf(cluster)]).toEqual([seed, []]);
   }
 });
 
-test('the atlas admits damage on a minority, and the next only when the last is made good', async () => {
+test('FaultAtlas allows damage on only a minority of members, and more only after the last is repaired', async () => {
   const cluster = await DamagedCluster.founded(1);
   await cluster.write(50);
   const [one, other] = cluster.members as [SimMember, SimMember, SimMember];
@@ -101,7 +101,7 @@ test('the atlas admits damage on a minority, and the next only when the last is 
   expect([atlas.suspects, atlas.admits(other)]).toEqual([[one], false]);
 });
 
-test('what the page cache hides counts as damage until the power was gone', async () => {
+test('FaultAtlas counts damage hidden by the page cache as present until the member has lost power', async () => {
   const cluster = await DamagedCluster.founded(1);
   const [one] = cluster.members as [SimMember, SimMember, SimMember];
   const atlas = new FaultAtlas(cluster.members);
@@ -115,7 +115,7 @@ test('what the page cache hides counts as damage until the power was gone', asyn
   expect(atlas.suspects).toEqual([]);
 });
 
-test('one entry that is bad on a majority halts the cluster, which says where and serves nothing wrong', async () => {
+test('a log entry corrupted on a majority halts the cluster, which logs the location and serves no wrong data', async () => {
   const cluster = await DamagedCluster.founded(8);
   await cluster.write(60);
   const bad = cluster.members.slice(1);

@@ -23,11 +23,11 @@ function taken(limit: number, holders: number): number[] {
   return held;
 }
 
-it('one alone gets four fifths of it', () => {
+it('a single client can use at most four fifths of a shared limit', () => {
   expect(taken(1_000, 1)).toEqual([800]);
 });
 
-it('nobody is refused while a fifth is free, whoever has what there is', () => {
+it('no client is rejected while more than a fifth of a shared limit is free', () => {
   fc.assert(
     fc.property(fc.nat(799), fc.nat(), (used, part) => {
       expect(withinFairShare({ limit: 1_000, used, usedByClient: part % (used + 1) }, nobody)).toBe(
@@ -37,7 +37,7 @@ it('nobody is refused while a fifth is free, whoever has what there is', () => {
   );
 });
 
-it('those who take all that they get leave some for whoever comes next, and the last places for operators', () => {
+it('greedy clients leave capacity for a new client, and the last slots are reserved for operators', () => {
   for (const greedy of [1, 2, 3, 4]) {
     const used = taken(1_000, greedy).reduce((sum, one) => sum + one, 0);
     expect(withinFairShare({ limit: 1_000, used, usedByClient: 0 }, nobody), `${greedy}`).toBe(
@@ -50,7 +50,7 @@ it('those who take all that they get leave some for whoever comes next, and the 
   expect(withinFairShare({ limit: 1_000, used: 1_000, usedByClient: 0 }, () => true)).toBe(false);
 });
 
-it('what somebody has counts to what he has shown last, or to his address', () => {
+it("the quota key is the client's most recently presented credential, or else its address", () => {
   expect(quotaKey(['ip:10.0.0.1', 'cert:proxy', 'token:web'])).toBe('token:web');
   expect(quotaKey(['ip:10.0.0.1'])).toBe('ip:10.0.0.1');
   expect(quotaKey(['member:itself', 'ip:10.0.0.1'])).toBe('ip:10.0.0.1');
@@ -58,7 +58,7 @@ it('what somebody has counts to what he has shown last, or to his address', () =
   expect(quotaKey([])).toBe('');
 });
 
-it('whoever makes tokens of a namespace has no more by many than by one', () => {
+it('all tokens of one namespace share a quota key, so creating more tokens gives no extra share', () => {
   const [one, other] = ['staging/a', 'staging/b'].map((name) =>
     quotaKey(['ip:::1', `token:${name}`]),
   );
@@ -66,7 +66,7 @@ it('whoever makes tokens of a namespace has no more by many than by one', () => 
   expect(quotaKey(['ip:::1', 'token:shop/a'])).not.toBe(one);
 });
 
-it('whoever invents users of ZooKeeper has no more by many than by one', () => {
+it('ZooKeeper digest users get no quota key of their own, so inventing users gives no extra share', () => {
   const users = ['ann', 'bob'].map((name) => quotaKey(['ip:10.0.0.1', `digest:${name}:hash`]));
   expect(users).toEqual(['ip:10.0.0.1', 'ip:10.0.0.1']);
   expect(quotaKey(['ip:10.0.0.1', 'cert:web', 'digest:ann:hash'])).toBe('cert:web');

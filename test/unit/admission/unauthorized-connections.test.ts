@@ -11,12 +11,12 @@ function strangersOf(...places: readonly string[]): UnauthorizedConnections<stri
 const takeAll = (strangers: UnauthorizedConnections<string>, count: number) =>
   Array.from({ length: count }, () => strangers.takeOldest());
 
-describe('who gives way', () => {
-  it('is the oldest of the place that has most', () => {
+describe('eviction of unauthorized connections', () => {
+  it('the oldest unauthorized connection of the address with the most connections is evicted first', () => {
     expect(takeAll(strangersOf('a', 'b', 'b', 'a', 'b'), 2)).toEqual(['b1', 'b2']);
   });
 
-  it('is never somebody of a small place while a flood comes from another', () => {
+  it('a flood from one address never evicts the only connection of another address', () => {
     const strangers = strangersOf('small', ...Array.from({ length: 100 }, () => 'flood'));
     for (let i = 0; i < 10_000; i++) {
       strangers.add('flood', `more${i}`);
@@ -24,14 +24,14 @@ describe('who gives way', () => {
     }
   });
 
-  it('is nobody who has gone, or has become known', () => {
+  it('a connection that has closed or become authorized is not evicted', () => {
     const strangers = strangersOf('a', 'a', 'b');
     strangers.delete('a', 'a0');
     strangers.delete('a', 'a0');
     expect(takeAll(strangers, 3)).toEqual(['a1', 'b2', undefined]);
   });
 
-  it('follows a flood that moves to another place, after some time', () => {
+  it('eviction shifts to a new address after a flood moves there', () => {
     const strangers = strangersOf(...Array.from({ length: 200 }, () => 'first'));
     for (let i = 0; i < 300; i++) strangers.add('second', `second${i}`);
     // Of the 200 and 300 connections, about 75 of each should remain.

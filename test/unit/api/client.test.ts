@@ -26,13 +26,13 @@ type Body = (client: Client, session: Session) => unknown;
 const typed = (_body: Body): void => undefined;
 
 describe('connect', () => {
-  test('takes endpoints in several forms, or none, and answers a client', () => {
+  test('connect() accepts a string, an array or no endpoints, and returns a Client', () => {
     expectTypeOf(connect).returns.toEqualTypeOf<Client>();
     expectTypeOf(connect).parameter(0).toEqualTypeOf<string | readonly string[] | undefined>();
     expectTypeOf(connect).parameter(1).toEqualTypeOf<ClientOptions | undefined>();
   });
 
-  test('refuses options it does not know', () => {
+  test('connect() rejects unknown options at compile time', () => {
     typed(() => {
       // @ts-expect-error: the option is called timeoutMs
       connect('a:1', { timeout: 5 });
@@ -43,7 +43,7 @@ describe('connect', () => {
     });
   });
 
-  test('is all there is to be called, beside the errors', () => {
+  test('the SDK exports only connect, ids, isRollcallError and RollcallError as values', () => {
     expectTypeOf<keyof typeof surface>().toEqualTypeOf<
       'connect' | 'ids' | 'isRollcallError' | 'RollcallError'
     >();
@@ -51,13 +51,13 @@ describe('connect', () => {
 });
 
 describe('a client', () => {
-  test('is a tree, is disposed of, and has states', () => {
+  test('the Client type extends Tree and AsyncDisposable, and exposes its state', () => {
     expectTypeOf<Client>().toExtend<Tree & AsyncDisposable>();
     expectTypeOf<Client['state']>().toEqualTypeOf<ClientState>();
     expectTypeOf<ReturnType<Client['states']>>().toEqualTypeOf<AsyncIterable<ClientState>>();
   });
 
-  test('follows a value of the type that its parser makes', () => {
+  test('client.value() has the type that its parse function returns', () => {
     typed(async (client) => {
       expectTypeOf(client.value('/a').value).toEqualTypeOf<string | undefined>();
       const limits = client.value('/a', { parse: (text) => ({ rps: Number(text) }) });
@@ -70,7 +70,7 @@ describe('a client', () => {
     });
   });
 
-  test('takes options that it knows, call by call', () => {
+  test('each client method rejects unknown options and values at compile time', () => {
     typed((client, session) => {
       void client.get('/', { consistency: 'session', timeoutMs: 5, signal: undefined });
       // @ts-expect-error: no such consistency
@@ -90,13 +90,13 @@ describe('a client', () => {
     });
   });
 
-  test('answers a node that may not be there', () => {
+  test('client.get() resolves to a node or undefined', () => {
     expectTypeOf<Client['get']>().returns.resolves.toEqualTypeOf<TreeNode | undefined>();
   });
 });
 
-describe('what is answered', () => {
-  test('is read only, through and through', () => {
+describe('types of returned values', () => {
+  test('values that the SDK returns are deeply read-only', () => {
     typed((client) => {
       const found = {} as InstanceSet;
       // @ts-expect-error: read only
@@ -118,7 +118,7 @@ describe('what is answered', () => {
     });
   });
 
-  test('is what each object says of itself', () => {
+  test('registrations, sessions, locks and discovery views have the documented member types', () => {
     expectTypeOf<Registration['signal']>().toEqualTypeOf<AbortSignal>();
     expectTypeOf<Session['signal']>().toEqualTypeOf<AbortSignal>();
     expectTypeOf<HeldLock['fencingToken']>().toEqualTypeOf<number>();
@@ -128,7 +128,7 @@ describe('what is answered', () => {
 });
 
 describe('events', () => {
-  test('of a watch narrow by their type', () => {
+  test('a WatchEvent narrows by its type field', () => {
     const show = (event: WatchEvent): void => {
       switch (event.type) {
         case 'snapshot':
@@ -152,7 +152,7 @@ describe('events', () => {
     expectTypeOf(show).toBeFunction();
   });
 
-  test('of a roll narrow by their type, and all have time and revision', () => {
+  test('an instance event narrows by its type field, and always has a time and a revision', () => {
     const show = (event: InstanceEvent): void => {
       expectTypeOf(event.time).toEqualTypeOf<number>();
       expectTypeOf(event.revision).toEqualTypeOf<number>();
@@ -165,7 +165,7 @@ describe('events', () => {
 });
 
 describe('errors', () => {
-  test('are recognised, and narrowed by their code', () => {
+  test('isRollcallError() narrows an unknown error, and optionally its code', () => {
     const look = (error: unknown): void => {
       if (isRollcallError(error, 'NO_NODE')) {
         expectTypeOf(error.code).toEqualTypeOf<'NO_NODE'>();

@@ -33,7 +33,7 @@ const survey = (bytes: Uint8Array) => {
   return verifyBackup(harmed);
 };
 
-test('it says whose state it is, of when, and how much is in it', async () => {
+test('inspecting a backup reports its cluster, member, epoch and the counts of its contents', async () => {
   expect(await verifyBackup(file)).toMatchObject({
     head: { cluster: 'shop', member: 'r2', history: { generation: 1 } },
     nodes: 29,
@@ -43,7 +43,7 @@ test('it says whose state it is, of when, and how much is in it', async () => {
   });
 });
 
-test('whichever byte is wrong: it is found, and the place that is named holds it', async () => {
+test('any corrupted byte in a backup is detected, and the reported byte range contains it', async () => {
   const step = 31;
   for (let at = 0; at < whole.length; at += step) {
     const harmed = Buffer.from(whole);
@@ -58,7 +58,7 @@ test('whichever byte is wrong: it is found, and the place that is named holds it
   }
 });
 
-test('one that ends early, wherever, is told from one that is damaged', async () => {
+test('a backup truncated at any length is reported as incomplete, not as corrupted data', async () => {
   const messages = new Set<string>();
   for (let length = 1; length < whole.length; length += 301) {
     const error = await survey(whole.subarray(0, length)).catch((reason) => reason);
@@ -86,19 +86,19 @@ test.each([
     () => Buffer.concat([whole.subarray(0, 16), Buffer.from([1]), whole.subarray(17)]),
     'OLDER_VERSION',
   ],
-])('%s is refused by name', async (_, bytes, code) => {
+])('reading %s as a backup fails with a specific error', async (_, bytes, code) => {
   const error = await survey(bytes()).catch((reason) => reason);
   expect(error).toEqual(errorWith(code));
   expect(redact(error.message, { folder, length: whole.length })).toMatchSnapshot();
 });
 
-test('a state that only a newer build can read is refused before it is read', async () => {
+test('a backup of a newer cluster version is rejected with NEWER_VERSION', async () => {
   const newer = join(folder, 'newer');
   await writeBackup(newer, generateBackupBlocks(createSampleState(), MAX_SUPPORTED_VERSION + 1));
   await expect(verifyBackup(newer)).rejects.toMatchObject({ code: 'NEWER_VERSION' });
 });
 
-test('a source that breaks off leaves nothing, and what was there before stays', async () => {
+test('a backup whose source fails midway leaves no new file and keeps the existing one', async () => {
   async function* broken() {
     yield* generateBackupBlocks(createSampleState());
     throw new Error('gone');

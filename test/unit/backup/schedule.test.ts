@@ -84,7 +84,7 @@ async function ownerOf(history: ClusterEpoch): Promise<string> {
 
 const isWhole = (file: string): boolean => file.endsWith('.backup');
 
-test('the latest stay, a failure is said, and what others left is not touched', async () => {
+test('a backup schedule keeps the newest backups, logs a failure, and leaves unrelated files alone', async () => {
   const dir = temporaryDirectory();
   const owner = await ownerOf(HISTORY);
   expect(owner).toMatch(/^shop-[0-9a-f]{8}-r1-$/);
@@ -113,7 +113,7 @@ test('the latest stay, a failure is said, and what others left is not touched', 
   expect(running.warnings).toEqual(['backup.failed']);
 });
 
-test('what was taken while the clock was ahead goes first, and the next is not taken at once', async () => {
+test('backups dated in the future are pruned first, and do not make the schedule run continuously', async () => {
   const dir = temporaryDirectory();
   const owner = await ownerOf(HISTORY);
   const ahead = [1, 2, 3].map((day) => `${owner}2999010${day}T000000Z.backup`);
@@ -131,7 +131,7 @@ test('what was taken while the clock was ahead goes first, and the next is not t
   expect(await verifyBackup(join(dir, taken!))).toMatchObject({ instances: 3 });
 });
 
-test('one that somebody has moved away is not taken again before the next is due', async () => {
+test('a backup that is moved away is not retaken before the next one is due', async () => {
   const dir = temporaryDirectory();
   const running = run({ dir, everyMs: 60_000 });
   await idle();
@@ -142,7 +142,7 @@ test('one that somebody has moved away is not taken again before the next is due
   expect(running.attempts).toBe(1);
 });
 
-test('clusters whose members are called the same, and one before its recovery, keep theirs in one folder', async () => {
+test('same-named members of different clusters or epochs each keep their own backups in one directory', async () => {
   const dir = temporaryDirectory();
   const histories = [
     HISTORY,

@@ -28,12 +28,12 @@ const ABOUT = {
   versions: [],
 };
 
-test('the median lies in the middle, or between the two in the middle', () => {
+test('the median is the middle value, or the mean of the two middle values', () => {
   expect(median([3, 1, 2])).toBe(2);
   expect(median([4, 1, 2, 3])).toBe(2.5);
 });
 
-test('rounds of one case become one figure with its spread, and the costs of a typical round', () => {
+test('the rounds of a benchmark case are summarized as a median with its range and typical details', () => {
   const [found] = summarize([
     sample('rollcall', [10]),
     sample('rollcall', [30]),
@@ -46,7 +46,7 @@ test('rounds of one case become one figure with its spread, and the costs of a t
 test.each([
   ['higher', 2],
   ['lower', 0.5],
-])('times better than the peer, where %s is better', (better, ratio) => {
+])('the ratio against another system is oriented correctly when %s is better', (better, ratio) => {
   const [found] = summarize([
     sample('etcd', [10], { better }),
     sample('rollcall', [20], { better }),
@@ -55,7 +55,7 @@ test.each([
   expect(Object.keys(found?.systems)).toEqual(['rollcall', 'etcd']);
 });
 
-test('times better than each peer is taken round by round, and the report shows its spread', () => {
+test('ratios against other systems are computed per round, and the report shows their range', () => {
   const cases = summarize([
     sample('rollcall', [10], { round: 0 }),
     sample('zookeeper', [10], { round: 0 }),
@@ -68,7 +68,7 @@ test('times better than each peer is taken round by round, and the report shows 
   expect(text).toContain('2.00 × zookeeper (1.00 – 3.00), 2.00 × etcd');
 });
 
-test('a generator that takes a whole core is named, a failed case leaves its reason', () => {
+test('the benchmark report flags a CPU-bound load generator and shows why a case failed', () => {
   const busy = sample('rollcall', [1], { generatorCpu: 0.97 });
   const failed = sample('etcd', [], { costs: [], notes: ['failed: gone'] });
   const cases = summarize([busy, failed]);
@@ -78,7 +78,7 @@ test('a generator that takes a whole core is named, a failed case leaves its rea
   expect(cases[0]?.ratios).toEqual({});
 });
 
-test('tables replace what stands between the marks, and nothing else', () => {
+test('writeMarkdown replaces only the text between the begin and end markers', () => {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-figures-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'page.md');
@@ -91,7 +91,7 @@ test('tables replace what stands between the marks, and nothing else', () => {
   expect(text).toContain('| w | c | /s | 1.00 |');
 });
 
-test('only a whole comparison takes the place of the one on the page', () => {
+test('only a complete benchmark comparison overwrites the published performance page by default', () => {
   const options = (...args: string[]) => parseOptions(['--compare', ...args]);
   expect(options('--rounds', '5')).toHaveProperty('markdown', 'docs/reference/performance.md');
   expect(options('zk-set')).not.toHaveProperty('markdown');
@@ -99,7 +99,7 @@ test('only a whole comparison takes the place of the one on the page', () => {
   expect(options('zk-set', '--markdown', 'other.md')).toHaveProperty('markdown', 'other.md');
 });
 
-test('a profile is read within a span, and waiting is no work', () => {
+test('a CPU profile is summarized within a time span, and idle samples do not count as work', () => {
   const frame = (functionName: string) => ({ functionName, url: '', lineNumber: 0 });
   const profile = {
     nodes: ['(idle)', 'early', 'within'].map((name, id) => ({ id, callFrame: frame(name) })),

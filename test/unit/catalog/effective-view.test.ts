@@ -124,7 +124,7 @@ const step = fc.record({
   slowReads: fc.nat(3).map((n) => n === 0),
 });
 
-test('clients of any speed and filter hold the effective instances, with shares within 2 %', () => {
+test('slow, fast and filtered clients all converge on the effective instances, with shares within 2%', () => {
   const filters = fc.constantFrom(undefined, { zone: 'a' });
   const steps = fc.array(step, { maxLength: 60, size: 'max' });
   fc.assert(
@@ -149,7 +149,7 @@ test.each([
   { old: 475, fresh: 25, percent: 5, joining: '7', max: 400 },
   { old: 475, fresh: 25, percent: 5, joining: '8', max: 4_500 },
   { old: 250, fresh: 250, percent: 50, joining: '8', max: 2_300 },
-])('100 joins of version $joining into $old + $fresh send at most $max instances', (shape) => {
+])('100 joins of version $joining into $old + $fresh instances send at most $max changes', (shape) => {
   const service = serviceOf(shape.old, shape.fresh, shape.percent);
   const client = new Client(service);
   let sent = 0;
@@ -163,7 +163,7 @@ test.each([
   expect(sent).toBeLessThanOrEqual(shape.max);
 });
 
-test('a change of the split is sent even if it is within the tolerance', () => {
+test('a change of the split weight is sent to clients even if it is within the 2% tolerance', () => {
   const service = serviceOf(1, 1, 50);
   const client = new Client(service);
   service.split(50.1);
@@ -171,7 +171,7 @@ test('a change of the split is sent even if it is within the tolerance', () => {
   expect(shareOf([...client.instances.values()], '8')).toBeCloseTo(0.501, 4);
 });
 
-test('an instance leaves with its own reason, or as filtered if its side is idle', () => {
+test('an instance leaves the effective view with its own reason, or "filtered" if its version gets no traffic', () => {
   const service = serviceOf(1, 2, 50);
   const client = new Client(service);
   service.remove('i1');
@@ -183,7 +183,7 @@ test('an instance leaves with its own reason, or as filtered if its side is idle
   ]);
 });
 
-test('an instance leaves as unknown if its departure is no longer kept', () => {
+test('an instance leaves with the reason "unknown" if its departure is no longer retained', () => {
   const service = serviceOf(2, 0, 50);
   const client = new Client(service);
   service.remove('i1');

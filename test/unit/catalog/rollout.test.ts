@@ -48,7 +48,7 @@ function next(
   });
 }
 
-test('it goes on after its time, when enough has been seen of this very step, and is judged at 100 as well', () => {
+test('a rollout advances once a step has had its time and enough calls, and also evaluates the 100% step', () => {
   const enough = { requests: 500, failures: 0 };
   expect(next(INITIAL_ROLLOUT, { requests: 499, failures: 0 })).toBeUndefined();
   expect(next(INITIAL_ROLLOUT, enough, { forMs: STEP_INTERVAL_MS - 1 })).toBeUndefined();
@@ -66,7 +66,7 @@ test('it goes on after its time, when enough has been seen of this very step, an
 });
 
 test.each(['running', 'paused'] as const)(
-  'while it is %s, at any step and at once, it returns from a version that fails',
+  'a rollout that is %s rolls back a failing version immediately, at any step',
   (state) => {
     for (const weight of INITIAL_ROLLOUT.steps) {
       const at = { ...INITIAL_ROLLOUT, state, split: { ...INITIAL_ROLLOUT.split, weight } };
@@ -80,7 +80,7 @@ test.each(['running', 'paused'] as const)(
   },
 );
 
-test('the last step is held against what no identity has said alone of the old version', () => {
+test("a single reporter cannot skew the old version's baseline against which the 100% step is evaluated", () => {
   const well = { old: calls(9_000, { failures: 9 }), new: calls(900) };
   const broken = { old: calls(90_000, { failures: 90_000 }), new: calls(0) };
   const at = { ...INITIAL_ROLLOUT, split: { ...INITIAL_ROLLOUT.split, weight: 25 } };
@@ -99,7 +99,7 @@ test('the last step is held against what no identity has said alone of the old v
   });
 });
 
-test('the reason for a rollback at 100 % names the metric, and both 4xx shares and medians', () => {
+test('a rollback reason names the failing metric, with 4xx rates and median latencies of both versions', () => {
   const reports = toSplitReports([
     { old: calls(0), new: calls(1_000, { clientErrors: 50, ms: 1_500 }) },
   ]);
@@ -110,7 +110,7 @@ test('the reason for a rollback at 100 % names the metric, and both 4xx shares a
   );
 });
 
-test('the status says what blocks a promotion', () => {
+test("a rollout's step status explains what is blocking the promotion", () => {
   const lines = (
     sides: readonly VersionCallResults[],
     elapsedMs = STEP_INTERVAL_MS,
@@ -137,7 +137,7 @@ test('the status says what blocks a promotion', () => {
   ]);
 });
 
-test('verification replaces reports only where no caller reports, and never outweighs them', () => {
+test('a passed verification promotes a rollout only if no caller reports, and never overrides reports', () => {
   const verified = { ...INITIAL_ROLLOUT, requiresVerify: true };
   const weight = (
     fresh: VersionCallResults['new'] | undefined,
@@ -162,7 +162,7 @@ test('verification replaces reports only where no caller reports, and never outw
   expect(weight(undefined, 'passed', { rollout: withCallers, forMs: 5_000 })).toBe(1);
 });
 
-test('the baseline of many identities with extreme values fits in the settings', () => {
+test('a rollout baseline of 1,000 identities with extreme values fits into the service settings', () => {
   const sides = Array.from({ length: 1_000 }, () => ({
     old: calls(1e9, { ms: 9e12 }),
     new: calls(0),
@@ -175,7 +175,7 @@ test('the baseline of many identities with extreme values fits in the settings',
   expect(fields['rollout.baseline']!.length).toBeLessThan(4_096);
 });
 
-test('where it stands is read from the settings as it was written, and is over when another split was set by hand', () => {
+test('a rollout round-trips through the service settings, and is dropped if the split is changed manually', () => {
   const reason = 'a reason, with = and / and "';
   const other: Rollout = {
     ...INITIAL_ROLLOUT,
@@ -257,7 +257,7 @@ function endOf(shares: Shares, draw: Draw): Rollout['state'] {
 }
 
 test.each([0.001, 0.01])(
-  'of 5000 rollouts of a version that is as good as the old one, which fails %d of its calls, at most ten return',
+  'at most 10 of 5000 rollouts are rolled back when both versions have the failure rate %d',
   (share) => {
     const random = seeded();
     const draw = () => random.below(2 ** 32) / 2 ** 32;

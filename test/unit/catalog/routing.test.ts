@@ -44,8 +44,8 @@ const anyService = fc
   .map((all) => all.map(({ marks, ...rest }, i) => instance({ ...rest, ...marks, id: `i${i}` })));
 const anySplit = fc.option(fc.constantFrom(0, 0.01, 5, 50, 100).map(at), { nil: undefined });
 
-describe('any service', () => {
-  test('has endpoints exactly when an instance is in state UP, and only such endpoints', () => {
+describe('routing of any service', () => {
+  test('a service has endpoints exactly when an instance is UP, and every endpoint is UP', () => {
     fc.assert(
       fc.property(anyService, anySplit, fc.constantFrom(...FORMATS), (all, split, format) => {
         const endpoints = effectiveEndpoints(all, split, format);
@@ -56,7 +56,7 @@ describe('any service', () => {
     );
   });
 
-  test('has the endpoints of route, in order, with integer weights up to the maximum', () => {
+  test('effectiveEndpoints matches route() in order, with integer weights up to maxWeight', () => {
     fc.assert(
       fc.property(anyService, anySplit, (all, split) => {
         const endpoints = effectiveEndpoints(all, split, { maxWeight: 5_000 });
@@ -66,7 +66,7 @@ describe('any service', () => {
     );
   });
 
-  test('is unchanged without a split if no instance needs routing', () => {
+  test('without a split, routing leaves ordinary instances unchanged', () => {
     fc.assert(
       fc.property(anyService, (all) => {
         const plain = all.filter((each) => !needsRouting(each));
@@ -82,7 +82,7 @@ describe('without a split', () => {
     expect(ids(effectiveEndpoints(all, undefined))).toEqual(['v8-0']);
   });
 
-  test('instances that all have weight 0 get equal shares', () => {
+  test('instances that all have weight 0 get equal shares of the traffic', () => {
     const all = [...side('7', 2, { weight: 0 }), ...side('8', 1, { state: 'DRAINING' })];
     expect(weights(effectiveEndpoints(all, undefined))).toEqual([1, 1]);
   });
@@ -96,7 +96,7 @@ describe('without a split', () => {
 });
 
 describe('under a split', () => {
-  test('the weights give each side its share, whatever the registered weights', () => {
+  test('under a split, the effective weights give each version its share, whatever the registered weights', () => {
     const percent = fc.integer({ min: 1, max: 9_999 }).map((hundredths) => hundredths / 100);
     const count = fc.integer({ min: 1, max: 30 });
     const weight = fc.integer({ min: 1, max: 1_000 });
@@ -109,44 +109,44 @@ describe('under a split', () => {
     );
   });
 
-  test.each(['DRAINING', 'STARTING'] as const)('a heavy %s instance changes no share', (state) => {
+  test.each(['DRAINING', 'STARTING'] as const)('under a split, a %s instance with a huge weight does not affect the traffic shares', (state) => {
     const all = [...side('7', 1), ...side('8', 1), ...side('6', 1, { state, weight: 1_000_000 })];
     const endpoints = effectiveEndpoints(all, at(1));
     expect(Math.max(...weights(endpoints))).toBe(65_535);
     expect(percentNew(endpoints)).toBeCloseTo(1, 1);
   });
 
-  test('a side whose weights are all 0 gets no traffic while the other has weight', () => {
+  test('under a split, a version whose weights are all 0 gets no traffic while the other has weight', () => {
     const all = [...side('7', 2), ...side('8', 2, { weight: 0 })];
     expect(percentNew(effectiveEndpoints(all, at(50)))).toBe(0);
   });
 
-  test('a protocol without weights gets the new side once its share reaches its fraction', () => {
+  test('a protocol without weights includes the new version once its share reaches its fraction of instances', () => {
     const [old, fresh] = [side('7', 18), side('8', 2)];
     const all = [...old, ...fresh];
     const listAt = (share: number) => effectiveInstances(all, at(share), { maxWeight: 'none' });
     expect([9.99, 10, 99.99, 100].map(listAt)).toEqual([old, all, all, fresh]);
   });
 
-  test.each(FORMATS)('0 and 100 percent select one side (%o)', (format) => {
+  test.each(FORMATS)('a split of 0 or 100 percent selects only one version (%o)', (format) => {
     const [old, fresh] = [side('7', 3), side('8', 2)];
     expect(effectiveInstances([...old, ...fresh], at(0), format)).toEqual(old);
     expect(effectiveInstances([...old, ...fresh], at(100), format)).toEqual(fresh);
   });
 
-  test.each(FORMATS)('a side with no instance UP falls back to the other (%o)', (format) => {
+  test.each(FORMATS)('under a split, a version with no UP instance falls back to the other (%o)', (format) => {
     const [old, fresh] = [side('7', 2), side('8', 2)];
     const down = side('7', 2, { state: 'DOWN' });
     expect(effectiveEndpoints([...down, ...fresh], at(0), format)).toEqual(fresh);
     expect(effectiveEndpoints(old, at(100), format)).toEqual(old);
   });
 
-  test('listed suspects of the old side keep a new side at 0 percent idle', () => {
+  test("at a split of 0 percent, the old version's listed suspects are used instead of the new version", () => {
     const suspects = side('7', 3, { suspect: true });
     expect(effectiveEndpoints([...suspects, ...side('8', 2)], at(0))).toEqual(suspects);
   });
 
-  test('a key gets the endpoints of its side, or of the other if its own has none', () => {
+  test('a routing key gets the endpoints of its version, or of the other version if its own has none', () => {
     const [old, fresh] = [side('7', 2), side('8', 2)];
     fc.assert(
       fc.property(fc.string(), (key) => {
@@ -157,7 +157,7 @@ describe('under a split', () => {
     );
   });
 
-  test('a filter applies before routing, and its result is computed once', () => {
+  test('an instance filter applies before routing, and the result is cached', () => {
     const instances = [...side('7', 1), ...side('8', 1)];
     const set = { instances, settings: { ...UNSET_SETTINGS, fields: toSplitFields(at(0)) } };
     const filtered = getEffectiveInstances(set, { tags: { version: '8' } });

@@ -45,15 +45,15 @@ function told(changes: readonly InstanceChange[]): string[] {
   });
 }
 
-describe('a view', () => {
-  test('is in the order of joining: by creation, and within a revision by ordinal', () => {
+describe('service view', () => {
+  test('orders instances by create revision, then by ordinal within a revision', () => {
     const view = new ServiceView();
     const nodes = [node('c', { created: 9 }), node('b', { created: 3, ordinal: 1 })];
     view.replace({ nodes: [...nodes, node('a', { created: 3 })], revision: 9 });
     expect(ids(view)).toEqual(['a', 'b', 'c']);
   });
 
-  test('stays in that order, whoever joins late, comes back, or begins to pass the filter', () => {
+  test('keeps instances in registration order when one registers late, re-registers or starts to match the filter', () => {
     const view = new ServiceView({ zone: 'z' });
     const inZone = { spec: { zone: 'z' } };
     view.replace({ nodes: [node('a'), node('c', { created: 5, ...inZone })], revision: 5 });
@@ -71,7 +71,7 @@ describe('a view', () => {
     }
   });
 
-  test('tells joins, changes and leaves', () => {
+  test('reports join, change and leave events when a node is created, changed and deleted', () => {
     const view = new ServiceView();
     view.replace({ nodes: [], revision: 1 });
     expect(told(view.apply([change('created', node('a', { created: 2 }))], 2))).toEqual([
@@ -94,13 +94,13 @@ describe('a view', () => {
     ['operator', 'deregistered'],
     ['revoke', 'revoked'],
     ['restore', 'restored'],
-  ] as const)('a node that went by %s has left because it %s', (cause, reason) => {
+  ] as const)('reports a node deleted with cause %s as a leave with reason %s', (cause, reason) => {
     const view = new ServiceView();
     view.replace({ nodes: [node('a')], revision: 1 });
     expect(view.apply([change('deleted', node('a'), cause)], 2)[0]).toMatchObject({ reason });
   });
 
-  test('never alters a list that it handed out', () => {
+  test('never mutates an instance list that it has already returned', () => {
     const view = new ServiceView();
     view.replace({ nodes: [node('a')], revision: 1 });
     const before = view.instances;
@@ -110,7 +110,7 @@ describe('a view', () => {
     expect(view.instances).toBe(view.instances);
   });
 
-  test('passes over what holds no instance', () => {
+  test('ignores nodes whose data is not a valid instance', () => {
     const view = new ServiceView();
     const empty = { ...node('a'), data: Buffer.from('nonsense') };
     expect(view.replace({ nodes: [empty, node('b')], revision: 1 }).length).toBe(1);
@@ -120,10 +120,10 @@ describe('a view', () => {
   });
 });
 
-describe('a filter', () => {
+describe('instance filter', () => {
   const up = { states: ['UP'] } as const;
 
-  test('lets an instance join when it begins to pass and leave when it ceases to', () => {
+  test('reports a join when an instance starts to match the filter, and a leave when it stops matching', () => {
     const view = new ServiceView(up);
     view.replace({ nodes: [node('a', { spec: { state: 'STARTING' } })], revision: 1 });
     expect(ids(view)).toEqual([]);
@@ -143,7 +143,7 @@ describe('a filter', () => {
     [{ tags: { role: 'db', more: 'x' } }, false],
     [{ tags: { role: 'db' }, zone: 'z1', states: ['UP', 'DRAINING'] }, true],
     [{ states: ['DOWN'] }, false],
-  ] as const)('%j decides %j', (filter, expected) => {
+  ] as const)('filter %j returns %j for an UP instance in zone z1 with the tag role=db', (filter, expected) => {
     const view = new ServiceView();
     view.replace({
       nodes: [node('a', { spec: { zone: 'z1', tags: { role: 'db' } } })],
@@ -153,8 +153,8 @@ describe('a filter', () => {
   });
 });
 
-describe('after a gap', () => {
-  test('the differences come in the order of revisions, the reason of a leave unknown', () => {
+describe('service view after missed events', () => {
+  test('reports the differences to a new snapshot in revision order, with leave reason "unknown"', () => {
     const view = new ServiceView();
     view.replace({
       nodes: [node('gone'), node('back'), node('same'), node('new state')],
@@ -176,7 +176,7 @@ describe('after a gap', () => {
     ]);
   });
 
-  test('are told marked, and then the whole list, marked', () => {
+  test('emits the differences and then the full list, all flagged as resync, for a resync snapshot', () => {
     const view = new ServiceView();
     const first = { type: 'snapshot', revision: 1, nodes: [node('a')], resync: false } as const;
     expect(toInstanceEvents(view, first, 0).map(({ type }) => type)).toEqual(['snapshot']);
@@ -192,7 +192,7 @@ describe('after a gap', () => {
   });
 });
 
-test('what is told turns the list before into the list after', () => {
+test('replaying the reported changes on the previous instance list yields the new list', () => {
   const id = fc.constantFrom('a', 'b', 'c', 'd');
   const nodes = fc.uniqueArray(fc.record({ id, created: fc.integer({ min: 1, max: 5 }) }), {
     selector: (each) => each.id,

@@ -9,8 +9,8 @@ import type { Split } from '../../../src/model/split.js';
 const split: Split = { tag: 'version', value: '8', weight: 5, seed: 'monday' };
 const weights = fc.integer({ min: 0, max: 10_000 }).map((hundredths) => hundredths / 100);
 
-describe('the fields of a split', () => {
-  test('come back equal, and may stand in the settings', () => {
+describe('traffic split fields in service settings', () => {
+  test('a traffic split round-trips through service settings and passes validation', () => {
     fc.assert(
       fc.property(weights, fc.string({ minLength: 1 }), (weight, seed) => {
         const one = { ...split, value: 'a=b', weight, seed };
@@ -27,14 +27,14 @@ describe('the fields of a split', () => {
     ['split.tag', 'version'],
     ['split.seed', ''],
     ['split.seed', 's'.repeat(65)],
-  ])('%s may not be "%s"', (name, value) => {
+  ])('rejects service settings in which %s is "%s"', (name, value) => {
     const settings = { ...NO_SETTINGS, fields: { ...toSplitFields(split), [name]: value } };
     expect(validateSettings(settings)).toContain(name);
     expect(validateSettings(settings)).toMatchSnapshot();
     expect(parseSplit(settings)).toBeUndefined();
   });
 
-  test('are all there, or none', () => {
+  test('rejects service settings that contain only some of the split fields', () => {
     const { 'split.seed': _, ...fields } = toSplitFields(split);
     expect(validateSettings({ ...NO_SETTINGS, fields })).toMatchInlineSnapshot(
       `"a traffic split requires the fields split.tag, split.weight, split.seed; missing: split.seed"`,
@@ -44,8 +44,8 @@ describe('the fields of a split', () => {
   });
 });
 
-describe('a user', () => {
-  test('who is in the share stays there while it grows', () => {
+describe('assignment of users to a traffic split', () => {
+  test('a user on the new version stays on it when the split weight increases', () => {
     fc.assert(
       fc.property(fc.string(), fc.string(), weights, weights, (key, seed, a, b) => {
         const [less, more] = [Math.min(a, b), Math.max(a, b)];
@@ -57,7 +57,7 @@ describe('a user', () => {
     );
   });
 
-  test('is not among the first each time: shares are as large as they say, and of others with each seed', () => {
+  test('a split selects the configured percentage of users, and different users for each seed', () => {
     const keys = Array.from({ length: 20_000 }, (_, place) => `user-${place}`);
     const isIn = (seed: string) => (key: string) => isAssignedToNewVersion({ ...split, seed }, key);
     const monday = keys.filter(isIn('monday'));

@@ -178,7 +178,7 @@ function isAfter(revision: number): (entry: string) => boolean {
   return (entry) => Number.parseInt(entry, 10) > revision;
 }
 
-it.each(FILTERS)('everybody is told the same story, with the filter %j', async (filter) => {
+it.each(FILTERS)('gRPC subscribers, the SDK and `watch --exec` see the same instance events with the filter %j', async (filter) => {
   await fc.assert(
     fc.asyncProperty(plot, async (steps) => {
       const service = new Service();
@@ -225,7 +225,7 @@ async function heardByCommands(events: readonly InstanceEvent[]) {
   return heard;
 }
 
-it('who goes on from a revision is told the rest of the story', () => {
+it('a subscriber that resumes from a revision receives exactly the events after that revision', () => {
   fc.assert(
     fc.property(plot, fc.nat(25), (steps, at) => {
       const service = new Service();

@@ -28,8 +28,8 @@ function verdict(
   return evaluateStep(toSplitReports(sides), { baseline: usual, limits, everyMs }, forMs).verdict;
 }
 
-describe('failures', () => {
-  test('a version is healthy only after 500 responses, and failing only after five failures', () => {
+describe('rollout verdict by failure rate', () => {
+  test('a new version is healthy only after 500 responses, and failing only after five failures', () => {
     expect(verdict([])).toBe('undecided');
     expect(verdict([{ old: OLD, new: fared(0, 499) }])).toBe('undecided');
     expect(verdict([{ old: OLD, new: fared(0, 500) }])).toBe('healthy');
@@ -37,7 +37,7 @@ describe('failures', () => {
     expect(verdict([{ old: OLD, new: fared(5, 50) }])).toBe('failing');
   });
 
-  test('a version is compared with the old one, not with perfection', () => {
+  test('the failure rate of a new version is compared with that of the old version, not with zero', () => {
     expect(verdict([{ old: fared(500, 10_000), new: fared(50, 1_000) }])).toBe('healthy');
     expect(verdict([{ old: fared(500, 10_000), new: fared(100, 1_000) }])).toBe('failing');
     expect(verdict([{ old: fared(10_000, 1_000_000), new: fared(1_200, 100_000) }])).toBe(
@@ -45,11 +45,11 @@ describe('failures', () => {
     );
   });
 
-  test('a higher failure rate that is not proven yet blocks the promotion', () => {
+  test('a higher failure rate that is not yet statistically significant blocks the promotion', () => {
     expect(verdict([{ old: fared(100, 10_000), new: fared(12, 500) }])).toBe('undecided');
   });
 
-  test('without requests to the old version, the baseline is the reference', () => {
+  test('a new version is compared with the baseline when the old version gets no requests', () => {
     const sides = [{ old: NOTHING, new: fared(50, 1_000) }];
     expect(verdict(sides, { usual: baseline(10_000, { failures: 400 }) })).toBe('healthy');
     expect(verdict(sides, { usual: baseline(10_000, { failures: 10 }) })).toBe('failing');
@@ -57,13 +57,13 @@ describe('failures', () => {
   });
 });
 
-describe('latency and 4xx', () => {
+describe('rollout verdict by latency and 4xx rate', () => {
   test.each([
     [10, 90, 'healthy'],
     [10, 110, 'failing'],
     [400, 700, 'healthy'],
     [400, 800, 'failing'],
-  ])('a median of %d ms that becomes %d ms is %s', (oldMs, ms, expected) => {
+  ])('a new version that changes the median latency from %d ms to %d ms is %s', (oldMs, ms, expected) => {
     const fresh = calls(1_000, { ms });
     expect(verdict([{ old: calls(10_000, { ms: oldMs }), new: fresh }])).toBe(expected);
     const usual = baseline(10_000, { ms: oldMs });
@@ -74,14 +74,14 @@ describe('latency and 4xx', () => {
     [290, 'healthy'],
     [310, 'undecided'],
     [400, 'failing'],
-  ])('a 4xx share of one in ten that becomes %d in 1000 is %s', (clientErrors, expected) => {
+  ])('a new version that raises 4xx responses from 100 to %d per 1000 is %s', (clientErrors, expected) => {
     const fresh = calls(1_000, { clientErrors });
     expect(verdict([{ old: calls(10_000, { clientErrors: 1_000 }), new: fresh }])).toBe(expected);
     const usual = baseline(10_000, { clientErrors: 1_000 });
     expect(verdict([{ old: NOTHING, new: fresh }], { usual })).toBe(expected);
   });
 
-  test('each limit can be raised or turned off', () => {
+  test('the latency and 4xx limits of a rollout can each be raised or disabled', () => {
     const under = (fresh: VersionCallResults['new'], changed: Partial<typeof DEFAULT_LIMITS>) =>
       verdict([{ old: OLD, new: fresh }], { limits: { ...DEFAULT_LIMITS, ...changed } });
     expect(under(slow(1_000), { latencyRatio: 'off' })).toBe('healthy');
@@ -94,7 +94,7 @@ describe('latency and 4xx', () => {
   });
 
   test.each([slow, notFound])(
-    'a bad start blocks, and rolls back only after the warm-up and 300 responses',
+    'high latency or 4xx rates block a promotion, but cause a rollback only after the warm-up and 300 responses',
     (bad) => {
       const sides = [{ old: OLD, new: bad(5_000) }];
       expect(verdict(sides, { forMs: 119_000 })).toBe('undecided');
@@ -112,7 +112,7 @@ describe('latency and 4xx', () => {
     expect(verdict([{ old: NOTHING, new: slow(1_000) }])).toBe('healthy');
   });
 
-  test('404s that a user has taken along from the old version cause no rollback', () => {
+  test('404s that move with a user from the old version to the new one cause no rollback', () => {
     const usual = baseline(100_000, { clientErrors: 1_000 });
     const fresh = calls(2_000, { clientErrors: 1_000 });
     expect(verdict([{ old: calls(98_000), new: fresh }], { usual })).toBe('undecided');
@@ -127,7 +127,7 @@ describe('latency and 4xx', () => {
   });
 
   test.each([slow, notFound])(
-    'an identity with bad results on both versions objects at no step',
+    'an identity that reports bad results for both versions does not fail any rollout step',
     (bad) => {
       const before = [
         { old: OLD, new: calls(600) },
@@ -149,37 +149,37 @@ describe.each([
   ['failures', (requests: number) => fared(requests, requests)],
   ['4xx', notFound],
   ['latency', slow],
-])('identities, by %s', (_, bad) => {
+])('rollout verdict with several reporting identities (%s)', (_, bad) => {
   const calm = { old: OLD, new: calls(300) };
   const objector = { old: OLD, new: bad(300) };
   const flood = { old: bad(1e9), new: calls(1e9) };
 
-  test('one of two rolls back; of three, one blocks and two roll back', () => {
+  test('bad results from one of two or two of three identities cause a rollback; from one of three they only block', () => {
     expect(verdict([objector, calm])).toBe('failing');
     expect(verdict([objector, calm, calm])).toBe('undecided');
     expect(verdict([{ old: OLD, new: bad(1e9) }, calm, calm])).toBe('undecided');
     expect(verdict([objector, objector, calm])).toBe('failing');
   });
 
-  test('a few bad responses of one identity block, whatever another reports', () => {
+  test('a few bad responses reported by one identity block the promotion, whatever another identity reports', () => {
     expect(verdict([flood, { old: calls(300), new: bad(3) }], { usual: baseline(1_000) })).toBe(
       'undecided',
     );
   });
 
-  test('200 identities with three requests each roll back, also beside a forged success', () => {
+  test('200 identities with three bad responses each cause a rollback, even against a forged success report', () => {
     const crowd = many(200, () => ({ old: calls(50), new: bad(3) }));
     expect(verdict(crowd)).toBe('failing');
     expect(verdict([flood, ...crowd])).toBe('failing');
   });
 
-  test('200 identities with three good requests each promote, and a forged failure only blocks', () => {
+  test('200 identities with three good responses each promote a version, and a forged failure report only blocks it', () => {
     const crowd = many(200, () => ({ old: calls(50), new: calls(3) }));
     expect(verdict(crowd)).toBe('healthy');
     expect(verdict([{ old: calls(1e9), new: bad(1e9) }, ...crowd])).toBe('undecided');
   });
 
-  test('a forged perfect old version causes no rollback beside three honest identities', () => {
+  test('a forged report of a perfect old version causes no rollback when three honest identities also report', () => {
     const before = [
       { old: calls(1e9, { ms: 1 }), new: calls(1e9) },
       ...many(3, () => ({ old: bad(400), new: bad(300) })),
@@ -192,7 +192,7 @@ describe.each([
   });
 });
 
-test('an identity that reports first in a step does not decide before the others have reported', () => {
+test('the first identity to report in a rollout step cannot decide it before the others have reported', () => {
   const early = { usual: baseline(10_000, {}, 4), forMs: 19_000 };
   const failing = [{ old: OLD, new: fared(300, 300) }];
   expect(verdict(failing, early)).toBe('undecided');
@@ -201,7 +201,7 @@ test('an identity that reports first in a step does not decide before the others
   expect(verdict(failing, { ...early, usual: baseline(10_000, {}, 2) })).toBe('failing');
 });
 
-test('rare failures that are spread over identities are pooled', () => {
+test('rare failures spread over several identities are added up and fail the new version', () => {
   const liar = { old: OLD, new: fared(300, 300) };
   expect(verdict([liar, { old: OLD, new: fared(3, 300) }, { old: OLD, new: fared(2, 300) }])).toBe(
     'failing',
@@ -213,7 +213,7 @@ test('rare failures that are spread over identities are pooled', () => {
   expect(verdict([{ old: fared(9_000, 10_000), new: calls(10) }, ill, ill])).toBe('failing');
 });
 
-test('one identity of three cannot supply the responses for a promotion', () => {
+test('the responses of only one identity out of three are not enough to promote a version', () => {
   const few = { old: OLD, new: calls(10) };
   expect(verdict([{ old: OLD, new: calls(100_000) }, few, few])).toBe('undecided');
 });

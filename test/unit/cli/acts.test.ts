@@ -21,10 +21,10 @@ import {
 import { instance } from '../../support/instance.js';
 import { departure, NOW } from './why/departures.js';
 
-describe('whom an act affects', () => {
+describe('impact of an operator action', () => {
   const impact = { service: 'web', up: 3, remaining: 2, subscribers: 14 };
 
-  it('is who remains and who looks on', () => {
+  it('the impact summary shows how many instances remain UP and how many subscribers are affected', () => {
     expect(describeImpact(impact)).toMatchInlineSnapshot(`"web: 2 of 3 remain UP; 14 subscribers"`);
     expect(describeImpact({ ...impact, subscribers: 1 })).toMatchInlineSnapshot(
       `"web: 2 of 3 remain UP; 1 subscriber"`,
@@ -34,7 +34,7 @@ describe('whom an act affects', () => {
     );
   });
 
-  it('is refused when nobody that was UP remains', () => {
+  it('rejects an action that would leave a service with no UP instance', () => {
     const only = { ...impact, up: 1, remaining: 0 };
     expect(() => checkInstancesRemain([impact, only], 'drain')).toThrowErrorMatchingInlineSnapshot(
       `[Exit: this would drain the only instance that is UP: web: 0 of 1 remain UP; 14 subscribers]`,
@@ -45,11 +45,11 @@ describe('whom an act affects', () => {
     );
   });
 
-  it('is allowed while one remains, or when none was UP anyway', () => {
+  it('allows an action if one instance remains UP, or if none was UP before', () => {
     checkInstancesRemain([impact, { ...impact, up: 0, remaining: 0 }], 'drain');
   });
 
-  it('of a session is told by its nodes, the instances among them', () => {
+  it('the impact of closing a session counts its nodes and the instances among them', () => {
     const paths = ['/services/web/a', '/services/web', '/locks/x', '/services/web/a/deep'];
     expect(toInstanceNames(paths)).toEqual([{ service: 'web', id: 'a' }]);
     expect(describeRemovedNodes(3, 1)).toMatchInlineSnapshot(`"3 nodes go, including 1 instance"`);
@@ -57,17 +57,17 @@ describe('whom an act affects', () => {
     expect(describeRemovedNodes(0, 0)).toMatchInlineSnapshot(`"it has no nodes"`);
   });
 
-  it('ends when it was told to, or never', () => {
+  it('an override expires after the given duration, and never if it is "forever" or omitted', () => {
     expect(getOverrideExpiry(600_000, NOW)).toBe(NOW + 600_000);
     expect(getOverrideExpiry('forever', NOW)).toBe(0);
     expect(getOverrideExpiry(undefined, NOW)).toBe(0);
   });
 });
 
-describe('settings', () => {
+describe('changes to service settings', () => {
   const before = { policy: '', minimumHealthy: 50, fields: { owner: 'ann', oncall: 'bob' } };
 
-  it('keep what is not named', () => {
+  it('a settings change keeps the values that no flag mentions', () => {
     expect(applySettingsFlags(before, {})).toEqual(before);
     const after = applySettingsFlags(before, {
       policy: 'p2c',
@@ -81,7 +81,7 @@ describe('settings', () => {
     });
   });
 
-  it('differ line by line', () => {
+  it('a settings diff has one line per changed setting', () => {
     const flags = { policy: 'p2c', minimumHealthy: 0, field: { owner: 'eve' }, unset: ['oncall'] };
     expect(describeDifference(before, applySettingsFlags(before, flags))).toMatchInlineSnapshot(`
       [
@@ -94,7 +94,7 @@ describe('settings', () => {
     expect(describeDifference(before, before)).toEqual([]);
   });
 
-  it('say how many instances there are to be, until 0 says any number', () => {
+  it('--expect sets the expected instance count, and 0 clears it', () => {
     const ten = applySettingsFlags(before, { expect: 10 });
     expect(ten.fields.expected).toBe('10');
     expect(describeDifference(before, ten)).toMatchInlineSnapshot(`
@@ -106,8 +106,8 @@ describe('settings', () => {
   });
 });
 
-describe('a service', () => {
-  it('shows its states, and who left lately for which reason', () => {
+describe('service summary', () => {
+  it('a service summary shows instance counts by state and recent departures by reason', () => {
     const states = ['UP', 'DRAINING', 'UP'] as const;
     const instances = states.map((state) => instance({ state }));
     expect(describeStates(instances)).toMatchInlineSnapshot(`"3: 2 UP, 1 DRAINING"`);
@@ -120,7 +120,7 @@ describe('a service', () => {
   });
 });
 
-describe('nodes and bytes by branch', () => {
+describe('tree usage by branch', () => {
   function groups(root: string, depth: number) {
     const sums = new UsageAggregator(root, depth);
     for (const [path, bytes] of [
@@ -135,7 +135,7 @@ describe('nodes and bytes by branch', () => {
     return sums.list().map(({ path, nodes, bytes }) => [path, nodes, bytes]);
   }
 
-  it('are sums of everything below, the largest first and the whole last', () => {
+  it('tree usage sums each subtree, lists the largest first and ends with the total', () => {
     expect(groups('/', 1)).toEqual([
       ['/ab', 1, 500],
       ['/a', 3, 111],
@@ -143,7 +143,7 @@ describe('nodes and bytes by branch', () => {
     ]);
   });
 
-  it('go as deep as asked, and leave out what only begins alike', () => {
+  it('tree usage stops at the requested depth and excludes siblings that only share a name prefix', () => {
     expect(groups('/a', 2)).toEqual([
       ['/a/x', 2, 110],
       ['/a/x/deep', 1, 100],
@@ -153,16 +153,16 @@ describe('nodes and bytes by branch', () => {
   });
 });
 
-describe('a quota', () => {
+describe('quota formatting', () => {
   const quota = { path: '/a', maxNodes: 1000, maxBytes: 10_485_760, nodes: 12, bytes: 3_482 };
 
-  it('shows what of each bound is used', () => {
+  it('a quota is shown as usage against each limit that is set', () => {
     expect(describeQuota(quota)).toMatchInlineSnapshot(`"12 of 1000 nodes, 3.4 KiB of 10.0 MiB"`);
     expect(describeQuota({ ...quota, maxNodes: 0 })).toMatchInlineSnapshot(`"3.4 KiB of 10.0 MiB"`);
   });
 });
 
-describe('a command to run while a node is there', () => {
+describe('parsing the command that `tree create --ephemeral` runs', () => {
   const line = (...words: string[]) => ['node', 'rollcall', 'tree', 'create', '/x', ...words];
 
   it.each([
@@ -171,17 +171,17 @@ describe('a command to run while a node is there', () => {
     [['data', 'sleep', '5'], line('data', '--', 'sleep', '5'), 'data', ['sleep', '5']],
     [['a', '--', 'b'], line('--', 'a', '--', 'b'), undefined, ['a', '--', 'b']],
     [[], line(), undefined, []],
-  ])('is what follows the dashes: %j', (given, typed, data, commandLine) => {
+  ])('splits the arguments %j into node data and the command after "--"', (given, typed, data, commandLine) => {
     expect(splitCommand(given, typed)).toEqual({ text: data, commandLine });
   });
 
-  it('is not guessed from several words', () => {
+  it('rejects several data arguments without "--" instead of treating them as a command', () => {
     expect(() => splitCommand(['a', 'b'], line('a', 'b'))).toThrowErrorMatchingInlineSnapshot(
       `[UsageError: DATA must be one argument, got 2]`,
     );
   });
 
-  it('is none for other kinds: there, dashes protect data that looks like an option', () => {
+  it('treats an argument that looks like an option as node data when no command is expected', () => {
     expect(splitCommand(['-5'], [])).toEqual({ text: '-5', commandLine: [] });
   });
 });

@@ -10,12 +10,12 @@ import { RollcallError } from '../../../src/model/errors.js';
 const members = ['r1', 'r2', 'r3'].map((name) => ({ name, address: `${name}:8655` }));
 const client = { members: () => Promise.resolve(members) } as unknown as Client;
 
-test('a question that every member refuses is refused, once', async () => {
+test('a query that every member rejects fails with that single error', async () => {
   const refusal = new RollcallError('DENIED', 'not permitted: token:web lacks "operate"');
   await expect(callEachMember(client, () => Promise.reject(refusal))).rejects.toBe(refusal);
 });
 
-test('members that are silent are named beside what the others told', async () => {
+test('unreachable members are listed alongside the responses of the other members', async () => {
   const asked = await callEachMember(client, ({ member, endpoint }) =>
     member === 'r2' || endpoint === 'r2:8655'
       ? Promise.reject(new Error('too slow'))
@@ -25,7 +25,7 @@ test('members that are silent are named beside what the others told', async () =
   expect(asked.unreachableMembers).toEqual(['r2 (too slow)']);
 });
 
-test('one that the member in use cannot ask is asked at its own address', async () => {
+test('queries a member at its own address when the connected member cannot forward the request', async () => {
   const unreachable = new RollcallError('UNAVAILABLE', 'no route to the member');
   const asked = await callEachMember(client, ({ endpoint }) =>
     endpoint === undefined ? Promise.reject(unreachable) : Promise.resolve({ endpoint }),

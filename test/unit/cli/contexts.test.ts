@@ -38,21 +38,21 @@ async function after(...flags: string[]): Promise<readonly (string | undefined)[
   return SHOWN.map((name) => process.env[name]);
 }
 
-test('a context named by a flag takes the place of what the environment says', async () => {
+test('--context overrides the endpoints and token in the environment', async () => {
   expect(await after('--context', 'prod')).toEqual(['prod:1', 'of-prod', '']);
 });
 
-test('a context named by the environment leaves what stands beside it', async () => {
+test('ROLLCALL_CONTEXT does not override endpoints and a token that are also set in the environment', async () => {
   vi.stubEnv('ROLLCALL_CONTEXT', 'prod');
   expect(await after()).toEqual(['dev:1', 'of-dev', '']);
 });
 
-test('the token of a flag is shown, whatever else there is', async () => {
+test('--token-file takes precedence over the token from the environment or a context', async () => {
   expect(await after('--token-file', '/t')).toEqual(['dev:1', '', '/t']);
   expect(await after('--context', 'prod', '--token-file', '/t')).toEqual(['prod:1', '', '/t']);
 });
 
-test('a context names a namespace too, and a flag another one', async () => {
+test('a context sets the namespace, and --namespace overrides it', async () => {
   vi.stubEnv('ROLLCALL_NAMESPACE', '');
   await writeContexts({ stage: { ROLLCALL_ENDPOINTS: 'prod:1', ROLLCALL_NAMESPACE: 'staging' } });
   await after('--context', 'stage');

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { LOG_EVENTS } from '../../../src/lib/environment.js';
 
-test('the document lists every event of the log with its meaning, and no other', () => {
+test('diagnosis.md lists exactly the known log events, each with its meaning', () => {
   const text = readFileSync(
     new URL('../../../docs/operations/diagnosis.md', import.meta.url),
     'utf8',

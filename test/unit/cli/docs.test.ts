@@ -9,12 +9,12 @@ import { createProgram } from '../../../src/cli/program.js';
 const program = await createProgram([]);
 const page: string = renderCliDocs(program);
 
-it('docs/reference/cli.md is as `node scripts/cli-docs.mjs --write` makes it', () => {
+it('docs/reference/cli.md matches the output of `node scripts/cli-docs.mjs --write`', () => {
   const written = readFileSync(new URL(`../../../${CLI_DOCS}`, import.meta.url), 'utf8');
   expect(written).toBe(page);
 });
 
-it('has every command that help shows, and none that it hides', () => {
+it('the CLI reference includes every visible command and no hidden one', () => {
   const names = program
     .createHelp()
     .visibleCommands(program)
@@ -26,7 +26,7 @@ it('has every command that help shows, and none that it hides', () => {
   expect(page).not.toContain('--exit-with-parent');
 });
 
-it('shows options with their defaults, and the examples', () => {
+it('the CLI reference shows option defaults and examples', () => {
   expect(page).toMatch(/^\| `--check-interval <duration>` \| .+ \(default: 5s\) \|$/m);
   expect(page).toContain('$ rollcall register web -- node server.js');
 });

@@ -14,7 +14,7 @@ describe('durations', () => {
     ['0', 0, 'zero'],
     ['5', 5_000, 'a bare number means seconds'],
     ['0.5', 500, 'a bare fraction means seconds'],
-  ])('reads %s as %i ms (%s)', (text, ms) => {
+  ])('parses the duration %s as %i ms (%s)', (text, ms) => {
     expect(parseDuration(text)).toBe(ms);
   });
 
@@ -26,7 +26,7 @@ describe('durations', () => {
     ['10 s', 'no spaces'],
     ['1e3s', 'no exponents'],
     ['99999999999999999999h', 'beyond safe integers'],
-  ])('refuses %s (%s)', (text) => {
+  ])('rejects the duration %s (%s)', (text) => {
     expect(parseDuration(text)).toBeUndefined();
   });
 
@@ -37,7 +37,7 @@ describe('durations', () => {
     [120_000, '2m'],
     [18_240_000, '5h4m'],
     [183_600_000, '2d3h'],
-  ])('shows %i ms by its two largest units as %s', (ms, text) => {
+  ])('formats %i ms with its two largest units as %s', (ms, text) => {
     expect(describeDuration(ms)).toBe(text);
   });
 });

@@ -36,7 +36,7 @@ function wordsOf(line: string): string[] {
   return own.map((word) => word.replace(/["']/g, ''));
 }
 
-test.each(PAGES)('the commands of %s can be typed as they stand', (page) => {
+test.each(PAGES)('every rollcall command line in %s parses without error', (page) => {
   const wrong = linesOf(page).flatMap((line) => {
     try {
       validateHelpArgs(program, wordsOf(line));
@@ -48,7 +48,7 @@ test.each(PAGES)('the commands of %s can be typed as they stand', (page) => {
   expect(wrong).toEqual([]);
 });
 
-test('nobody is told to be insecure beside certificates, which make that needless', () => {
+test('no example or deployment file combines TLS certificates with --insecure', () => {
   const files = ['cluster/systemd/member.env', 'cluster/kubernetes/base/members.yaml'];
   const given = files.map((file) => readFileSync(new URL(file, ROOT), 'utf8'));
   const secured = [...PAGES.flatMap(linesOf), ...given].filter((text) => /tls[-_]/i.test(text));
@@ -56,6 +56,6 @@ test('nobody is told to be insecure beside certificates, which make that needles
   expect(secured.filter((text) => /insecure/i.test(text))).toEqual([]);
 });
 
-test('there are some', () => {
+test('the docs contain more than 100 rollcall command lines to check', () => {
   expect(PAGES.flatMap(linesOf).length).toBeGreaterThan(100);
 });

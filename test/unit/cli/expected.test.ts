@@ -11,12 +11,12 @@ import { makeServiceSummary } from '../../support/summary.js';
 
 const web = makeServiceSummary({ instances: 3, expected: 10, up: 1, draining: 2 });
 
-it('only instances that are UP and vouched for count', () => {
+it('countUp counts only instances that are UP and not suspect', () => {
   const states = [{}, { state: 'DOWN' }, { state: 'DRAINING' }, { suspect: true }] as const;
   expect(countUp(states.map((state) => instance(state)))).toBe(1);
 });
 
-it('a service says how its instances are, and how many there are to be where somebody has said so', () => {
+it('a service summary shows instance counts by state, and the expected count if one is set', () => {
   expect(describeUp(web)).toMatchInlineSnapshot(`"1 of 10 UP"`);
   expect(describeStates(web)).toMatchInlineSnapshot(`"1 of 10 UP, 2 DRAINING"`);
   expect(describeStates(makeServiceSummary({ up: 3, suspect: 1 }))).toMatchInlineSnapshot(
@@ -24,7 +24,7 @@ it('a service says how its instances are, and how many there are to be where som
   );
 });
 
-it('the first few unhealthy services are named, and the rest is counted', () => {
+it('lists the first five unhealthy services and gives a count of the rest', () => {
   const many = Array.from({ length: 7 }, (_, i) => ({ ...web, service: `s${i}` }));
   expect(describeUnhealthy(many)).toMatchInlineSnapshot(
     `

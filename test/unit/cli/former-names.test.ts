@@ -19,7 +19,7 @@ it.each([
   ['export /config', 'tree export /config'],
   ['import - --to /copy', 'tree import - --to /copy'],
   ['demo --for 1s', 'dev --demo --for 1s'],
-])('`%s` is `%s`, which there is, and is listed no more', (old, present) => {
+])('the legacy command `%s` is rewritten to the valid command `%s` and is no longer listed', (old, present) => {
   const line = expandLegacyAliases(old.split(' '));
   expect(line.join(' ')).toBe(present);
   expect(() => validateHelpArgs(program, line)).not.toThrow();
@@ -27,7 +27,7 @@ it.each([
 });
 
 it.each(['register member -- audit', 'tree ls /service', '', '--help', 'constructor'])(
-  '`%s` stays as it is: only the command itself had another name',
+  'leaves `%s` unchanged, because only a legacy name in the command position is rewritten',
   (line) => {
     expect(expandLegacyAliases(line.split(' ')).join(' ')).toBe(line);
   },

@@ -10,7 +10,7 @@ const program = await createProgram([]);
 const check = (line: string) => () =>
   validateHelpArgs(program, normalizeHelpCommand(line.split(' ')));
 
-describe('help', () => {
+describe('help requests', () => {
   it.each([
     'lokc --help',
     '--help lokc',
@@ -21,7 +21,7 @@ describe('help', () => {
     'members remov --help',
     'status --outptu json --help',
     'status more --help',
-  ])('of `%s` is refused', (line) => {
+  ])('rejects the help request `%s`, which contains an unknown command, option or argument', (line) => {
     expect(check(line)).toThrowErrorMatchingSnapshot();
   });
 
@@ -38,11 +38,11 @@ describe('help', () => {
     'tree set /a b --version 3 --help',
     'members -o json --help',
     'events --since 1h --help',
-  ])('of `%s` is given', (line) => {
+  ])('accepts the help request `%s`', (line) => {
     expect(check(line)).not.toThrow();
   });
 
-  it('shows the commands of most days and six options of each, and where the others are', async () => {
+  it('the default help lists only common commands and options, and points to --help --all for the rest', async () => {
     const first = program.helpInformation();
     for (const name of ['register', 'split', 'rollout']) expect(first).toContain(`  ${name} `);
     expect(first).not.toContain('deregister [options]');

@@ -7,10 +7,10 @@ import {
 import { asRevision } from '../../../src/model/ids.js';
 import { instance } from '../../support/instance.js';
 
-describe('the roll as lines', () => {
+describe('formatting instance events as text lines', () => {
   const base = { time: 0, revision: 9, resync: false } as const;
 
-  it('shows who joined where, what changed, and why one left', () => {
+  it('prints the address for a join, the changed field for a change, and the reason for a leave', () => {
     const roll = new InstanceEventFormatter('web');
     const blue = instance();
     const draining = instance({ state: 'DRAINING' });
@@ -31,7 +31,7 @@ describe('the roll as lines', () => {
     `);
   });
 
-  it('opens with everyone who is here', () => {
+  it('prints a snapshot as a header line followed by one line per instance', () => {
     const roll = new InstanceEventFormatter('web');
     const instances = [instance({ id: 'a', state: 'STARTING' }), instance({ id: 'b' })];
     const lines = roll.describe({ ...base, type: 'snapshot', instances }, 'now');
@@ -42,7 +42,7 @@ describe('the roll as lines', () => {
     expect(lines[1]).toContain('127.0.0.1:41873 STARTING');
   });
 
-  it('says that a snapshot follows a gap and that the view is old', () => {
+  it('flags a resync snapshot and warns when the view is stale', () => {
     const roll = new InstanceEventFormatter('web');
     const marked = { ...base, type: 'snapshot', instances: [], resync: true } as const;
     expect(roll.describe(marked, 'now')[0]).toMatchInlineSnapshot(
@@ -54,7 +54,7 @@ describe('the roll as lines', () => {
     );
   });
 
-  it('says that it is current only when that was in doubt', () => {
+  it('prints a "live" line only after the view was stale', () => {
     const roll = new InstanceEventFormatter('web');
     const live = { time: 0, revision: 9, type: 'live' } as const;
     expect(roll.describe(live, 'now')).toEqual([]);
@@ -65,7 +65,7 @@ describe('the roll as lines', () => {
     expect(roll.describe(live, 'now')).toEqual([]);
   });
 
-  it('makes control characters of other people visible', () => {
+  it('escapes control characters in instance fields', () => {
     const roll = new InstanceEventFormatter('web');
     const evil = instance({ address: '\u001b[2J' });
     const [line] = roll.describe({ ...base, type: 'join', instance: evil }, 'now');
@@ -73,7 +73,7 @@ describe('the roll as lines', () => {
   });
 });
 
-describe('what a change changed', () => {
+describe('describing an instance change', () => {
   const before = instance();
   it.each([
     [{ state: 'DRAINING' as const }, 'DRAINING'],
@@ -84,11 +84,11 @@ describe('what a change changed', () => {
     [{ ports: { metrics: 9100 } }, 'ports metrics=9100'],
     [{ incarnation: asRevision(200) }, 'registered again'],
     [{}, 'UP'],
-  ])('%o reads "%s"', (fields, _summary) => {
+  ])('describes the instance change %o as "%s"', (fields, _summary) => {
     expect(describeChange(before, instance(fields))).toMatchSnapshot();
   });
 
-  it('reads equal tags equal, whatever their order', () => {
+  it('formats tags sorted by key, regardless of insertion order', () => {
     expect(describeTags({ b: '2', a: '1' })).toBe('a=1,b=2');
   });
 });

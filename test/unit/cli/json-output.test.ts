@@ -19,8 +19,8 @@ const INSTANCE_FIELDS = [
   'ports',
 ];
 
-describe('json rows', () => {
-  it('of a member hold the promised fields and no others', () => {
+describe('JSON rows', () => {
+  it('a JSON member row contains exactly the documented fields', () => {
     const member = {
       id: '00ff',
       name: 'ada',
@@ -50,24 +50,24 @@ describe('json rows', () => {
     ]);
   });
 
-  it('of an instance hold the promised fields, tags as an object', () => {
+  it('a JSON instance row contains exactly the documented fields, with tags as an object', () => {
     const row = toInstanceJson(instance({ tags: { role: 'primary' } }));
     expect(Object.keys(row)).toEqual(INSTANCE_FIELDS);
     expect(row.tags).toEqual({ role: 'primary' });
   });
 });
 
-describe('lines of a watch', () => {
+describe('JSON lines of `rollcall watch`', () => {
   const base = { time: TIME.getTime(), revision: 118, resync: false } as const;
 
-  it('begin with type, time and revision', () => {
+  it('a JSON watch line starts with the fields type, time and revision', () => {
     const line = toWatchEventJson({ ...base, type: 'join', instance: instance() });
     expect(JSON.stringify(line)).toMatch(
       /^\{"type":"join","time":"2026-01-02T12:04:09.120Z","revision":118,"instance":\{"id":"blue"/,
     );
   });
 
-  it('carry the reason of a leave', () => {
+  it('a JSON watch line for a leave event includes the reason', () => {
     const line = toWatchEventJson({
       ...base,
       type: 'leave',
@@ -77,14 +77,14 @@ describe('lines of a watch', () => {
     expect(line).toMatchObject({ type: 'leave', reason: 'expired' });
   });
 
-  it('list the instances of a snapshot in the order given', () => {
+  it('a JSON watch line for a snapshot keeps the order of the instances', () => {
     const instances = [instance({ id: 'b' }), instance({ id: 'a' })];
     const line = toWatchEventJson({ ...base, type: 'snapshot', instances });
     expect(line).toMatchObject({ instances: [{ id: 'b' }, { id: 'a' }] });
     expect(line).not.toHaveProperty('marked');
   });
 
-  it('mark a snapshot that follows a gap, and leave out the differences it replaces', () => {
+  it('JSON watch output flags a resync snapshot and omits the individual changes that it replaces', () => {
     const gap = { ...base, resync: true };
     expect(toWatchEventJson({ ...gap, type: 'snapshot', instances: [] })).toMatchObject({
       resync: true,
@@ -92,7 +92,7 @@ describe('lines of a watch', () => {
     expect(toWatchEventJson({ ...gap, type: 'join', instance: instance() })).toBeUndefined();
   });
 
-  it('say stale and live with nothing else', () => {
+  it('JSON watch lines for stale and live events contain only type, time and revision', () => {
     const { time, revision } = base;
     const lines = [
       toWatchEventJson({ time, revision, type: 'stale', ageMs: 1600 }),

@@ -53,11 +53,11 @@ it.each([
     toServiceSummaryJson(makeServiceSummary()),
     'service instances expected up starting draining down suspect missing health reason lost failedShare sinceTime',
   ],
-])('a row of a %s holds the promised fields and no others', (_, row, fields) => {
+])('the JSON row of a %s contains exactly the documented fields', (_, row, fields) => {
   expect(Object.keys(row).join(' ')).toBe(fields);
 });
 
-it('an override until it is lifted has no time', () => {
+it('the JSON row of an override without an expiry has untilTime null', () => {
   expect(toOverrideJson(override({ until: 0 }))).toMatchObject({ untilTime: null });
   expect(toOverrideJson(override())).toMatchObject({
     untilTime: new Date(NOW + 600_000).toISOString(),

@@ -41,7 +41,7 @@ it.each(
   allBelow(await createProgram())
     .filter(isShown)
     .map(nameOf),
-)('%s has a description and examples in its help', async (name) => {
+)('the help of `rollcall %s` has a description and examples', async (name) => {
   const program = quiet(await createProgram());
   const command = allBelow(program).find((candidate) => nameOf(candidate) === name)!;
   let help = '';
@@ -117,16 +117,16 @@ it.each([
   [['tree', 'quota', '--nodes', '5'], 'UsageError', 'missing PATH'],
   [['services', 'set', 'web', '--suspect-timeout', '61m'], 'commander.invalidArgument', 'too long'],
   [['tree', 'watch', '/a', '--from', 'then'], 'commander.invalidArgument', 'invalid start revision'],
-])('%j is refused as %s (%s)', async (line, code) => {
+])('rejects the command line %j with %s (%s)', async (line, code) => {
   expect(await codeOf(...line)).toBe(code);
 });
 
-it("--version is ours before a command, and the command's own after it", async () => {
+it('--version prints the CLI version before a command, and is an option of the command after it', async () => {
   expect(await codeOf('--version')).toBe('commander.version');
   expect(await codeOf('tree', 'set', '/a', 'x', '--version', 'y')).not.toBe('commander.version');
 });
 
-it('what was typed is repeated without its control characters', async () => {
+it('error messages escape control characters in the arguments that they repeat', async () => {
   const program = await createProgram([]);
   let said = '';
   for (const command of [program, ...allBelow(program)]) {
@@ -140,7 +140,7 @@ it('what was typed is repeated without its control characters', async () => {
 it.each([
   [['--endpoints', 'watch:1', 'tree', 'get', '/'], ['tree']],
   [['tree', '--help'], ['tree']],
-])('of %j only the command that was typed is loaded', async (line, names) => {
+])('loads only the invoked command for the arguments %j', async (line, names) => {
   const program = await createProgram(line);
   expect(program.commands.map((command) => command.name())).toEqual(names);
 });

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { formatUndoCommand } from '../../../src/cli/commands/services.js';
 
-test('what was set for a new service is undone by one command', () => {
+test('the undo hint for a new service is one command that reverts all its settings', () => {
   expect(formatUndoCommand('helo', { expect: 3 })).toBe('rollcall services set helo --expect 0');
   const all = { policy: 'p2c', minimumHealthy: 50, field: { 'x-owner': 'ann', 'x-team': 'a' } };
   expect(formatUndoCommand('helo', all)).toBe(
@@ -14,7 +14,7 @@ test('what was set for a new service is undone by one command', () => {
   expect(formatUndoCommand('helo', { expect: 0, unset: ['x-owner'] })).toBeUndefined();
 });
 
-test('the undo hint removes a suspect timeout, also one of 0', () => {
+test('the undo hint unsets the suspect timeout, even if it was set to 0', () => {
   expect(formatUndoCommand('helo', { suspectTimeout: 0 })).toBe(
     'rollcall services set helo --unset suspectTimeoutMs',
   );

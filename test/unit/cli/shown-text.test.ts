@@ -32,13 +32,13 @@ async function shown(print: () => unknown): Promise<string> {
 it.each([
   ['json', (text: string): unknown => JSON.parse(text)],
   ['yaml', (text: string): unknown => parse(text)],
-] as const)('%s escapes what a terminal would obey', async (format, read) => {
+] as const)('%s output escapes terminal control characters and parses back to the same value', async (format, read) => {
   expect(read(await shown(() => printObject(ROW, format)))).toEqual(ROW);
   expect(read(await shown(() => printList([ROW], format)))).toEqual([ROW]);
   expect(read(await shown(() => printEvent(ROW, format)))).toEqual(ROW);
 });
 
-it('so does an export, which many look at first', () => {
+it('an NDJSON export escapes terminal control characters and parses back to the same data', () => {
   const data = new TextEncoder().encode(UNSAFE_TEXTS.join());
   const node = { path: '/a', data, acl: [], kind: 'persistent', ttlMs: 0, version: 1 } as const;
   const line = formatNodeLine({ ...node, createCount: 0 } as never);
@@ -46,7 +46,7 @@ it('so does an export, which many look at first', () => {
   expect(JSON.parse(line).data).toBe(UNSAFE_TEXTS.join());
 });
 
-it('so does the log of a member, for people', () => {
+it('the plain-text member log escapes terminal control characters', () => {
   const record = {
     time: '2026-01-01T00:00:00.000Z',
     level: 'info',
@@ -58,7 +58,7 @@ it('so does the log of a member, for people', () => {
   expect(line).toContain('\\u202etxt.exe');
 });
 
-it('a single line does where it goes to a terminal; a pipe gets it as it is', async () => {
+it('printLine escapes control characters on a TTY, but not when piped', async () => {
   const { isTTY } = process.stdout;
   try {
     process.stdout.isTTY = true;

@@ -39,7 +39,7 @@ const made = (who: ServiceSnapshot, ...steps: readonly SplitUpdate[]) =>
     fields: { 'x-owner': 'ann' } as Readonly<Record<string, string>>,
   });
 
-test('who is in the share stays while it changes, and the next version begins with others', () => {
+test('a split keeps its seed when its weight changes, and gets a new seed for the next version', () => {
   const five = parseSplit(made(both, setVersionWeight('version=8', 5)))!;
   expect(five).toMatchObject({ tag: 'version', value: '8', weight: 5 });
   const steps = [() => five, setVersionWeight('version=8', 25)];
@@ -56,22 +56,22 @@ test('who is in the share stays while it changes, and the next version begins wi
   expect(next.seed).not.toBe(five.seed);
 });
 
-test('the other settings stay, and nothing of a split that has ended', () => {
+test('ending a split removes its fields and keeps the other service settings', () => {
   const gone = served({ 8: 2 });
   const settings = made(gone, setVersionWeight('version=8', 100), endSplit);
   expect(settings).toEqual({ policy: 'p2c', minimumHealthy: 0, fields: { 'x-owner': 'ann' } });
 });
 
-describe('refused is', () => {
+describe('rejected split changes', () => {
   test.each([
     ['a split to a version that no instance runs', setVersionWeight('version=9', 5)],
     ['a split on a misspelled tag', setVersionWeight('versoin=8', 5)],
     ['ending a split when none exists', endSplit],
-  ])('%s', (_, next) => {
+  ])('rejects %s', (_, next) => {
     expect(() => made(both, next)).toThrowErrorMatchingSnapshot();
   });
 
-  test('the next version before its first server, with what to do first and not with the present one as advice', () => {
+  test('rejects a split to a version that has no server yet, and suggests starting with --weight 0', () => {
     const start = () => made(both, setVersionWeight('version=9', 5));
     expect(start).toThrowErrorMatchingInlineSnapshot(
       `[Exit: no instance of web has the tag version=9; its instances have version=7, version=8]`,
@@ -83,7 +83,7 @@ describe('refused is', () => {
     );
   });
 
-  test('a version whose servers are all DOWN', () => {
+  test('rejects a split to a version whose servers are all DOWN', () => {
     const down = served({ 8: 2 }, { state: 'DOWN' });
     expect(() => made(down, setVersionWeight('version=8', 5))).toThrowErrorMatchingInlineSnapshot(
       `[Exit: no server of web with the tag version=8 is UP]`,
@@ -97,14 +97,14 @@ describe('refused is', () => {
     ['a split to a third version while old servers are still registered', 100, setVersionWeight('version=9', 5)],
     ['a split to a third version while a rolled-back version is still registered', 0, setVersionWeight('version=9', 5)],
     ['ending a split while a rolled-back version is still registered', 0, endSplit],
-  ])('%s', (_, weight, next) => {
+  ])('rejects %s', (_, weight, next) => {
     const three = served({ 7: 1, 8: 1, 9: 1 });
     expect(() =>
       made(three, setVersionWeight('version=8', weight), next),
     ).toThrowErrorMatchingSnapshot();
   });
 
-  test('not the way back when its servers are gone', () => {
+  test('allows rolling a split back to 0% after the servers of the new version are gone', () => {
     const split = parseSplit(made(both, setVersionWeight('version=8', 5)))!;
     expect(
       parseSplit(made(served({ 7: 18 }), () => split, setVersionWeight('version=8', 0)))?.weight,
@@ -112,7 +112,7 @@ describe('refused is', () => {
   });
 });
 
-test('a service that does not exist is said to begin with its first server', async () => {
+test('the error for an unknown service explains that a service exists once its first server registers', async () => {
   const client = {
     get: async () => undefined,
     instances: async () => ({ instances: [] }),
@@ -128,7 +128,7 @@ test('a service that does not exist is said to begin with its first server', asy
   `);
 });
 
-test('what it does is said by server', () => {
+test('the description of a split gives the share of calls per server, or explains why one side gets none', () => {
   const split = { tag: 'version', value: '8', weight: 5, seed: 's' };
   expect(describeSplit(both, split)).toMatchInlineSnapshot(`
     [
@@ -167,7 +167,7 @@ test('what it does is said by server', () => {
   `);
 });
 
-test('a side whose instances all have weight 0 is not described as getting a share', () => {
+test('a version whose instances all have weight 0 is not described as receiving traffic', () => {
   const instances = [...served({ 7: 2 }).instances, ...served({ 8: 1 }, { weight: 0 }).instances];
   const split = { tag: 'version', value: '8', weight: 5, seed: 's' };
   expect(describeSplit({ ...both, instances }, split)).toEqual([
@@ -175,7 +175,7 @@ test('a side whose instances all have weight 0 is not described as getting a sha
   ]);
 });
 
-test('the list of instances says who has which users', () => {
+test('the instance list shows the side of the split and the share of users for each instance', () => {
   const { instances } = served({ 7: 1, 8: 1 });
   const split = { tag: 'version', value: '8', weight: 0.07, seed: 's' };
   const { columns, row } = withSplitColumn(split, instances);
@@ -202,7 +202,7 @@ test.for([
   { version: 7, weight: 50, shown: 'all others: 100 %' },
   { version: 8, weight: 0, shown: 'version=8: 100 %' },
 ])(
-  'the list of instances gives all users to a lone version $version under a split at $weight',
+  'the instance list shows 100% for version $version when it is the only one, under a split at $weight percent',
   ({ version, weight, shown }) => {
     const { instances } = served({ [version]: 1 });
     const { columns } = withSplitColumn(
@@ -213,7 +213,7 @@ test.for([
   },
 );
 
-test('a member that hangs does not hold up the list of instances: only one is asked', async () => {
+test('listing instances queries only one member, so an unresponsive member cannot block it', async () => {
   // The fake client has no `admin.service`, which would wait for the subscriber list of every
   // member.
   const client = {

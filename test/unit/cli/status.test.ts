@@ -18,11 +18,11 @@ it.each([
   [{ disk: 'stalled', diskFreeBytes: 3 * 1024 ** 3 }, 'stalled, 3.0 GiB free'],
   [{ disk: 'stalled', diskFreeBytes: 0 }, 'stalled'],
   [{ disk: '', diskFreeBytes: 0 }, ''],
-])('a disk %j is told as %j', (view, _summary) => {
+])('formats the disk status %j as %j', (view, _summary) => {
   expect(describeDisk(view)).toMatchSnapshot();
 });
 
-it('a certificate that ends within two weeks is told of, with the command that renews it', () => {
+it('warns about a certificate that expires within two weeks and shows the renewal command', () => {
   const now = Date.parse('2026-12-22T12:00:00Z');
   const notice = (days: number) =>
     findCertificateIssue({ name: 'r1', certificateExpiresAt: now + days * 86_400_000 }, now);
@@ -37,14 +37,14 @@ it('a certificate that ends within two weeks is told of, with the command that r
   expect(findCertificateIssue({ name: 'r1', certificateExpiresAt: 0 }, now)).toBeUndefined();
 });
 
-it('services that nobody could count are null for programs, not an empty list', () => {
+it('the JSON status has null, not an empty list, for unhealthy services when their health is unknown', () => {
   const status = { leader: undefined } as never;
   const none = { reference: status, members: [] };
   expect(toStatusJson(none, undefined)).toMatchObject({ unhealthy: null });
   expect(toStatusJson(none, [])).toMatchObject({ unhealthy: [] });
 });
 
-it('a cluster of some size fits 80 columns, with nothing cut', () => {
+it('the member table fits 80 columns without truncation, even with large values', () => {
   const member = { name: 'r1', address: '192.168.100.101:8655', role: 'follower' };
   const numbers = {
     appliedIndex: 12_345_678,

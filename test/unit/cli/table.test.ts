@@ -18,8 +18,8 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: 'COUNT', value: (row) => String(row.count), align: 'right' },
 ];
 
-describe('tables', () => {
-  it('align their columns without borders', () => {
+describe('table rendering', () => {
+  it('a table aligns its columns without borders', () => {
     const lines = renderTable(COLUMNS, [
       { name: 'web', count: 3 },
       { name: 'payments', count: 12 },
@@ -27,11 +27,11 @@ describe('tables', () => {
     expect(lines).toEqual(['NAME      COUNT', 'web           3', 'payments     12']);
   });
 
-  it('show a dash for what is empty', () => {
+  it('a table shows a dash for an empty cell', () => {
     expect(renderTable(COLUMNS, [{ name: '', count: 0 }])[1]).toBe('-         0');
   });
 
-  it('cut the widest column to the width of the terminal, and only there', () => {
+  it('a table truncates its widest column only when a terminal width is given', () => {
     const rows = [{ name: 'a-rather-long-name-of-a-service', count: 1 }];
     const cut = renderTable(COLUMNS, rows, { width: 20 });
     expect(cut[1]).toBe('a-rather-lon…      1');
@@ -39,7 +39,7 @@ describe('tables', () => {
     expect(renderTable(COLUMNS, rows)[1]).toContain('a-rather-long-name-of-a-service');
   });
 
-  it('cut free text alone where there is any: half an address is of use to nobody', () => {
+  it('a table truncates free-text columns instead of identifiers such as addresses', () => {
     const columns: readonly Column<Row>[] = [
       COLUMNS[0]!,
       { title: 'WHY', value: () => 'a new disk for this machine', isText: true },
@@ -49,12 +49,12 @@ describe('tables', () => {
     expect(line).toBe('a-rather-long-name-of-a-service  a new disk …');
   });
 
-  it('stay readable on a terminal that is far too narrow', () => {
+  it('a table keeps a minimum column width on a very narrow terminal', () => {
     const lines = renderTable(COLUMNS, [{ name: 'payments-eu', count: 1 }], { width: 3 });
     expect(lines[1]).toContain('payment…');
   });
 
-  it('count wide characters as two columns and marks as none', () => {
+  it('a table counts wide characters as two columns and combining marks as zero', () => {
     const lines = renderTable(COLUMNS, [
       { name: '日本', count: 1 },
       { name: 'e\u0301', count: 2 },
@@ -62,23 +62,23 @@ describe('tables', () => {
     expect(lines).toEqual(['NAME  COUNT', '日本      1', 'e\u0301         2']);
   });
 
-  it('paint after padding, so that colours never move a column', () => {
+  it('a table applies colors after padding, so that they never shift a column', () => {
     const columns = COLUMNS.map((column) => ({ ...column, paint: (text: string) => `<${text}>` }));
     expect(renderTable(columns, [{ name: 'web', count: 3 }])[1]).toBe('<web >  <    3>');
   });
 
-  it('never pass on control characters that others wrote', () => {
+  it('a table escapes control characters in cell values', () => {
     expect(printable('\u001b[31mred\u202e')).toBe('\\u001b[31mred\\u202e');
     const lines = renderTable(COLUMNS, [{ name: 'a\nb', count: 1 }]);
     expect(lines[1]).toContain('a\\u000ab');
   });
 
-  it('fit text into exactly the width asked for', () => {
+  it('pad truncates or pads text to exactly the requested width', () => {
     expect(pad('日本語', 4)).toBe('日… ');
     expect(pad('ab', 4, 'right')).toBe('  ab');
   });
 
-  it('align named values', () => {
+  it('renderFields aligns the values of name-value pairs', () => {
     expect(
       renderFields([
         ['leader', 'ada'],
@@ -88,7 +88,7 @@ describe('tables', () => {
   });
 });
 
-it('an error shows no password that was typed into an address', () => {
+it('an error message masks a password embedded in a URL', () => {
   for (const password of ['secret', 'p/s@t:x', '%40'])
     expect(printableError(`'zk://ann:${password}@a:2181,b/x' is invalid. See http://a:80/b`)).toBe(
       "'zk://ann:•••@a:2181,b/x' is invalid. See http://a:80/b",

@@ -45,23 +45,23 @@ const texts = (events: WatchEvent[]) => {
   return events.flatMap((event) => print(event, SEEN).map(({ text }) => text));
 };
 
-describe('lines for people', () => {
-  it('say when, what, where, the data and the revision', () => {
+describe('tree events as text lines', () => {
+  it('a tree event line shows the time, type, path, data and revision', () => {
     expect(texts([change('changed', 'client')])).toEqual(['14:02:11 changed  /a  new  rev 12']);
   });
 
-  it('of what went show the cause when it was no client, and no data', () => {
+  it('a deletion line shows the cause if it was not a client, and no data', () => {
     expect(texts([change('deleted', 'reap')])).toEqual(['14:02:11 deleted  /a  (reap)  rev 12']);
   });
 
-  it('of a snapshot list its nodes, and say when it follows a gap', () => {
+  it('a snapshot is printed with its nodes, and flagged when it is a resync after missed events', () => {
     const snapshot = { type: 'snapshot', revision: 12, nodes: [node('/a', 'x')] } as const;
     const [head, line] = texts([{ ...snapshot, resync: true }]);
     expect(head).toMatchInlineSnapshot(`"14:02:11 snapshot /a  1 node, after a gap  rev 12"`);
     expect(line).toMatch(/^ +\/a {2}x {2}rev 12$/);
   });
 
-  it('tell that it is current only after a doubt', () => {
+  it('prints a "live" line only after the tree watch was stale', () => {
     const live = { type: 'live', revision: 13 } as const;
     const stale = { type: 'stale', ageMs: 1_600 } as const;
     expect(texts([live])).toEqual([]);
@@ -70,8 +70,8 @@ describe('lines for people', () => {
   });
 });
 
-describe('objects for scripts', () => {
-  it('are one for each changed node, with time and revision', () => {
+describe('tree events as JSON rows', () => {
+  it('each changed node becomes one JSON row with the time and revision', () => {
     const [row] = toTreeEventRows(change('created', 'client'), SEEN);
     expect(row).toEqual({
       type: 'created',
@@ -86,7 +86,7 @@ describe('objects for scripts', () => {
     });
   });
 
-  it('mark a snapshot that follows a gap', () => {
+  it('the JSON row of a snapshot has the resync flag only after missed events', () => {
     const snapshot = { type: 'snapshot', revision: 12, nodes: [] } as const;
     expect(toTreeEventRows({ ...snapshot, resync: true }, SEEN)[0]).toHaveProperty('marked', true);
     expect(toTreeEventRows({ ...snapshot, resync: false }, SEEN)[0]).not.toHaveProperty('marked');

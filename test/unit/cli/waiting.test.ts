@@ -32,7 +32,7 @@ it.each<[WaitGoal, Parameters<typeof isReached>[1], boolean, string]>([
   [NO_BLUE, view('LIVE', { blue: 'DRAINING' }), false, 'DRAINING is still there'],
   [NO_BLUE, view('CONFIRMED_EMPTY'), true, 'the service has no instances'],
   [NO_BLUE, view('LIVE'), false, 'not confirmed yet'],
-])('%j in %j is reached: %s (%s)', (goal, seen, reached) => {
+])('the wait condition %j is met by the view %j: %s (%s)', (goal, seen, reached) => {
   expect(isReached(goal, seen)).toBe(reached);
 });
 
@@ -43,11 +43,11 @@ it.each<[WaitGoal, Parameters<typeof isReached>[1], string]>([
   [BLUE, view('LIVE', { blue: 'STARTING' }), 'blue is STARTING'],
   [BLUE, view('LIVE'), 'blue is not registered'],
   [NOBODY, view('LIVE', { a: 'DOWN', b: 'UP' }), '2 still registered'],
-])('%j in %j reads: %s', (goal, seen, _summary) => {
+])('describes the progress of the wait condition %j in the view %j as: %s', (goal, seen, _summary) => {
   expect(describeProgress(goal, seen)).toMatchSnapshot();
 });
 
-it('does not count a suspect as UP', () => {
+it('a wait does not count a suspect instance as UP', () => {
   const seen = { state: 'LIVE', instances: [instance({ id: 'blue', suspect: true })] } as const;
   expect([isReached(BLUE, seen), isReached({ ...THREE, min: 1 }, seen)]).toEqual([false, false]);
   expect(describeProgress(BLUE, seen)).toBe('blue is SUSPECT');

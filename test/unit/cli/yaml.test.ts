@@ -25,17 +25,17 @@ const AWKWARD = toInstanceJson(
   }),
 );
 
-it('prints a list as one sequence', async () => {
+it('prints a list as one YAML sequence', async () => {
   const rows = [AWKWARD, toInstanceJson(instance({ id: 'green' }))];
   expect(parse(await printed(() => printList(rows, 'yaml')))).toEqual(rows);
   expect(await printed(() => printList([], 'yaml'))).toBe('[]\n');
 });
 
-it('prints one thing as one document', async () => {
+it('prints a single object as one YAML document', async () => {
   expect(parse(await printed(() => printObject(AWKWARD, 'yaml')))).toEqual(AWKWARD);
 });
 
-it('prints events as a document each', async () => {
+it('prints each event as a separate YAML document', async () => {
   const events = [{ type: 'snapshot', instances: [AWKWARD, AWKWARD] }, { type: 'live' }];
   const text = await printed(async () => {
     for (const event of events) await printEvent(event, 'yaml');
@@ -44,7 +44,7 @@ it('prints events as a document each', async () => {
   expect([...documents].map((document) => document.toJS())).toEqual(events);
 });
 
-it('prints what is long on one line, and what is shared twice', async () => {
+it('YAML output neither wraps long strings nor uses anchors for shared objects', async () => {
   const long = 'word '.repeat(100).trim();
   const text = await printed(() => printObject({ long, a: AWKWARD, b: AWKWARD }, 'yaml'));
   expect(text.split('\n')[0]).toContain(long);

@@ -44,7 +44,7 @@ function secretsAsked({ frames }: FakeMember): Set<string> {
   return new Set(opens.map(({ secret }) => Buffer.from(secret).toString('hex')));
 }
 
-test.each([1, 3])('%i at once, asked for until there is a leader', async (count) => {
+test.each([1, 3])('retrying %i concurrent session opens until there is a leader reuses their secrets and leaks no session', async (count) => {
   const { cluster, time, client } = setUp();
   cluster.member(A).hasNoLeader = true;
   for (let attempt = 0; attempt < 20; attempt++) {

@@ -28,7 +28,7 @@ function numbers(fields: Readonly<Record<string, string>> = {}): Map<string, num
   return new Map(found);
 }
 
-test('every setting is listed once with its default', () => {
+test('the balancing guide lists every setting once, with its default', () => {
   const listed = ROWS.map(({ name, fallback }) => [name, fallback]);
   const wanted = [...numbers()].map(([name, value]) => [
     name,
@@ -37,7 +37,7 @@ test('every setting is listed once with its default', () => {
   expect(listed.sort()).toEqual(wanted.sort());
 });
 
-test.each(ROWS)('$name is heeded from $min to $max, and not beyond', ({ name, min, max }) => {
+test.each(ROWS)('the setting $name accepts values from $min to $max as documented, and ignores others', ({ name, min, max }) => {
   const before = numbers().get(name);
   const set = (value: number) => numbers({ [name]: String(value) }).get(name);
   expect([set(min), set(min - 1)]).toEqual([min, before]);
@@ -46,7 +46,7 @@ test.each(ROWS)('$name is heeded from $min to $max, and not beyond', ({ name, mi
   if (max !== 'any') expect(set(most + 1)).toBe(before);
 });
 
-test('every policy stands in the table of policies', () => {
+test('the balancing guide lists every policy in its policy table', () => {
   const [, table] = TEXT.split('## Choose a policy\n');
   const advised = [...table!.split('\n## ')[0]!.matchAll(/^\| [^|]+ \| `([\w-]+)`/gm)];
   const names = new Set(advised.map(([, name]) => name));

@@ -12,7 +12,7 @@ import { TestTime } from '../../support/client/test-time.js';
 import { seeded } from './balancers/support.js';
 import { instances, MOST } from './health/fixtures.js';
 
-test('calls that a panic sends past the probes of a breaker end like others', async () => {
+test('calls that panic mode routes past the probe limit of a half-open breaker are released normally', async () => {
   const time = new TestTime();
   const balancing = new LoadBalancer(
     {
@@ -87,8 +87,8 @@ function shutOff(count: number, ids: readonly string[], options: BalancingOption
   return { balancing, time, told, take };
 }
 
-describe.each([1, 2])('while the breakers of all %s try them out', (count) => {
-  test('everybody is let through as before, until they are known to be well', async () => {
+describe.each([1, 2])('when the breakers of all %s instances are half-open', (count) => {
+  test('panic mode admits all calls while every breaker is half-open, and ends once the probes succeed', async () => {
     const ids = ['i0', 'i1'].slice(0, count);
     const { balancing, time, told, take } = shutOff(count, ids);
     expect([take(50).picked.length, balancing.summary.isPanic]).toEqual([50, true]);
@@ -104,7 +104,7 @@ describe.each([1, 2])('while the breakers of all %s try them out', (count) => {
   });
 });
 
-test('a leader that is tried out gets its probes, and whoever stood in for it the rest', async () => {
+test('a half-open primary gets only its probe calls, and the failover instance gets the rest', async () => {
   const { balancing, time, take } = shutOff(3, ['i0'], { failover: 'place' });
   expect([new Set(take(20).ids), balancing.summary.tier]).toEqual([new Set(['i1']), 'i1']);
   await time.advance(5_100);
@@ -115,7 +115,7 @@ test('a leader that is tried out gets its probes, and whoever stood in for it th
   balancing.close();
 });
 
-test('what is tried again goes to whoever is known to be well, in a panic too', () => {
+test('retries go to a healthy instance, even in panic mode', () => {
   const { balancing, take } = shutOff(3, ['i0', 'i1'], { panicPercent: 50 });
   expect(balancing.summary.isPanic).toBe(true);
   expect(new Set(take(50).ids).size).toBe(3);
@@ -123,7 +123,7 @@ test('what is tried again goes to whoever is known to be well, in a panic too', 
   balancing.close();
 });
 
-test('while two of three hang, few calls go there, and none fails that may be done twice', async () => {
+test('when two of three instances hang, they get few calls and no idempotent call fails', async () => {
   const time = new TestTime();
   const balancing = new LoadBalancer(
     {
@@ -184,11 +184,11 @@ async function failuresWithTwoHung(options: BalancingOptions): Promise<number> {
 }
 
 describe('with two of three instances hung', () => {
-  test('no call fails by default once their breakers are open', async () => {
+  test('with default options, no call fails once the breakers of the hung instances are open', async () => {
     expect(await failuresWithTwoHung({})).toBe(0);
   });
 
-  test('panicPercent 50 sends them a share of the calls', async () => {
+  test('with panicPercent 50, hung instances still get a share of the calls', async () => {
     expect(await failuresWithTwoHung({ panicPercent: 50 })).toBeGreaterThan(15);
   });
 });

@@ -74,7 +74,7 @@ describe.each<BalancingOptions>([{}, { panicPercent: 100 }, { subset: 3 }])(
   },
 );
 
-test('a filter applies before the routing rule', () => {
+test('a tag filter applies before the routing rules for weights and splits', () => {
   expect(setUp([{}, { ...NEW, weight: 0 }], {}, 0).picked({ tags: { v: '2' } })).toBe('b');
 });
 
@@ -86,13 +86,13 @@ test.each<[string, Fields[], number, string]>([
   expect(setUp(fields, {}, weight).picked()).toBe(ids);
 });
 
-test('failover by place skips instances that are no endpoints', () => {
+test('failover by registration order skips instances that are not routable', () => {
   expect(
     setUp([{ weight: 0 }, { state: 'DRAINING' }, {}, {}], { failover: 'place' }).picked(),
   ).toBe('c');
 });
 
-test('starting instances do not make a zone spill over', () => {
+test('STARTING instances do not cause traffic to spill over to another zone', () => {
   const starting: Fields = { zone: 'here', state: 'STARTING' };
   const fields = [{ zone: 'here' }, starting, starting, { zone: 'there' }];
   expect(setUp(fields, { zone: 'here' }).picked()).toBe('a');

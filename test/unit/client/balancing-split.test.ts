@@ -44,8 +44,8 @@ function setUp(weight: number, instances: readonly Instance[], options: Discover
 
 const BOTH = [...servers(18, '7'), ...servers(2, '8')];
 
-describe('the share of a new version', () => {
-  test('is as large as it says, and who is in it stays there while it grows', () => {
+describe('traffic share of a new version', () => {
+  test('the new version gets the configured share of keys, and a key stays on it as the weight grows', () => {
     const { usersOfNew, setWeight } = setUp(1, BOTH);
     let before: string[] = [];
     for (const weight of [1, 5, 25, 100]) {
@@ -59,7 +59,7 @@ describe('the share of a new version', () => {
     expect(usersOfNew()).toEqual([]);
   });
 
-  test('is drawn by calls without a key', () => {
+  test('calls without a key are split randomly by the configured weight', () => {
     const { balancing, versionOf } = setUp(5, BOTH);
     const calls = Array.from({ length: 20_000 }, () => versionOf(balancing.pick()));
     const count = calls.filter((version) => version === '8').length;
@@ -67,7 +67,7 @@ describe('the share of a new version', () => {
   });
 
   test.each(['ring-hash', 'rendezvous'] as const)(
-    'reaches all of its servers also with %s, which has a hash of the same keys',
+    'a split reaches all servers of the new version with %s, which hashes the same keys',
     (balancer) => {
       const { balancing } = setUp(5, [...servers(16, '7'), ...servers(4, '8')], { balancer });
       const counts = new Map<string, number>();
@@ -80,7 +80,7 @@ describe('the share of a new version', () => {
     },
   );
 
-  test('does not count for who asks for a version by its tag', () => {
+  test('a pick that requests a version by tag bypasses the split', () => {
     const { balancing, versionOf, setWeight } = setUp(0, BOTH);
     const asked = (version: string) => versionOf(balancing.pick({ tags: { version } }));
     expect(asked('8')).toBe('8');
@@ -88,7 +88,7 @@ describe('the share of a new version', () => {
     expect(asked('7')).toBe('7');
   });
 
-  test('is out of force while one version has nobody', () => {
+  test('a split has no effect while one of its sides has no instances', () => {
     const { balancing, versionOf, setWeight } = setUp(0, servers(2, '8'));
     expect(versionOf(balancing.pick())).toBe('8');
     balancing.setInstances(servers(2, '9'));
@@ -100,7 +100,7 @@ describe('the share of a new version', () => {
 describe('when a version fails', () => {
   const balancing = { ejection: { maxPercent: 100 } };
 
-  test('the users of the new one go to the old, and come back: nobody panics there', async () => {
+  test('users fall back to the old version while the new one is ejected and then return, without panic mode', async () => {
     const rig = setUp(25, [...servers(6, '7'), ...servers(2, '8')], { balancing });
     const users = rig.usersOfNew();
     rig.fail('v8-0');
@@ -112,7 +112,7 @@ describe('when a version fails', () => {
     expect(rig.usersOfNew()).toEqual(users);
   });
 
-  test('a call that was refused by all of the new one is tried on the old', () => {
+  test('a call that failed on every instance of the new version is retried on the old version', () => {
     const rig = setUp(25, BOTH);
     const [key] = rig.usersOfNew();
     const exclude = ['v8-0', 'v8-1'];
@@ -120,7 +120,7 @@ describe('when a version fails', () => {
   });
 
   test.each([{}, { balancing: { subset: 2 } }])(
-    'a call that was refused by all of the old one meets nobody of a new one that is at 0: %o',
+    'a call that failed on every old instance is not retried on a new version at weight 0: %o',
     (options) => {
       const rig = setUp(0, BOTH, options);
       const exclude = servers(18, '7').map(({ id }) => id);
@@ -129,7 +129,7 @@ describe('when a version fails', () => {
   );
 });
 
-test('a subset is chosen within each version', () => {
+test('a subset is chosen separately within each version of a split', () => {
   const many = [...servers(40, '7'), ...servers(40, '8')];
   const rig = setUp(50, many, { balancing: { subset: 3 } });
   const count = () => {

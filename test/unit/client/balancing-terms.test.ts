@@ -14,8 +14,8 @@ import { errorWith } from '../../support/errors.js';
 const resolved = (options: DiscoverOptions, fields: Record<string, string> = {}, policy = '') =>
   resolveBalancingConfig(options, { ...UNSET_SETTINGS, policy, fields }, 'here');
 
-describe('how a view balances', () => {
-  test('has a default for everything', () => {
+describe('resolving the balancing configuration', () => {
+  test('every balancing option has a default', () => {
     expect(resolved({})).toMatchObject({
       policy: 'p2c',
       zone: 'here',
@@ -31,7 +31,7 @@ describe('how a view balances', () => {
     });
   });
 
-  test('is what the service says', () => {
+  test('service settings override the balancing defaults', () => {
     const fields = {
       slowStartMs: '30000',
       'ejection.baseMs': '1000',
@@ -48,7 +48,7 @@ describe('how a view balances', () => {
     expect(terms.failover).toEqual(['primary', 'replica']);
   });
 
-  test('has a breaker for the service as a whole where the service or the code asks for one', () => {
+  test('the service-wide circuit breaker is enabled only by service settings or by code', () => {
     expect(resolved({}).serviceBreaker).toBeUndefined();
     const asked = { serviceBreaker: 'on', 'serviceBreaker.openMs': '7' };
     expect(resolved({}, asked).serviceBreaker).toMatchObject({ openMs: 7, minCalls: 20 });
@@ -58,12 +58,12 @@ describe('how a view balances', () => {
     ).toBeUndefined();
   });
 
-  test('has a panic threshold that is independent of minimumHealthy', () => {
+  test('the panic threshold is independent of minimumHealthy', () => {
     const settings = { ...UNSET_SETTINGS, minimumHealthy: 80 };
     expect(resolveBalancingConfig({}, settings, '').panicPercent).toBe(0);
   });
 
-  test('has no subset with a policy by key, whoever named either', () => {
+  test('subsetting is disabled with a key-based policy, whether code or service settings set either', () => {
     const subset = (options: DiscoverOptions, policy: string) =>
       resolved(options, { subset: '20' }, policy).subset;
     expect([subset({}, ''), subset({}, 'rendezvous')]).toEqual([20, 0]);
@@ -72,7 +72,7 @@ describe('how a view balances', () => {
     expect(subset({ balancing: { subset: 0 } }, 'p2c')).toBe(0);
   });
 
-  test('is what the code says, whatever the service does', () => {
+  test('balancing options in code override service settings', () => {
     const options: DiscoverOptions = {
       balancer: 'random',
       balancing: { slowStartMs: 7, ejection: { baseMs: 5 }, breaker: false, zone: 'there' },
@@ -90,16 +90,16 @@ describe('how a view balances', () => {
     ['too large', '1e12'],
     ['negative', '-1'],
     ['NaN', 'NaN'],
-  ])('is the default where the service says %s', (_, text) => {
+  ])('a balancing option keeps its default when the service setting is %s', (_, text) => {
     expect(resolved({}, { slowStartMs: text }).slowStartMs).toBe(0);
   });
 
-  test('is the default where the service names a policy that is not known yet', () => {
+  test('the default policy is used when service settings name an unknown policy', () => {
     expect(resolved({}, {}, 'clairvoyant').policy).toBe('p2c');
   });
 });
 
-describe('an option is refused by its name', () => {
+describe('validation of balancing options', () => {
   const wrong: readonly (readonly [string, unknown])[] = [
     ['balancing', 7],
     ['balancing.slowStartMs', { slowStartMs: -1 }],
@@ -118,12 +118,12 @@ describe('an option is refused by its name', () => {
     ['balancing.limits.maxRequests', { limits: { maxRequests: 0 } }],
     ['balancing.retry.maxAttempts', { retry: { maxAttempts: 11 } }],
   ];
-  test.each(wrong)('%s: %j', (name, balancing) => {
+  test.each(wrong)('rejects an invalid %s and names the option: %j', (name, balancing) => {
     const options = { balancing: balancing as BalancingOptions };
     expect(() => checkBalancingOptions(options)).toThrow(errorWith('INVALID_ARGUMENT', name));
   });
 
-  test('a subset beside a policy by key, which needs all instances', () => {
+  test('rejects a subset combined with a key-based policy, which needs all instances', () => {
     const both = { balancer: 'ring-hash', balancing: { subset: 20 } } as const;
     expect(() => checkBalancingOptions(both)).toThrow(
       errorWith('INVALID_ARGUMENT', 'subset', 'ring-hash'),
@@ -132,7 +132,7 @@ describe('an option is refused by its name', () => {
     checkBalancingOptions({ ...both, balancer: 'p2c' });
   });
 
-  test('and what is off or unset is not', () => {
+  test('accepts balancing options that are disabled or unset', () => {
     checkBalancingOptions({});
     const off = { ejection: false, breaker: false, limits: false, retry: false } as const;
     checkBalancingOptions({

@@ -51,7 +51,7 @@ function setUp(options: DiscoverOptions, ...instances: readonly Instance[]) {
 const ABC = ['a', 'b', 'c'].map((id) => instance({ id }));
 
 describe('an instance that fails', () => {
-  test('is left out after five errors in a row, and comes back in time', async () => {
+  test('an instance is ejected after five consecutive errors and readmitted after the ejection time', async () => {
     const { call, picks, events, time } = setUp({}, ...ABC);
     for (let i = 0; i < 5; i++) call('error', { id: 'b' });
     expect(picks(100)).toEqual(new Set(['a', 'c']));
@@ -62,7 +62,7 @@ describe('an instance that fails', () => {
     expect(events.at(-1)).toMatchObject({ id: 'b', type: 'readmitted' });
   });
 
-  test('is shut off by its breaker at half of its calls, and let in by those that find it well', async () => {
+  test('a circuit breaker opens at a 50% failure rate and closes after successful probes', async () => {
     const breaker = { minCalls: 10, openMs: 1_000 };
     const { call, picks, events, time } = setUp(
       { balancing: { ejection: false, breaker } },
@@ -77,14 +77,14 @@ describe('an instance that fails', () => {
     expect(picks(100)).toEqual(new Set(['a', 'b', 'c']));
   });
 
-  test('is used all the same when there is no other', () => {
+  test('a failing instance is still picked when it is the only one', () => {
     const { call, balancing } = setUp({}, instance({ id: 'a' }));
     for (let i = 0; i < 50; i++) call('error');
     expect(balancing.pick()!.instance.id).toBe('a');
   });
 });
 
-test('a service of which too few are fit is used whole, and says so', () => {
+test('panic mode uses all instances and emits an event when too few are healthy', () => {
   const ejection = { maxPercent: 100 };
   const { call, picks, events, balancing } = setUp(
     { balancing: { ejection, breaker: false, panicPercent: 50 } },
@@ -96,7 +96,7 @@ test('a service of which too few are fit is used whole, and says so', () => {
   expect(balancing.summary.isPanic).toBe(true);
 });
 
-test('an instance that has its fill of requests is passed over, and when all have, the call is refused', () => {
+test('an instance at its request limit is skipped, and a call fails with OVERLOADED when all are', () => {
   const { balancing } = setUp({ balancing: { limits: { maxRequests: 2 } } }, ...ABC);
   const held: PickHandle[] = [];
   for (let i = 0; i < 6; i++) held.push(balancing.acquire()!);
@@ -107,7 +107,7 @@ test('an instance that has its fill of requests is passed over, and when all hav
   expect(balancing.acquire()!.instance.id).toBe(held[0]!.instance.id);
 });
 
-test('picks are narrowed by role and tags, and each kind goes on by itself', () => {
+test('picks can be filtered by role and tags, and each filter has its own round-robin state', () => {
   const shards = [
     instance({ id: 'p', tags: { role: 'primary' } }),
     instance({ id: 'r1', tags: { role: 'replica', disk: 'ssd' } }),
@@ -124,7 +124,7 @@ test('picks are narrowed by role and tags, and each kind goes on by itself', () 
   expect(ids({ role: 'primary' })).toEqual(['p', 'p', 'p', 'p']);
 });
 
-test('kinds of picks that are used once leave nothing behind', () => {
+test('picks with many one-off tag filters do not leak memory', () => {
   const { balancing } = setUp({}, ...ABC);
   const heap = (): number => {
     collectGarbage();
@@ -139,7 +139,7 @@ test('kinds of picks that are used once leave nothing behind', () => {
   expect(heap() - before).toBeLessThan(4 * 1024 * 1024);
 });
 
-test('the nearest take all of it while they can, and a retry may go far', () => {
+test('healthy instances in the local zone get all picks, and a retry may go to another zone', () => {
   const near = ['a', 'b'].map((id) => instance({ id, zone: 'z1' }));
   const far = instance({ id: 'c', zone: 'z2' });
   const { picks, balancing } = setUp({ balancing: { zone: 'z1' } }, ...near, far);
@@ -147,7 +147,7 @@ test('the nearest take all of it while they can, and a retry may go far', () => 
   expect(balancing.pick({ exclude: ['a', 'b'] })!.instance.id).toBe('c');
 });
 
-test('the first on the roll serves alone, and the next when it is shut off', () => {
+test('failover by registration order uses only the first instance, and the next one once it is ejected', () => {
   const { call, picks, balancing } = setUp(
     { balancing: { failover: 'place', ejection: { maxPercent: 50 } } },
     ...ABC,
@@ -157,14 +157,14 @@ test('the first on the roll serves alone, and the next when it is shut off', () 
   expect([picks(50), balancing.summary.tier]).toEqual([new Set(['b']), 'b']);
 });
 
-test('what was disposed without a word counts for nothing', () => {
+test('a pick that is disposed without a report does not affect health or latency statistics', () => {
   const { balancing, events } = setUp({}, ...ABC);
   for (let i = 0; i < 100; i++) balancing.acquire()![Symbol.dispose]();
   expect(events).toEqual([]);
   expect(balancing.describe('a')).toMatchObject({ active: 0, latencyMs: Number.NaN });
 });
 
-test('what is repeated is a share of the calls, and some each second', () => {
+test('the retry budget is a percentage of the calls plus a minimum per second', () => {
   const { balancing } = setUp({ balancing: { retry: { minRetries: 1 } } }, ...ABC);
   for (let i = 0; i < 100; i++) balancing.acquire()!.report('ok');
   const again = { attempt: 2, repeated: true };
@@ -175,7 +175,7 @@ test('what is repeated is a share of the calls, and some each second', () => {
   balancing.acquire({ attempt: 2 })!.report('ok');
 });
 
-test('nothing is repeated where retries are off', () => {
+test('a repeated call is rejected when retries are disabled', () => {
   const { balancing } = setUp({ balancing: { retry: false } }, ...ABC);
   balancing.acquire()!.report('error');
   expect(() =>
@@ -190,7 +190,7 @@ describe('a subset', () => {
   const own = ({ subset }: { readonly subset: readonly Instance[] | undefined }) =>
     subset!.map(({ id }) => id);
 
-  test('takes all picks, and gives the place of one that fails to another until it is back', async () => {
+  test('all picks go to the subset, and an ejected instance is replaced until it is readmitted', async () => {
     const { balancing, picks, call, time } = setUp({ balancing: { subset: 3 } }, ...many);
     const before = own(balancing);
     expect(before).toHaveLength(3);
@@ -203,11 +203,11 @@ describe('a subset', () => {
     expect(own(balancing)).toEqual(before);
   });
 
-  test('is none where none is asked for', () => {
+  test('there is no subset unless one is configured', () => {
     expect(setUp({}, ...many).balancing.subset).toBeUndefined();
   });
 
-  test('ends where all of it is excluded: a pick fails only when nobody is left', () => {
+  test('a pick goes outside the subset when all of it is excluded, and fails only when no instance is left', () => {
     const { balancing } = setUp({ balancing: { subset: 1 } }, ...many);
     const exclude: string[] = [];
     for (const _ of many) exclude.push(balancing.pick({ exclude })!.instance.id);
@@ -215,14 +215,14 @@ describe('a subset', () => {
     expect(balancing.pick({ exclude })).toBeUndefined();
   });
 
-  test('is left by calls beyond the limit of its instances', () => {
+  test('calls overflow to instances outside the subset when it reaches its request limit', () => {
     const balancingOptions = { subset: 1, limits: { maxRequests: 1 } };
     const { balancing } = setUp({ balancing: balancingOptions }, ...many);
     const held = Array.from({ length: 5 }, () => balancing.acquire()!.instance.id);
     expect(new Set(held).size).toBe(5);
   });
 
-  test('is taken of those that a pick is for', () => {
+  test('a subset is chosen among the instances that match the filter of the pick', () => {
     const roles = many.map((each, i) => ({
       ...each,
       tags: { role: i < 5 ? 'primary' : 'replica' },
@@ -234,7 +234,7 @@ describe('a subset', () => {
   });
 });
 
-test('who is avoided is picked only when too few others are left, until nobody wants that any more', () => {
+test('an avoided instance is picked only in panic mode, until all of its avoid handles are disposed', () => {
   const { balancing, picks } = setUp({ balancing: { panicPercent: 50 } }, ...ABC);
   const avoided = [balancing.avoid('a'), balancing.avoid('a')];
   expect(picks(100)).toEqual(new Set(['b', 'c']));

@@ -26,7 +26,7 @@ async function withoutSpare() {
   return made;
 }
 
-test('a spare connection is not made while the timers of its process ring late, and is made afterwards', async () => {
+test('a client defers opening a spare connection while its event loop lags, and opens it afterwards', async () => {
   const { time, links, connection } = await withoutSpare();
   await beBusy(time, 30_000);
   expect([links.standby, connection.sessionManager.state.value]).toEqual([undefined, 'CONNECTED']);
@@ -34,7 +34,7 @@ test('a spare connection is not made while the timers of its process ring late, 
   expect(links.standby?.endpoint).toBe(B);
 });
 
-test('a spare connection that came due while its client moved is put off too', async () => {
+test('a lagging client also defers a spare connection that became due while it switched members', async () => {
   const { cluster, time, links } = setUp();
   const first = links.getActiveChannel() as Channel;
   await time.advance(11_000);
@@ -50,7 +50,7 @@ test('a spare connection that came due while its client moved is put off too', a
   expect(cluster.member(A).connections).toBe(before);
 });
 
-test('a process that is always late still leaves a member that has no leader', async () => {
+test('a client with constant event loop lag still switches away from a member that has no leader', async () => {
   const { cluster, time, links, tree } = await withoutSpare();
   cluster.member(A).hasNoLeader = true;
   const read = tree.get('/');
@@ -71,7 +71,7 @@ function cutOff({ streams }: FakeMember): void {
   }
 }
 
-test('a client that only holds a session, and has no spare connection, leaves a member that is cut off', async () => {
+test('an idle client with a session and no spare connection switches away from a partitioned member', async () => {
   const { cluster, time, links, connection } = await withoutSpare();
   await beBusy(time, 15_000);
   expect(links.standby).toBeUndefined();
@@ -83,7 +83,7 @@ test('a client that only holds a session, and has no spare connection, leaves a 
   ]);
 });
 
-test('a client that only holds a session leaves a member that is cut off, though the other had no leader either at first', async () => {
+test('an idle client with a session switches away from a partitioned member once the other member has a leader', async () => {
   const { cluster, time, connection } = setUp({ session: SESSION });
   await time.advance(11_000);
   cluster.member(B).hasNoLeader = true;
@@ -97,13 +97,13 @@ test('a client that only holds a session leaves a member that is cut off, though
   ]);
 });
 
-test('a process that is always late gets its spare connection in the end', async () => {
+test('a client with constant event loop lag eventually opens its spare connection', async () => {
   const { time, links } = await withoutSpare();
   await beBusy(time, 130_000);
   expect(links.standby?.endpoint).toBe(B);
 });
 
-test('a process that stood still reads what has come before it asks its member for a sign of life', async () => {
+test('after an event loop stall, a client reads pending responses before it probes its member', async () => {
   const { cluster, time, tree } = setUp({ endpoints: [A] });
   const member = cluster.member(A);
   tree.watch('/');

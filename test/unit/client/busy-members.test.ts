@@ -18,8 +18,8 @@ function sayStale(cluster: FakeCluster): void {
     for (const stream of streams) stream.deliver([{ stale: { ageMs: 1_600 } }]);
 }
 
-describe('a client stays', () => {
-  test('with a slow member while the other one is as slow', async () => {
+describe('staying with a busy member', () => {
+  test('a client stays with a slow member while the other member is equally slow', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const member of cluster.members.values()) member.isHung = true;
@@ -32,7 +32,7 @@ describe('a client stays', () => {
     expect(cluster.activeMember!.endpoint).toBe(A);
   });
 
-  test('with a member that is silent for about as long as the other one takes to answer', async () => {
+  test('a client stays with a member that is unresponsive for about as long as the other takes to respond', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     const status = { hasQuorum: true, disk: 'ok', corrupt: false };
@@ -47,7 +47,7 @@ describe('a client stays', () => {
     expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
   });
 
-  test('with a member that is silent for a while again and again', async () => {
+  test('a client stays with a member that repeatedly stalls for a short time', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const ms of [400, 600, 800]) {
@@ -61,7 +61,7 @@ describe('a client stays', () => {
     expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
   });
 
-  test('with a member that has no leader while the other has none, and leaves when it has', async () => {
+  test('a client stays with a leaderless member until the other member has a leader', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const member of cluster.members.values()) member.hasNoLeader = true;
@@ -79,7 +79,7 @@ describe('a client stays', () => {
   });
 });
 
-test('a client stays with a member that has no leader for about as long as the other one takes to answer', async () => {
+test('a client stays with a member that is leaderless for about as long as the other takes to respond', async () => {
   const { cluster, time, tree } = setUp();
   await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
   const status = { hasQuorum: true, disk: 'ok', corrupt: false };
@@ -93,8 +93,8 @@ test('a client stays with a member that has no leader for about as long as the o
   expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
 });
 
-describe('the place of the warm connection', () => {
-  test('is filled some time after a member died, not at once with everybody else', async () => {
+describe('replacing the spare connection', () => {
+  test('a client opens a new spare connection only after a delay when a member crashes, to avoid a thundering herd', async () => {
     const { cluster, time, tree } = setUp({ endpoints: [A, B, C] });
     tree.watch('/');
     await time.advance(10);
@@ -106,7 +106,7 @@ describe('the place of the warm connection', () => {
     expect(connections(cluster)[2]).toBe(1);
   });
 
-  test('is filled soon when the member in use falls silent', async () => {
+  test('a client opens a new spare connection promptly when its current member stops responding', async () => {
     const { cluster, time, tree } = setUp({ endpoints: [A, B, C] });
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(A).crash();
@@ -119,7 +119,7 @@ describe('the place of the warm connection', () => {
   });
 });
 
-test('a viewer leaves a hung member though the next one hangs as well', async () => {
+test('a watching client fails over from a hung member even if the next member is hung too', async () => {
   const { cluster, time, tree } = setUp({ endpoints: [A, B, C] });
   cluster.member(B).isHung = true;
   const watch = tree.watch('/');

@@ -56,7 +56,7 @@ class Caller {
   }
 }
 
-test('every ten seconds it tells what was called since, and nothing when nothing was', async () => {
+test('reports new calls every ten seconds, and sends nothing when there were none', async () => {
   const caller = new Caller();
   caller.call('web/a');
   caller.call('web/a');
@@ -74,7 +74,7 @@ test('every ten seconds it tells what was called since, and nothing when nothing
   ]);
 });
 
-test('what no member takes is told with the next', async () => {
+test('call stats that no member accepted are included in the next report', async () => {
   const caller = new Caller();
   caller.isHeard = false;
   caller.call('web/a');
@@ -85,7 +85,7 @@ test('what no member takes is told with the next', async () => {
   expect(caller.rows).toEqual([[{ name: 'web/a', count: 2 }]]);
 });
 
-test('calls of a split service are told apart by their share and version, also where instances no longer are', async () => {
+test('calls of a split service are counted by split and version, even when instances are aggregated', async () => {
   const caller = new Caller();
   for (let i = 0; i < CALL_REPORT_ROWS_MAX; i++) {
     caller.call(`web/old-${i}`, 1, 'x/5');
@@ -106,7 +106,7 @@ test('calls of a split service are told apart by their share and version, also w
     );
 });
 
-test('whom a new version fails says so within a second, eight times in a row, and then at most twice as often as others', async () => {
+test('failures of a new version are reported within a second, up to eight in a row, then at most at twice the normal rate', async () => {
   const caller = new Caller();
   const fail = () => {
     caller.call('web/a', 1, 'x/5', true);
@@ -130,7 +130,7 @@ test('whom a new version fails says so within a second, eight times in a row, an
   expect(await toldWithin(600)).toBeLessThanOrEqual(2 * 60);
 });
 
-test('one that closes tells what is left, once', async () => {
+test('closing the call stats reporter flushes the remaining calls exactly once', async () => {
   const caller = new Caller();
   caller.call('web/a');
   caller.book.close();
@@ -139,7 +139,7 @@ test('one that closes tells what is left, once', async () => {
   expect(caller.rows).toEqual([[{ name: 'web/a', count: 1 }]]);
 });
 
-test('of too many instances the busiest are told apart, the others summed by service: no call is lost', async () => {
+test('with too many instances, reports the busiest individually and sums the rest by service, losing no call', async () => {
   const caller = new Caller();
   let calls = 0;
   for (let i = 0; i < 1_000; i++)
@@ -153,7 +153,7 @@ test('of too many instances the busiest are told apart, the others summed by ser
   expect(Math.min(...rows.slice(0, 20).map(({ count }) => count))).toBeGreaterThan(40);
 });
 
-test('more services than a report holds take several, and no call is lost or told twice', async () => {
+test('services that do not fit in one report are spread over several, with no call lost or duplicated', async () => {
   const caller = new Caller();
   for (let i = 0; i < 1_000; i++) caller.call(`service-${i}/a`);
   await caller.time.advance(120_000);

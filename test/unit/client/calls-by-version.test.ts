@@ -12,7 +12,7 @@ import { TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
 import { seeded } from './balancers/support.js';
 
-test('calls are counted by version and share, and only a failure of the new version is urgent', () => {
+test('calls are counted by version and split weight, and only a failure of the new version triggers an early report', () => {
   const counted: Omit<CallStatsEntry, 'service'>[] = [];
   let urgent = 0;
   const termsAt = (weight: number) => {

@@ -34,7 +34,7 @@ function setUp(...ids: readonly string[]) {
   return { time, balancing, calls, watching, acquire };
 }
 
-test('each attempt of a call is told once, with its number, its instance and what it took', async () => {
+test('emits one call event per attempt, with the attempt number, instance and latency', async () => {
   const { time, balancing, calls, acquire } = setUp('a', 'b');
   const { maxAttempts } = balancing;
   const run = runWithRetries(
@@ -53,7 +53,7 @@ test('each attempt of a call is told once, with its number, its instance and wha
   ]);
 });
 
-test('what was called by hand is told as it was reported, and not again', () => {
+test('a manually acquired call emits one event with its first reported result, or "cancelled" if disposed', () => {
   const { calls, acquire } = setUp('a');
   const picked = acquire({ attempt: 3 });
   picked.report('error', 7);
@@ -65,7 +65,7 @@ test('what was called by hand is told as it was reported, and not again', () => 
   ]);
 });
 
-test('a call that finds nobody is told with the reason', () => {
+test('a call that gets no instance emits an event with the error code', () => {
   const { calls, acquire } = setUp('a');
   expect(() => acquire({ exclude: ['a'] })).toThrow('nobody');
   using _ = acquire({});
@@ -79,7 +79,7 @@ test('a call that finds nobody is told with the reason', () => {
   ]);
 });
 
-test('who has stopped watching, or watches a view that is closed, is told nothing', () => {
+test('emits no call events after the listener is disposed or the view is closed', () => {
   const { balancing, calls, watching, acquire } = setUp('a');
   const late = acquire({});
   watching[Symbol.dispose]();
@@ -91,7 +91,7 @@ test('who has stopped watching, or watches a view that is closed, is told nothin
   expect(calls).toEqual([]);
 });
 
-test('what a listener throws is its own: the call goes on, and the others are told', async () => {
+test('a call listener that throws affects neither the call nor the other listeners', async () => {
   const { balancing, calls, acquire } = setUp('a');
   const thrown = collectUncaught();
   const bad = new Error('bad listener');

@@ -47,7 +47,7 @@ test.each<[string, ClientOptions, Readonly<Record<string, string>>]>([
   ['ROLLCALL_TOKEN', {}, { ROLLCALL_TOKEN: TOKEN }],
   ['ROLLCALL_TOKEN_FILE', {}, { ROLLCALL_TOKEN_FILE: 'token' }],
   ['a client with tls: false', { token: TOKEN, tls: false }, { ROLLCALL_CA: 'default' }],
-])('a token from %s is not sent in clear beyond this machine', async (_, options, environment) => {
+])('a token from %s is not sent in plaintext to a remote host without the insecure option', async (_, options, environment) => {
   for (const [name, value] of Object.entries(environment))
     vi.stubEnv(name, value === 'token' ? join(folder, value) : value);
   await expect(open(AWAY, options)).rejects.toMatchObject(REFUSED);
@@ -60,9 +60,9 @@ test.each<[string, ClientOptions, Readonly<Record<string, string>>]>([
   await expect(open(AWAY, { ...options, insecure: false })).rejects.toMatchObject(REFUSED);
 });
 
-test('a client without a token goes anywhere', () => open(AWAY));
+test('a client without a token may connect to a remote host in plaintext', () => open(AWAY));
 
-test('the command line shows none there either, and says what allows it', async () => {
+test('the CLI refuses to send a token in plaintext to a remote host, and suggests --insecure', async () => {
   vi.stubEnv('ROLLCALL_TOKEN', TOKEN);
   const signal = new AbortController().signal;
   await expect(fetchBackup([AWAY], signal).next()).rejects.toMatchObject(REFUSED);

@@ -10,8 +10,8 @@ import {
   setUp,
 } from '../../support/client/connection-setup.js';
 
-describe('the session of a client', () => {
-  test('is replaced when it is lost: changes under way are unknown, later ones succeed', async () => {
+describe('the implicit session of a client', () => {
+  test('a lost implicit session is replaced: in-flight writes have an unknown outcome, and later ones succeed', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(A).isHung = true;
@@ -26,7 +26,7 @@ describe('the session of a client', () => {
     expect(cluster.applied).toEqual(['/x=first', '/x=third']);
   });
 
-  test('is touched while it is used, and left alone when nobody uses it', async () => {
+  test('an implicit session is kept alive while in use, and released when idle', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     await time.advance(8_000);
@@ -39,7 +39,7 @@ describe('the session of a client', () => {
     expect(await again).toBe('applied');
   });
 
-  test('outlives a member that hangs while its owner asks for nothing', async () => {
+  test('an idle session survives a hung member by failing over', async () => {
     const session = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
     const { cluster, time, connection } = setUp({ session });
     await time.advance(10_000);
@@ -49,7 +49,7 @@ describe('the session of a client', () => {
     expect(connection.sessionManager.state.value).toBe('CONNECTED');
   });
 
-  test('whose seqs the cluster does not know is replaced, not asked for ever', async () => {
+  test('a session whose sequence numbers the cluster no longer knows is replaced instead of retried forever', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), tree.set('/x', 'second'), time.advance(10)]);
     for (const session of cluster.sessions.values()) session.results.clear();
@@ -60,7 +60,7 @@ describe('the session of a client', () => {
     expect(cluster.applied.at(-1)).toBe('/x=fourth');
   });
 
-  test('moved by nobody attaches once more; moved again it is another process', async () => {
+  test('a session reattaches after one unexpected MOVED, and treats a second one as a takeover by another process', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     const steal = () => {
@@ -77,10 +77,10 @@ describe('the session of a client', () => {
   });
 });
 
-describe('a session of its own', () => {
+describe('an explicit session', () => {
   const session = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
 
-  test('takes its own greetings that come late for nobody else, and a stranger for one', async () => {
+  test('a session tolerates its own delayed attach requests, but is LOST when another process keeps taking it over', async () => {
     const { cluster, time, connection, tree } = setUp({ session, endpoints: [A] });
     const members = [...cluster.members.values()];
     for (const member of members) member.isHung = true;
@@ -101,7 +101,7 @@ describe('a session of its own', () => {
     expect(connection.sessionManager.state.value).toBe('LOST');
   });
 
-  test('is opened at once and survives the loss of its member', async () => {
+  test('an explicit session opens immediately and survives the crash of its member', async () => {
     const { cluster, time, connection } = setUp({ session });
     await time.advance(10);
     expect(connection.sessionManager.state.value).toBe('CONNECTED');
@@ -113,7 +113,7 @@ describe('a session of its own', () => {
     expect(cluster.activeMember!.endpoint).toBe(B);
   });
 
-  test('is lost for good, by its own clock, when no member answers', async () => {
+  test('an explicit session becomes LOST by its local timer when no member responds', async () => {
     const { cluster, time, connection, tree } = setUp({ session });
     await time.advance(10);
     for (const member of cluster.members.values()) member.isHung = true;
@@ -124,7 +124,7 @@ describe('a session of its own', () => {
     expect((await captureError(tree.get('/x'))).code).toBe('SESSION_EXPIRED');
   });
 
-  test('is lost when its time has come, however much else there is to look after', async () => {
+  test('an explicit session becomes LOST on time even while a call with a longer deadline is pending', async () => {
     const { cluster, time, connection, tree } = setUp({ session });
     await time.advance(10);
     for (const member of cluster.members.values()) member.isHung = true;
@@ -136,7 +136,7 @@ describe('a session of its own', () => {
     expect((await asked).code).toBe('SESSION_EXPIRED');
   });
 
-  test('is lost at once when the cluster says that it has ended', async () => {
+  test('an explicit session becomes LOST immediately when the cluster reports it expired', async () => {
     const { cluster, time, connection } = setUp({ session });
     await time.advance(10);
     for (const stream of cluster.member(A).streams)
@@ -145,7 +145,7 @@ describe('a session of its own', () => {
     expect(connection.endError!.code).toBe('SESSION_EXPIRED');
   });
 
-  test('that may not be opened fails with the reason', async () => {
+  test('an explicit session fails with the error of the member when opening it is rejected', async () => {
     const { cluster, time, connection } = setUp({ session });
     cluster.member(A).sessionErrorCode = 'INVALID_ARGUMENT';
     await time.advance(10);
@@ -154,7 +154,7 @@ describe('a session of its own', () => {
 });
 
 describe('a member without a leader', () => {
-  test('is left as soon as there is another one, though it was said when there was none', async () => {
+  test('a client leaves a leaderless member once another is reachable, even if none was when the leader was lost', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     const [here, other] = [cluster.member(A), cluster.member(B)];
@@ -177,7 +177,7 @@ describe('a member without a leader', () => {
 });
 
 describe('a watch', () => {
-  test('goes on at the next member with what came after, and misses and repeats nothing', async () => {
+  test('a watch resumes on the next member after a crash, without missing or repeating events', async () => {
     const { cluster, time, tree } = setUp();
     cluster.change('/s/a', '1');
     const seen: string[] = [];
@@ -200,7 +200,7 @@ describe('a watch', () => {
     expect(seen).toEqual(['snapshot /s/a', '/s/b', '/s/c']);
   });
 
-  test('that is idle finds out that its member hangs', async () => {
+  test('an idle watch detects a hung member and fails over', async () => {
     const { cluster, time, tree } = setUp();
     const watch = tree.watch('/s', { scope: 'children' });
     await time.advance(10);
@@ -210,7 +210,7 @@ describe('a watch', () => {
     await watch.close();
   });
 
-  test('says that it may be stale when no leader is confirmed, and when it is live again', async () => {
+  test('a watch emits "stale" when no leader confirms it, and "live" when one does again', async () => {
     const { cluster, time, tree } = setUp();
     const watch = tree.watch('/s', { scope: 'children' });
     const types: string[] = [];
@@ -226,7 +226,7 @@ describe('a watch', () => {
     expect(types).toEqual(['snapshot', 'stale', 'live']);
   });
 
-  test('ends, and lets go of its signal, when it is aborted', async () => {
+  test('an aborted watch ends, removes its signal listener and sends an unwatch request', async () => {
     const { time, tree, cluster } = setUp();
     const controller = new AbortController();
     const listeners = countListeners(controller.signal);
@@ -243,7 +243,7 @@ describe('a watch', () => {
   });
 });
 
-test('closing ends every call and every watch, and holds nothing', async () => {
+test('closing a connection ends every call and watch and releases its streams', async () => {
   const { cluster, time, tree, connection, links } = setUp();
   await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
   const watch = tree.watch('/s');
@@ -260,8 +260,8 @@ test('closing ends every call and every watch, and holds nothing', async () => {
   expect(cluster.activeMember).toBeUndefined();
 });
 
-describe('a watch that a member turns away', () => {
-  test('is started again, also when the member has not seen its revision yet', async () => {
+describe('a watch that a member rejects', () => {
+  test('a watch is retried with backoff when the member has not reached its start revision yet', async () => {
     const { cluster, time, tree } = setUp();
     cluster.change('/s/a', '1');
     await Promise.all([tree.get('/s/a'), time.advance(10)]);
@@ -278,7 +278,7 @@ describe('a watch that a member turns away', () => {
     expect((await next).value).toMatchObject({ type: 'change', revision: cluster.revision });
   });
 
-  test('ends without an error when it is closed while it waits', async () => {
+  test('a rejected watch ends without an error when the connection closes while it waits to retry', async () => {
     const { cluster, time, tree, connection } = setUp();
     cluster.member(A).watchErrorCode = 'OVERLOADED';
     const next = tree.watch('/s')[Symbol.asyncIterator]().next();
@@ -289,7 +289,7 @@ describe('a watch that a member turns away', () => {
 });
 
 describe('while a connection closes', () => {
-  test('watches that come too late end, too', async () => {
+  test('a watch started while the connection is closing fails with CLOSED', async () => {
     const { cluster, time, tree, connection } = setUp();
     await Promise.all([tree.set('/x', '1'), time.advance(10)]);
     for (const member of cluster.members.values()) member.isHung = true;
@@ -302,7 +302,7 @@ describe('while a connection closes', () => {
   });
 });
 
-test('a session is LOST to whoever asks after its process stood still, before any timer has rung', async () => {
+test('a session reads as LOST right after a long process stall, before its expiry timer fires', async () => {
   const { time, connection } = setUp({
     session: { timeoutMs: 10_000, graceMs: 0, isLazy: false },
   });

@@ -13,7 +13,7 @@ import {
 } from '../../support/client/connection-setup.js';
 
 describe('calls', () => {
-  test('of one turn go in one frame', async () => {
+  test('calls made in one event-loop iteration are batched into one frame', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', '0'), time.advance(10)]);
     const { frames } = cluster.member(A);
@@ -27,7 +27,7 @@ describe('calls', () => {
     );
   });
 
-  test('that only read go before a session that cannot attach now', async () => {
+  test('a session-consistency read proceeds while the session cannot attach', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(B).sessionErrorCode = 'NO_QUORUM';
@@ -37,7 +37,7 @@ describe('calls', () => {
     expect(String((await got)!.data)).toBe('first');
   });
 
-  test('that share a signal listen to it once, and no longer than they wait', async () => {
+  test('calls that share an abort signal add one listener to it, and remove it when they finish', async () => {
     const { time, tree } = setUp();
     const controller = new AbortController();
     const count = countListeners(controller.signal);
@@ -55,7 +55,7 @@ describe('calls', () => {
     expect(count()).toBe(0);
   });
 
-  test('that find no member at all say so at their deadline, reads and changes alike', async () => {
+  test('reads and writes fail with UNAVAILABLE at their deadline when no member is reachable', async () => {
     const { cluster, time, tree } = setUp();
     for (const member of cluster.members.values()) member.isDown = true;
     const calls = [tree.get('/x', { timeoutMs: 700 }), tree.set('/x', '', { timeoutMs: 700 })];
@@ -66,7 +66,7 @@ describe('calls', () => {
     }
   });
 
-  test('that only read open no session', async () => {
+  test('read-only calls do not open a session', async () => {
     const { cluster, time, tree } = setUp();
     const found = tree.get('/nowhere');
     await time.advance(1);
@@ -74,7 +74,7 @@ describe('calls', () => {
     expect(cluster.sessions.size).toBe(0);
   });
 
-  test('keep their order: a read after a change sees it', async () => {
+  test('calls keep their order, so a read issued after a write sees it', async () => {
     const { time, tree } = setUp();
     const set = tree.set('/x', 'new');
     const got = tree.get('/x');
@@ -83,7 +83,7 @@ describe('calls', () => {
     expect(String((await got)!.data)).toBe('new');
   });
 
-  test('never have more than a window of unresolved changes under way', async () => {
+  test('a client never has more than 1,024 unacknowledged writes in flight', async () => {
     const { cluster, time, tree } = setUp();
     const sets = Array.from({ length: 3_000 }, (_, i) => tree.set('/x', `${i}`));
     await time.advance(1);
@@ -95,7 +95,7 @@ describe('calls', () => {
     expect(cluster.applied.length).toBe(3_000);
   });
 
-  test('are refused when too many wait', async () => {
+  test('a call is rejected with OVERLOADED when 100,000 calls are already queued', async () => {
     const { tree, connection } = setUp();
     const waiting = Array.from({ length: 100_000 }, () => captureError(tree.set('/x', '')));
     expect((await captureError(tree.set('/x', ''))).code).toBe('OVERLOADED');
@@ -103,14 +103,14 @@ describe('calls', () => {
     expect((await waiting[0]!).code).toBe('CLOSED');
   });
 
-  test('that are too large are refused before they are sent', async () => {
+  test('an oversized write is rejected with TOO_LARGE before it is sent', async () => {
     const { tree } = setUp();
     const error = await captureError(tree.set('/x', Buffer.alloc(2 * 1024 * 1024)));
     expect([error.code, error.outcome]).toEqual(['TOO_LARGE', 'not-applied']);
   });
 });
 
-describe('a member that is back', () => {
+describe('rebalancing to a restarted member', () => {
   const used = (clients: number) => () => ({
     clients,
     hasQuorum: true,
@@ -119,7 +119,7 @@ describe('a member that is back', () => {
   });
   const STATUS = services.Cluster.Status.path;
 
-  test('is moved to while it has far fewer clients: nothing is lost, and nobody hears of a loss', async () => {
+  test('a client moves to a restarted member with far fewer clients, without losing writes or reporting a disconnect', async () => {
     const { cluster, time, links, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(A).unaryHandlers.set(STATUS, used(100));
@@ -147,8 +147,8 @@ describe('a member that is back', () => {
   });
 });
 
-describe('a member that is gone', () => {
-  test('is left for the warm one, and every change is applied once, in order', async () => {
+describe('failover from an unavailable member', () => {
+  test('a client fails over to its spare connection, and every write is applied once, in order', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(A).isHung = true;
@@ -161,7 +161,7 @@ describe('a member that is gone', () => {
     expect(cluster.applied).toEqual(['/x=first', ...sets.map((_, i) => `/x=${i}`)]);
   });
 
-  test('had applied what it did not answer: the retry gets the first result', async () => {
+  test('a write that was applied but not acknowledged before a crash returns its original result on retry', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     const member = cluster.member(A);
@@ -175,7 +175,7 @@ describe('a member that is gone', () => {
     expect(cluster.applied).toEqual(['/x=first', '/x=second']);
   });
 
-  test('is left after 450 ms of silence while a request is open', async () => {
+  test('a client fails over after 450 ms without a response to a pending request', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(A).isHung = true;
@@ -188,7 +188,7 @@ describe('a member that is gone', () => {
     expect(cluster.activeMember!.endpoint).toBe(B);
   });
 
-  test('is outrun by another one when it takes long to connect', async () => {
+  test('a client dials a second member in parallel when the first is slow to connect', async () => {
     const { cluster, time, tree } = setUp();
     cluster.member(A).isHung = true;
     const set = tree.set('/x', 'first');
@@ -199,7 +199,7 @@ describe('a member that is gone', () => {
     expect(cluster.activeMember!.endpoint).toBe(B);
   });
 
-  test('is not blamed for what connecting took', async () => {
+  test('the time spent connecting does not count as unresponsiveness of the member', async () => {
     const { cluster, time, tree } = setUp({ endpoints: [A] });
     const member = cluster.member(A);
     member.isHung = true;
@@ -220,7 +220,7 @@ describe('a member that is gone', () => {
     expect(cluster.activeMember!.endpoint).toBe(A);
   });
 
-  test('is not blamed for a pause of the client itself', async () => {
+  test('a stall of the client process does not count as unresponsiveness of the member', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     const member = cluster.member(A);
@@ -238,7 +238,7 @@ describe('a member that is gone', () => {
     expect(cluster.activeMember!.endpoint).toBe(A);
   });
 
-  test('is not left while it shows progress', async () => {
+  test('a client does not fail over while the member sends progress messages', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     const [stream] = cluster.member(A).streams;
@@ -254,8 +254,8 @@ describe('a member that is gone', () => {
   });
 });
 
-describe('a deadline', () => {
-  test('ends a call that nobody answers, saying that it may have been applied', async () => {
+describe('call deadlines', () => {
+  test('an unanswered write fails with TIMEOUT and an unknown outcome at its deadline', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const member of cluster.members.values()) member.isHung = true;
@@ -266,7 +266,7 @@ describe('a deadline', () => {
     expect(await got).toMatchObject({ outcome: 'not-applied' });
   });
 
-  test('that passed while the process stood still leaves time to read the answer', async () => {
+  test('a deadline that passes during a process stall still lets the client read the pending response', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     const member = cluster.member(A);
@@ -283,7 +283,7 @@ describe('a deadline', () => {
     expect((await set).stat.version).toBe(1);
   });
 
-  test('does not abandon a seq: the change is resolved later, and later ones follow it', async () => {
+  test('a timed-out write keeps its sequence number, is resolved later, and precedes later writes', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const member of cluster.members.values()) member.isHung = true;
@@ -297,7 +297,7 @@ describe('a deadline', () => {
     expect(cluster.applied).toEqual(['/x=first', '/x=second', '/x=third']);
   });
 
-  test('of a change that was turned away and given up leaves nothing behind', async () => {
+  test('a write that was rejected and then timed out is applied at most once and does not block later writes', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(A).writesToReject = 3;
@@ -310,7 +310,7 @@ describe('a deadline', () => {
     expect(cluster.applied.at(-1)).toBe('/x=third');
   });
 
-  test('without any member says so, with the reason', async () => {
+  test('a call fails at its deadline with UNAVAILABLE and the connection error when all members are down', async () => {
     const { cluster, time, tree } = setUp();
     for (const member of cluster.members.values()) member.isDown = true;
     const set = captureError(tree.set('/x', ''));
@@ -319,7 +319,7 @@ describe('a deadline', () => {
     expect(String(await set)).toContain('is gone');
   });
 
-  test('is not waited for by whoever wants to fail fast', async () => {
+  test('with failFast, a call fails without waiting for its deadline when all members are down', async () => {
     const { cluster, time, tree } = setUp({ failFast: true });
     for (const member of cluster.members.values()) member.isDown = true;
     const set = captureError(tree.set('/x', ''));
@@ -328,8 +328,8 @@ describe('a deadline', () => {
   });
 });
 
-describe('an abort', () => {
-  test('ends the call at once and leaves no listener behind', async () => {
+describe('aborting a call', () => {
+  test('aborting a call rejects it immediately with ABORTED and removes the signal listener', async () => {
     const { time, tree } = setUp();
     const controller = new AbortController();
     const listeners = countListeners(controller.signal);
@@ -351,7 +351,7 @@ describe('an abort', () => {
     );
   });
 
-  test('of a change that was not sent takes it back', async () => {
+  test('a write that is aborted before it is sent is never applied', async () => {
     const { cluster, time, tree } = setUp();
     const controller = new AbortController();
     const set = captureError(tree.set('/x', 'one', { signal: controller.signal }));
@@ -362,7 +362,7 @@ describe('an abort', () => {
   });
 });
 
-test('a read that a leaving member turns away goes again elsewhere, though a change was sent behind it', async () => {
+test('a read rejected by a member that is shutting down is retried elsewhere, ahead of a later write', async () => {
   const { cluster, time, tree } = setUp();
   await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
   cluster.activeMember!.isShuttingDown = true;
@@ -374,8 +374,8 @@ test('a read that a leaving member turns away goes again elsewhere, though a cha
   expect(cluster.applied).toEqual(['/x=first', '/x=second']);
 });
 
-describe('a change that is turned away', () => {
-  test('goes again with its seq, and everything after it in order', async () => {
+describe('a write that a member rejects temporarily', () => {
+  test('a temporarily rejected write is resent with its sequence number, followed by later writes in order', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(A).writesToReject = 2;

@@ -9,7 +9,7 @@ function timed(timeoutMs: number): DeadlineEntry {
 }
 
 describe('deadlines', () => {
-  test('come due in their order, whatever their timeouts', () => {
+  test('deadlines become due in order of expiry, whatever their timeouts', () => {
     const deadlines = new DeadlineQueue();
     const slow = timed(100);
     const quick = timed(10);
@@ -21,7 +21,7 @@ describe('deadlines', () => {
     expect(deadlines.nextDueMs()).toBe(100);
   });
 
-  test('that were removed never come due', () => {
+  test('a removed deadline never becomes due', () => {
     const deadlines = new DeadlineQueue();
     const items = [timed(5), timed(5), timed(5)];
     for (const item of items) deadlines.add(item, 0);
@@ -31,7 +31,7 @@ describe('deadlines', () => {
     expect(deadlines.nextDueMs()).toBe(Number.POSITIVE_INFINITY);
   });
 
-  test('agree with a plain list', () => {
+  test('the deadline queue matches a plain-list model under random operations', () => {
     const step = fc.oneof(
       fc.record({ type: fc.constant('add' as const), timeoutMs: fc.constantFrom(1, 5, 5, 50) }),
       fc.record({ type: fc.constant('remove' as const), which: fc.nat(20) }),
@@ -64,8 +64,8 @@ describe('deadlines', () => {
   });
 });
 
-describe('the pages of a list', () => {
-  test('have one deadline together, not each its own', () => {
+describe('pagination deadline', () => {
+  test('all pages of a listing share one deadline', () => {
     let nowMs = 1_000;
     const { nextTimeoutMs } = createSharedDeadline(100, () => nowMs);
     const taken = [0, 30, 50, 90].map((passedMs) => {

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { DialCounter } from '../../../src/client/core/member-connections.js';
 import { A, setUp } from '../../support/client/connection-setup.js';
 
-test('each connection that is being made allows the others some more time, up to a bound', () => {
+test('each concurrent dial extends the connect timeout of the others, up to a limit', () => {
   const dials = new DialCounter();
   expect(dials.allowanceMs).toBe(0);
   const ends = Array.from({ length: 101 }, () => dials.start());
@@ -34,12 +34,12 @@ async function dialled(others: number): Promise<number> {
   return member.connections;
 }
 
-test('a slow connection is given up when this process makes few, and awaited when it makes many', async () => {
+test('a slow dial is retried when the process has few concurrent dials, and awaited when it has many', async () => {
   expect(await dialled(0)).toBeGreaterThan(1);
   expect(await dialled(500)).toBe(1);
 });
 
-test('a connection that nothing but watches wait for is given up as soon as any other', async () => {
+test('a slow dial that only watches are waiting for times out like any other', async () => {
   const { cluster, time, tree } = setUp({ endpoints: [A] });
   const member = cluster.member(A);
   member.isHung = true;

@@ -68,8 +68,8 @@ function event(revision: number, type: number, changed: wire.Node): wire.WatchRe
 const states = (seen: readonly string[]) =>
   seen.map((each) => each.split(' ')[0] as DiscoveryState);
 
-describe('a view', () => {
-  test('is pending until the first snapshot, then live', () => {
+describe('discovery view', () => {
+  test('a discovery view is PENDING until the first snapshot, then LIVE', () => {
     const { discovery, watch, seen } = setUp();
     expect(discovery.state).toBe('PENDING');
     expect(() => discovery.pick()).toThrow(errorWith('NO_INSTANCE', 'ready'));
@@ -78,7 +78,7 @@ describe('a view', () => {
     expect([discovery.revision, discovery.ageMs]).toEqual([5, 0]);
   });
 
-  test('keeps what it knows while it is stale, and says for how long', async () => {
+  test('a STALE discovery view keeps its instances and reports its age', async () => {
     const { discovery, time, watch, seen } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     watch.markStale(1_600);
@@ -89,7 +89,7 @@ describe('a view', () => {
     expect(states(seen)).toEqual(['LIVE', 'STALE', 'LIVE']);
   });
 
-  test('that is stale is not live by late changes or lists, only by the word of a leader', () => {
+  test('a STALE view becomes LIVE only on confirmation by a leader, not on late events or snapshots', () => {
     const { discovery, watch } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     watch.markStale(1_600);
@@ -101,7 +101,7 @@ describe('a view', () => {
     expect(discovery.state).toBe('LIVE');
   });
 
-  test('whose first list came from a member without a leader says so', () => {
+  test('a view whose first snapshot comes from a leaderless member starts as STALE', () => {
     const { discovery, watch } = setUp();
     watch.markStale(1_600);
     expect(discovery.state).toBe('PENDING');
@@ -109,7 +109,7 @@ describe('a view', () => {
     expect(discovery.state).toBe('STALE');
   });
 
-  test('that was read is not taken back by what the watch was late to tell', async () => {
+  test('a view updated by a read ignores older events and snapshots from a lagging watch', async () => {
     const { discovery, watch, reads, seen } = setUp();
     watch.receive(snapshot(5, []));
     const read = { ...decodeInstance(toTreeNode(node('b')))!, createRevision: asRevision(20) };
@@ -125,7 +125,7 @@ describe('a view', () => {
     expect(discovery.instances.map(({ id }) => id).sort()).toEqual(['b', 'c']);
   });
 
-  test('picks only instances that are UP', () => {
+  test('a discovery view picks only instances that are UP', () => {
     const { discovery, watch } = setUp();
     const others = (['STARTING', 'DRAINING', 'DOWN'] as const).map((state) => node(state, state));
     watch.receive(snapshot(5, [...others, node('a')]));
@@ -142,8 +142,8 @@ describe('a view', () => {
   });
 });
 
-describe('an empty list', () => {
-  test('after a gap is believed when there are instances, and none that passes', () => {
+describe('an empty instance list', () => {
+  test('an empty resync snapshot is trusted when the service has instances but none matches the filter', () => {
     const { discovery, watch, seen } = setUp({ states: ['UP'] });
     const service = { ...node('a'), path: '/services/s', data: Buffer.alloc(0) };
     watch.receive(snapshot(5, [service, node('a')]));
@@ -153,7 +153,7 @@ describe('an empty list', () => {
     expect([discovery.state, seen.at(-1)]).toEqual(['LIVE', 'LIVE ']);
   });
 
-  test('is confirmed only by a linearizable read', async () => {
+  test('a view becomes CONFIRMED_EMPTY only after a linearizable read', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(5, []));
     expect(discovery.state).not.toBe('CONFIRMED_EMPTY');
@@ -162,7 +162,7 @@ describe('an empty list', () => {
     expect(discovery.state).toBe('CONFIRMED_EMPTY');
   });
 
-  test('after a gap replaces nothing until it is confirmed', async () => {
+  test('an empty resync snapshot does not replace the known instances until a read confirms it', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     watch.receive(snapshot(9, []));
@@ -172,7 +172,7 @@ describe('an empty list', () => {
     expect(discovery.pick().id).toBe('a');
   });
 
-  test('after a gap is STALE, not LIVE, until it is confirmed, whatever the cluster says of itself', async () => {
+  test('a view stays STALE after an empty resync snapshot until a read confirms it, despite bookmarks', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     watch.receive(snapshot(9, []));
@@ -183,7 +183,7 @@ describe('an empty list', () => {
     expect([discovery.state, discovery.instances.length]).toEqual(['CONFIRMED_EMPTY', 0]);
   });
 
-  test('after a gap ends with whoever joins next: those from before are gone', async () => {
+  test('a join after an empty resync snapshot replaces the previously known instances', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     watch.receive(snapshot(9, []));
@@ -193,7 +193,7 @@ describe('an empty list', () => {
     expect([discovery.state, discovery.instances.map(({ id }) => id)]).toEqual(['LIVE', ['b']]);
   });
 
-  test('is not confirmed by an answer from before the gap', async () => {
+  test('an empty resync snapshot is not confirmed by a read with an older revision', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(2, []));
     watch.receive(event(5, 0, node('a')));
@@ -203,7 +203,7 @@ describe('an empty list', () => {
     expect(discovery.pick().id).toBe('a');
   });
 
-  test('is asked about again until the cluster answers', async () => {
+  test('the read that confirms an empty list is retried until it succeeds', async () => {
     const { discovery, time, watch, reads } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     watch.receive(snapshot(9, []));
@@ -215,7 +215,7 @@ describe('an empty list', () => {
     expect([discovery.state, discovery.instances.length]).toEqual(['CONFIRMED_EMPTY', 0]);
   });
 
-  test('by leaves in the log is believed, and confirmed', async () => {
+  test('a list emptied by leave events takes effect immediately and is then confirmed by a read', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     watch.receive(event(6, 2, node('a')));
@@ -227,7 +227,7 @@ describe('an empty list', () => {
     expect([discovery.state, discovery.pick().id]).toEqual(['LIVE', 'b']);
   });
 
-  test('that was answered before something joined is not believed', async () => {
+  test('an empty read result is ignored if an instance joined at a later revision', async () => {
     const { discovery, watch, reads } = setUp();
     watch.receive(snapshot(5, []));
     watch.receive(event(7, 0, node('a')));
@@ -237,8 +237,8 @@ describe('an empty list', () => {
   });
 });
 
-describe('whoever waits for it', () => {
-  test('gets it when enough are UP', async () => {
+describe('waiting for a discovery view', () => {
+  test('ready() resolves once the minimum number of instances is UP', async () => {
     const { discovery, watch } = setUp();
     const ready = discovery.ready({ min: 2 });
     watch.receive(snapshot(5, [node('a'), node('b', 'STARTING')]));
@@ -247,7 +247,7 @@ describe('whoever waits for it', () => {
     expect((await ready).instances.length).toBe(2);
   });
 
-  test('is told what is missing at the deadline', async () => {
+  test('ready() times out with the actual and the required instance count', async () => {
     const { discovery, watch, time } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     const missed = expect(discovery.ready({ min: 2, timeoutMs: 5 })).rejects.toMatchObject({
@@ -258,7 +258,7 @@ describe('whoever waits for it', () => {
     await missed;
   });
 
-  test('does not count suspects, and names them at the deadline', async () => {
+  test('ready() does not count suspects, and mentions them in its timeout error', async () => {
     const { discovery, watch, time } = setUp();
     watch.receive(
       snapshot(5, [timedOutSuspectNode('a'), timedOutSuspectNode('b'), suspectNode('c')]),
@@ -271,7 +271,7 @@ describe('whoever waits for it', () => {
     expect((await discovery.ready({ min: 0 })).pick().suspect).toBe(true);
   });
 
-  test('is told when the watch is refused', async () => {
+  test('ready() and iteration reject with DENIED when the watch is denied', async () => {
     const { discovery, watch } = setUp();
     const ready = discovery.ready();
     watch.fail(new RollcallError('DENIED', 'not yours'));
@@ -282,14 +282,14 @@ describe('whoever waits for it', () => {
     await expect(iterated).rejects.toMatchObject({ code: 'DENIED' });
   });
 
-  test('is let go when its signal was aborted before it began', async () => {
+  test('a view created with an already aborted signal is CLOSED, and ready() rejects', async () => {
     const { discovery } = setUp(undefined, AbortSignal.abort());
     expect(discovery.state).toBe('CLOSED');
     for await (const _ of discovery) throw new Error('a closed view must not yield anything');
     await expect(discovery.ready()).rejects.toMatchObject({ code: 'CLOSED' });
   });
 
-  test('is let go when it is closed', async () => {
+  test('closing a view ends its iteration and makes ready() reject with CLOSED', async () => {
     const { discovery, watch } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     const iterated = (async () => {

@@ -27,7 +27,7 @@ import {
 import { settle, TestTime } from '../../support/client/test-time.js';
 import { until } from '../../support/drill.js';
 
-describe('a view without a member', () => {
+describe('a view that starts from the disk cache', () => {
   async function started(saved: CachedInstanceList | undefined, ageMs = 0) {
     const folder = createCacheDir();
     const time = new TestTime();
@@ -41,7 +41,7 @@ describe('a view without a member', () => {
     return { ...view, ...kept };
   }
 
-  test('shows the saved list as STALE with its age, its revision and its settings', async () => {
+  test('serves the cached list as STALE, with its age, revision and settings', async () => {
     const settings = { ...UNSET_SETTINGS, policy: 'random', version: 1, revision: 2 };
     const { known, time, observedStates } = await started(cachedInstanceList({ settings }), 5_000);
     await time.advance(1_000);
@@ -50,12 +50,12 @@ describe('a view without a member', () => {
     expect(observedStates).toEqual(['STALE abc']);
   });
 
-  test('has an age of 0, not less, when the clock was set back', async () => {
+  test('a cached list has age 0, not a negative age, when the clock was set back', async () => {
     const { known } = await started(cachedInstanceList(), -3_600_000);
     expect(known.ageMs).toBe(0);
   });
 
-  test('goes from STALE to LIVE without a flap', async () => {
+  test('a view loaded from the disk cache goes from STALE to LIVE without flapping', async () => {
     const { known, watch, observedStates } = await started(cachedInstanceList());
     watch.markStale(1_600);
     watch.receive(snapshot(4, nodes('abc')));
@@ -67,7 +67,7 @@ describe('a view without a member', () => {
   test.each([
     ['keeps serving a recent cached list', 5_000, 'abc'],
     ['drops a cached list older than ten minutes', 700_000, 'bx'],
-  ])('%s', async (_, ageMs, ids) => {
+  ])('after the cluster is restored from a backup, a view %s', async (_, ageMs, ids) => {
     const { known, watch, stream } = await started(cachedInstanceList(), ageMs);
     stream.history = 'c2.1';
     watch.receive(snapshot(2 ** 50, suspectNodes('bx')));
@@ -75,7 +75,7 @@ describe('a view without a member', () => {
     expect(formatCache(known)).toBe(`LIVE ${ids}`);
   });
 
-  test('shows the word of a member in its place once that knows as much', async () => {
+  test('replaces the cached list once a member has reached the cached revision', async () => {
     const { known, watch } = await started(cachedInstanceList({ revision: 9 }));
     watch.receive(snapshot(9, nodes('bcx')));
     expect([formatCache(known), known.revision]).toEqual(['LIVE bcx', 9]);
@@ -83,7 +83,7 @@ describe('a view without a member', () => {
     expect(formatCache(known)).toBe('LIVE bc');
   });
 
-  test('shows nothing of a member that has just started and is behind', async () => {
+  test('keeps serving the cached list while a newly started member is behind it', async () => {
     const settings = { ...UNSET_SETTINGS, policy: 'random', version: 1, revision: 2 };
     const { known, watch, observedStates } = await started(cachedInstanceList({ settings }));
     watch.receive(snapshot(4, nodes('a')));
@@ -97,7 +97,7 @@ describe('a view without a member', () => {
     expect(observedStates).toEqual(['STALE abc', 'STALE abcd', 'LIVE abcd']);
   });
 
-  test('shows the word of a member that follows a leader, of whatever revision', async () => {
+  test('replaces the cached list with a leader-confirmed list, even one with a lower revision', async () => {
     const { known, watch } = await started(cachedInstanceList({ revision: 900 }));
     watch.receive(snapshot(4, nodes('xyz')));
     expect([formatCache(known), known.revision]).toEqual(['STALE abc', 900]);
@@ -106,7 +106,7 @@ describe('a view without a member', () => {
     expect(known.settings).toEqual(UNSET_SETTINGS);
   });
 
-  test('shows no saved list any more once a member has spoken', async () => {
+  test('ignores the cached list when an up-to-date member responds before it is loaded', async () => {
     const folder = createCacheDir();
     await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList());
     const { diskCache, time } = createDiskCache(folder);
@@ -117,7 +117,7 @@ describe('a view without a member', () => {
     expect([formatCache(known), observedStates]).toEqual(['LIVE x', ['LIVE x']]);
   });
 
-  test('shows it also when a member that is behind was faster than the disk', async () => {
+  test('serves the cached list when a lagging member responds before it is loaded', async () => {
     const folder = createCacheDir();
     await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList());
     const { diskCache, time } = createDiskCache(folder);
@@ -129,7 +129,7 @@ describe('a view without a member', () => {
     await diskCache.close();
   });
 
-  test('whose cluster has confirmed that there is nobody shows no list from a file', async () => {
+  test('ignores the cached list when the cluster has confirmed that the service is empty', async () => {
     const folder = createCacheDir();
     await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList());
     const { diskCache, time } = createDiskCache(folder);
@@ -141,7 +141,7 @@ describe('a view without a member', () => {
     expect(formatCache(known)).toBe('CONFIRMED_EMPTY ');
   });
 
-  test('whose members know of most no more is over: they have kept those that they doubt', async () => {
+  test('accepts a much smaller list from the cluster, which already applies self-preservation', async () => {
     const { known, watch } = await started(
       cachedInstanceList({ instances: instances('abcdef') }),
       60_000,
@@ -150,7 +150,7 @@ describe('a view without a member', () => {
     expect(formatCache(known)).toBe('LIVE a');
   });
 
-  test('whose members know of nobody keeps a small list until that is confirmed', async () => {
+  test('keeps a cached list when the cluster reports no instances, until a read confirms it', async () => {
     const { known, watch, reads } = await started(
       cachedInstanceList({ instances: instances('a') }),
     );
@@ -161,7 +161,7 @@ describe('a view without a member', () => {
     expect(formatCache(known)).toBe('CONFIRMED_EMPTY ');
   });
 
-  test('whose member is of another cluster lets go of all that it had from the file', async () => {
+  test('discards the cached list when the member belongs to a different cluster', async () => {
     const { known, watch } = await started(
       cachedInstanceList({ clusterEpoch: 'c2.1', instances: instances('abcdef') }),
     );
@@ -170,14 +170,14 @@ describe('a view without a member', () => {
     expect(formatCache(known)).toBe('LIVE z');
   });
 
-  test('is PENDING without a list', async () => {
+  test('a view without a cached list is PENDING', async () => {
     const { known } = await started(undefined);
     await settle();
     expect([known.state, known.settings]).toEqual(['PENDING', undefined]);
   });
 });
 
-describe('what a view keeps', () => {
+describe('what a view writes to the disk cache', () => {
   type View = ReturnType<typeof setUp> & Pick<ReturnType<typeof createDiskCache>, 'read'>;
 
   async function kept(feed: (view: View) => Promise<void> | void) {
@@ -190,11 +190,11 @@ describe('what a view keeps', () => {
     return found && joinIds(found.instances);
   }
 
-  test('is the list that it shows', async () => {
+  test('a view persists its current instance list', async () => {
     expect(await kept(({ watch }) => watch.receive(snapshot(4, nodes('abc'))))).toBe('abc');
   });
 
-  test('is an empty list only when it was confirmed', async () => {
+  test('a view persists an empty list only after it is confirmed', async () => {
     expect(await kept(({ watch }) => watch.receive(snapshot(4, [])))).toBeUndefined();
     const confirmed = await kept(async ({ watch, reads }) => {
       watch.receive(snapshot(4, []));
@@ -204,7 +204,7 @@ describe('what a view keeps', () => {
     expect(confirmed).toBe('');
   });
 
-  test('can be read also when it was STALE for no whole number of milliseconds', async () => {
+  test('a cached list is readable when the view was STALE for a fractional number of milliseconds', async () => {
     const found = await kept(({ watch }) => {
       watch.receive(snapshot(4, nodes('abc')));
       watch.markStale(1_600.25);
@@ -212,7 +212,7 @@ describe('what a view keeps', () => {
     expect(found).toBe('abc');
   });
 
-  test('is nothing that a member was never asked about', async () => {
+  test('a view persists nothing before a member has responded', async () => {
     expect(await kept(() => undefined)).toBeUndefined();
   });
 });

@@ -9,27 +9,27 @@ const first = { below: () => 0 };
 const longest = { below: (bound: number) => bound - 1 };
 
 describe('choosing a member', () => {
-  test('learns only members that it may call', () => {
+  test('a client learns only the member endpoints that its filter allows', () => {
     const isHere = (endpoint: string): boolean => endpoint.startsWith('127.');
     const endpoints = new Endpoints(['a:1'], first, undefined, isHere);
     endpoints.updateDiscovered(['127.0.0.1:1', '10.0.0.1:1']);
     expect(endpoints.all).toEqual(['a:1', '127.0.0.1:1']);
   });
 
-  test('starts at random', () => {
+  test('a client starts with a random member', () => {
     const last = { below: (bound: number) => bound - 1 };
     expect(new Endpoints(['a:1', 'b:1', 'c:1'], first).choose(0)!.endpoint).toBe('a:1');
     expect(new Endpoints(['a:1', 'b:1', 'c:1'], last).choose(0)!.endpoint).toBe('c:1');
   });
 
-  test('leaves out whoever failed while another has not', () => {
+  test('a client avoids a failed member while another has not failed', () => {
     const endpoints = new Endpoints(['a:1', 'b:1'], longest);
     endpoints.recordFailure('b:1', 0);
     expect(endpoints.choose(0)).toEqual({ endpoint: 'a:1', waitMs: 0 });
     expect(endpoints.choose(1_000)!.endpoint).toBe('a:1');
   });
 
-  test('tries who failed a while ago beside the one in use, and not in its place', () => {
+  test('a member that failed a while ago is retried as the spare, but not as the primary connection', () => {
     const endpoints = new Endpoints(['a:1', 'b:1', 'c:1'], first);
     endpoints.recordFailure('a:1', 0);
     expect(endpoints.chooseStandby('b:1', 2_900)!.endpoint).toBe('c:1');
@@ -39,7 +39,7 @@ describe('choosing a member', () => {
     expect(endpoints.chooseStandby('b:1', 3_100)!.endpoint).toBe('c:1');
   });
 
-  test('waits for the one that is rested first when all have failed', () => {
+  test('when all members have failed, a client waits for the one whose backoff ends first', () => {
     const endpoints = new Endpoints(['a:1', 'b:1'], longest);
     endpoints.recordFailure('a:1', 0);
     endpoints.recordFailure('a:1', 0);
@@ -49,7 +49,7 @@ describe('choosing a member', () => {
     expect(endpoints.choose(60)).toEqual({ endpoint: 'b:1', waitMs: 0 });
   });
 
-  test('has others at once when it follows the cluster for which it shunned them', () => {
+  test('members excluded for belonging to another cluster are available at once after the client switches cluster', () => {
     const endpoints = new Endpoints(['a:1', 'b:1'], longest);
     endpoints.recordEpoch('a:1', initialEpoch(asClusterId('other')));
     endpoints.markForeign(initialEpoch(asClusterId('ours')));
@@ -59,7 +59,7 @@ describe('choosing a member', () => {
     expect(endpoints.chooseStandby('b:1', 0)).toEqual({ endpoint: 'a:1', waitMs: 0 });
   });
 
-  test('rests longer after each failure, at most two seconds, and not at all after success', () => {
+  test('the reconnect backoff doubles after each failure up to two seconds, and resets on success', () => {
     const endpoints = new Endpoints(['a:1'], longest);
     const waits = Array.from({ length: 9 }, () => {
       endpoints.recordFailure('a:1', 0);
@@ -70,20 +70,20 @@ describe('choosing a member', () => {
     expect(endpoints.choose(0)!.waitMs).toBe(0);
   });
 
-  test('finds nobody when the only one is excluded', () => {
+  test('no spare member is chosen when the only member is already in use', () => {
     expect(new Endpoints(['a:1'], first).chooseStandby('a:1', 0)).toBeUndefined();
   });
 });
 
 describe('learning members', () => {
-  test('adds them, and drops learned ones that are gone, never configured ones', () => {
+  test('a new member list replaces learned endpoints but never removes configured ones', () => {
     const endpoints = new Endpoints(['a:1'], first);
     endpoints.updateDiscovered(['b:1', 'c:1']);
     endpoints.updateDiscovered(['c:1']);
     expect(endpoints.all).toEqual(['a:1', 'c:1']);
   });
 
-  test('keeps what is known of a member that is named again', () => {
+  test('a member keeps its backoff state when it is learned again', () => {
     const endpoints = new Endpoints(['a:1'], longest);
     endpoints.updateDiscovered(['b:1']);
     endpoints.recordFailure('b:1', 0);
@@ -91,14 +91,14 @@ describe('learning members', () => {
     expect(endpoints.chooseStandby('a:1', 0)!.waitMs).toBe(50);
   });
 
-  test('is bounded', () => {
+  test('a client remembers at most 64 endpoints', () => {
     const endpoints = new Endpoints(['a:1'], first);
     endpoints.updateDiscovered(Array.from({ length: 1_000 }, (_, i) => `m${i}:1`));
     expect(endpoints.all.length).toBe(64);
   });
 });
 
-describe('an endpoint', () => {
+describe('endpoint parsing', () => {
   test.each([
     ['localhost:8655', 'localhost:8655'],
     [' 10.0.0.1:1 ', '10.0.0.1:1'],
@@ -109,7 +109,7 @@ describe('an endpoint', () => {
     ['http://host:1', undefined],
     ['::1:80', undefined],
     ['', undefined],
-  ])('%j is read as %j', (text, expected) => {
+  ])('parses the endpoint %j as %j', (text, expected) => {
     expect(parseEndpoint(text)).toBe(expected);
   });
 });

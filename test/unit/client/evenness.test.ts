@@ -24,17 +24,17 @@ async function movers(here: number | undefined, there: number): Promise<number> 
   return count;
 }
 
-test('of those who ask as many move as make it even', async () => {
+test('the share of clients that move is just enough to balance two members', async () => {
   expect(await movers(1_000, 0)).toBe(50);
   expect(await movers(1_000, 400)).toBe(30);
 });
 
-test('a few more, or half as many again, are no reason', async () => {
+test('no client moves when a member has only a few more clients, or only 50% more', async () => {
   expect(await movers(3, 0)).toBe(0);
   expect(await movers(1_500, 1_000)).toBe(0);
 });
 
-test('nobody leaves a member that is slow to answer, or of an older build', async () => {
+test('no client leaves a member whose status call fails or reports no client count', async () => {
   expect(await movers(undefined, 0)).toBe(0);
   expect(await movers(0, 0)).toBe(0);
 });

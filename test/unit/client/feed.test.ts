@@ -30,8 +30,8 @@ function children(from: 'snapshot' | 'now' | number = 'snapshot'): WatchAssemble
   return new WatchAssembler({ path: '/s', scope: 'children', from, getEpoch: () => 'c1.1' });
 }
 
-describe('a watch that begins with what is there', () => {
-  test('shows a snapshot only when it is complete', () => {
+describe('a watch that starts with a snapshot', () => {
+  test('a watch emits a chunked snapshot only once it is complete', () => {
     const feed = children();
     expect(feed.start()).toEqual({ path: '/s', scope: 1, snapshot: true });
     expect(feed.receive(snapshot(5, ['/s/a'], { complete: false }))).toEqual([]);
@@ -40,7 +40,7 @@ describe('a watch that begins with what is there', () => {
     expect(shown).toHaveProperty('nodes.length', 2);
   });
 
-  test('shows a revision that came in several messages as a whole, or not at all', () => {
+  test('a watch emits a revision split over several messages atomically, or not at all', () => {
     const feed = children(4);
     const part = (more: boolean, path: string) => {
       const { events: message } = events(5, ['created', path]);
@@ -54,7 +54,7 @@ describe('a watch that begins with what is there', () => {
     expect(feed.revision).toBe(5);
   });
 
-  test('asks for everything again when the snapshot was cut off', () => {
+  test('a watch requests a new snapshot when the previous one was interrupted', () => {
     const feed = children();
     feed.receive(snapshot(5, ['/s/a'], { complete: false }));
     expect(feed.start().snapshot).toBe(true);
@@ -62,7 +62,7 @@ describe('a watch that begins with what is there', () => {
     expect(shown).toMatchObject({ nodes: [{ path: '/s/b' }] });
   });
 
-  test('forgets the parts before one that begins anew', () => {
+  test('a watch discards earlier snapshot chunks when the member restarts the snapshot', () => {
     const feed = children();
     feed.receive(snapshot(5, ['/s/gone'], { complete: false }));
     feed.receive(snapshot(9, ['/s/a'], { complete: false, restarted: true }));
@@ -70,7 +70,7 @@ describe('a watch that begins with what is there', () => {
     expect(shown).toMatchObject({ nodes: [{ path: '/s/a' }, { path: '/s/b' }] });
   });
 
-  test('takes changes behind the cursor of a scan into the snapshot', () => {
+  test('changes to nodes that a chunked snapshot has already passed are merged into the snapshot', () => {
     const feed = children();
     feed.receive(snapshot(5, ['/s/a', '/s/b'], { complete: false }));
     expect(feed.receive(events(6, ['deleted', '/s/a'], ['created', '/s/0']))).toEqual([]);
@@ -79,7 +79,7 @@ describe('a watch that begins with what is there', () => {
     expect(paths).toEqual(['/s/0', '/s/b', '/s/c']);
   });
 
-  test('resumes after the last revision that it has received', () => {
+  test('a watch resumes after the last revision that it has received', () => {
     const feed = children();
     feed.receive(snapshot(5, []));
     feed.receive(events(7, ['created', '/s/a']));
@@ -90,14 +90,14 @@ describe('a watch that begins with what is there', () => {
 });
 
 describe('changes', () => {
-  test('of one revision come together', () => {
+  test('the changes of one revision are emitted as one event', () => {
     const feed = children();
     feed.receive(snapshot(5, []));
     const [change] = feed.receive(events(6, ['created', '/s/a'], ['created', '/s/b']));
     expect(change).toMatchObject({ type: 'change', revision: 6, changes: [{}, {}] });
   });
 
-  test('that were shown before are not shown again', () => {
+  test('a watch does not emit changes at or below a revision that it has already emitted', () => {
     const feed = children();
     feed.receive(snapshot(5, []));
     feed.receive(events(6, ['created', '/s/a']));
@@ -105,7 +105,7 @@ describe('changes', () => {
     expect(feed.receive(events(4, ['created', '/s/old']))).toEqual([]);
   });
 
-  test('own their bytes', () => {
+  test('emitted changes hold a copy of the node data, not a view of the message buffer', () => {
     const feed = children();
     feed.receive(snapshot(5, []));
     const message = events(6, ['created', '/s/a']);
@@ -115,15 +115,15 @@ describe('changes', () => {
   });
 });
 
-describe('after a gap', () => {
-  test('the snapshot that replaces what was missed is marked, whatever the member says', () => {
+describe('after missed events', () => {
+  test('a snapshot that replaces missed events is flagged as a resync even if the member did not flag it', () => {
     const feed = children();
     feed.receive(snapshot(5, ['/s/a']));
     const [again] = feed.receive(snapshot(50, ['/s/b']));
     expect(again).toMatchObject({ revision: 50, resync: true });
   });
 
-  test('a reader that gave up what was kept starts with a marked snapshot', () => {
+  test('a watch whose buffered events were dropped restarts with a resync snapshot', () => {
     const feed = children();
     feed.receive(snapshot(5, []));
     feed.requireResync();
@@ -132,7 +132,7 @@ describe('after a gap', () => {
     expect(feed.receive(snapshot(6, ['/s/a']))[0]).toMatchObject({ resync: true });
   });
 
-  test('a member that lags is followed in silence until it has caught up', () => {
+  test('a watch emits nothing from a lagging member until that member has caught up', () => {
     const feed = children();
     feed.receive(snapshot(5, []));
     feed.receive(events(20, ['created', '/s/a']));
@@ -144,7 +144,7 @@ describe('after a gap', () => {
     expect(feed.receive(events(21, ['created', '/s/b']))[0]).toMatchObject({ type: 'change' });
   });
 
-  test('a lagging member without further changes has caught up when it confirms', () => {
+  test('a bookmark at the last seen revision shows that a lagging member has caught up', () => {
     const feed = children();
     feed.receive(snapshot(5, []));
     feed.confirm(20);
@@ -155,10 +155,10 @@ describe('after a gap', () => {
   });
 });
 
-describe('from a revision that this cluster never reached', () => {
+describe('a watch that starts from a revision of another cluster epoch', () => {
   const foreign = { resync: true, epochChanged: true };
 
-  test('shows what there is at once, and goes on from there', () => {
+  test('a watch from another cluster epoch emits a resync snapshot immediately and continues from it', () => {
     const feed = children(1_000);
     const [shown] = feed.receive(snapshot(10, ['/s/a'], foreign));
     expect(shown).toMatchObject({ type: 'snapshot', revision: 10, resync: true });
@@ -166,7 +166,7 @@ describe('from a revision that this cluster never reached', () => {
     expect(feed.start()).toMatchObject({ afterRevision: 11 });
   });
 
-  test('asks another member for everything when the snapshot was cut off', () => {
+  test('a watch from another cluster epoch requests a new snapshot when the first one was interrupted', () => {
     const feed = children(1_000);
     feed.receive(snapshot(10, ['/s/a'], { ...foreign, complete: false }));
     expect(feed.start()).toMatchObject({ snapshot: true });
@@ -176,7 +176,7 @@ describe('from a revision that this cluster never reached', () => {
 });
 
 describe('liveness', () => {
-  test('is told once each time it changes', () => {
+  test('a watch emits "live" and "stale" only when its liveness changes', () => {
     const feed = children();
     feed.receive(snapshot(5, []));
     const types = [
@@ -189,20 +189,20 @@ describe('liveness', () => {
     expect(types).toEqual(['live', 'stale', 'live']);
   });
 
-  test('is not claimed before there is something to be live', () => {
+  test('a watch does not emit "live" before its first snapshot', () => {
     expect(children().confirm(5)).toEqual([]);
   });
 });
 
-describe('where a watch begins', () => {
-  test('from now on: no revision until one is known', () => {
+describe('start position of a watch', () => {
+  test('a watch from "now" sends no start revision until it has learned one', () => {
     const feed = children('now');
     expect(feed.start()).toEqual({ path: '/s', scope: 1 });
     feed.confirm(7);
     expect(feed.start()).toMatchObject({ afterRevision: 7 });
   });
 
-  test('after a revision, also the very first', () => {
+  test('a watch can start after any given revision, including 0', () => {
     expect(children(0).start()).toMatchObject({ afterRevision: 0 });
     expect(children(9).start()).toMatchObject({ afterRevision: 9 });
   });

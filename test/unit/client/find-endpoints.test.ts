@@ -9,13 +9,13 @@ import { DEFAULT_ENDPOINT, setUpProject } from '../../support/client/endpoints-f
 import { mentioning } from '../../support/errors.js';
 import { redact } from '../../support/redact.js';
 
-test('ours in a folder above is taken', () => {
+test('uses an endpoint file in a parent directory that only the current user can write', () => {
   const { reasons, find } = setUpProject();
   expect(find()).toBe('10.0.0.1:8655');
   expect(reasons).toEqual([]);
 });
 
-test('one that others may write to is passed over, with the reason and the hint', () => {
+test('ignores a world-writable endpoint file, and reports the reason and a hint', () => {
   const { file, reasons, find } = setUpProject();
   chmodSync(file, 0o666);
   expect(find()).toBe(DEFAULT_ENDPOINT);
@@ -25,14 +25,14 @@ test('one that others may write to is passed over, with the reason and the hint'
   );
 });
 
-test('so is one in a folder that others may write to', () => {
+test('ignores an endpoint file in a world-writable directory', () => {
   const { project, reasons, find } = setUpProject();
   chmodSync(join(project, '.rollcall'), 0o777);
   expect(find()).toBe(DEFAULT_ENDPOINT);
   expect(reasons).toHaveLength(1);
 });
 
-test('one further up is taken instead', () => {
+test('skips a group-writable endpoint file and uses a safe one further up', () => {
   const { project, reasons, find } = setUpProject();
   const nearer = join(project, 'src', '.rollcall');
   mkdirSync(nearer, { mode: 0o755 });

@@ -46,7 +46,7 @@ function setUp(path: string, scope: 'node' | 'children') {
   return { watch, replace };
 }
 
-test('a leader is that of the new cluster, whose node has the number of the former', async () => {
+test('a leader observer reports the leader of a new cluster even if its node has the same revision as the old one', async () => {
   const { watch, replace } = setUp('/election', 'children');
   const authErrors = new AuthErrorTracker(NOOP_LOGGER, {});
   const leaders = observeLeaders({ deps: { watch: () => watch }, path: '/election', authErrors });
@@ -63,7 +63,7 @@ test('a leader is that of the new cluster, whose node has the number of the form
   await reader.return!();
 });
 
-test('a value that is the same there has the revision that it has there', async () => {
+test('a watched value that is unchanged in a new cluster takes the revision of that cluster', async () => {
   const { watch, replace } = setUp('/config', 'node');
   const value = new NodeValue(
     {

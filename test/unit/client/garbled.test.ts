@@ -14,7 +14,7 @@ function garbling(path: string) {
 }
 
 describe('an operation that breaks every stream', () => {
-  test('fails alone, with a reason, after a few attempts; what was sent with it succeeds', async () => {
+  test('a write that breaks every stream fails with PROTOCOL after a few attempts, and the rest of its batch succeeds', async () => {
     const { cluster, time, tree, connections } = garbling('/bad');
     const before = Array.from({ length: 20 }, (_, i) => tree.set('/x', `a${i}`));
     const bad = captureError(tree.set('/bad', 'poison'));
@@ -27,7 +27,7 @@ describe('an operation that breaks every stream', () => {
     expect(connections()).toBeLessThan(10);
   });
 
-  test('that only reads fails the same way', async () => {
+  test('a read that breaks every stream fails with PROTOCOL, and the rest of its batch succeeds', async () => {
     const { time, tree } = garbling('/bad');
     const bad = captureError(tree.get('/bad'));
     const good = tree.get('/x');
@@ -36,7 +36,7 @@ describe('an operation that breaks every stream', () => {
     expect(await good).toBeUndefined();
   });
 
-  test('does not come back when its caller has left long ago', async () => {
+  test('a write that breaks every stream is not resent long after its caller has timed out', async () => {
     const { time, tree, connections } = garbling('/bad');
     const bad = captureError(tree.set('/bad', 'poison', { timeoutMs: 30 }));
     await time.advance(10_000);
@@ -47,8 +47,8 @@ describe('an operation that breaks every stream', () => {
   });
 });
 
-describe('members of which nothing can be understood', () => {
-  test('are asked again ever more seldom, and the call says why it failed', async () => {
+describe('members whose responses are all undecodable', () => {
+  test('a client reconnects with backoff when no response can be decoded, and the call fails with the decode error', async () => {
     const { time, tree, connections } = garbling('*');
     const call = captureError(tree.set('/x', 'new', { timeoutMs: 60_000 }));
     await time.advance(10_000);
@@ -61,8 +61,8 @@ describe('members of which nothing can be understood', () => {
   });
 });
 
-describe('a session that may not be opened', () => {
-  test('fails the changes that wait for it, and is not asked for in a tight circle', async () => {
+describe('a session that the member refuses to open', () => {
+  test('a denied session open fails the waiting writes with DENIED and is not retried in a tight loop', async () => {
     const { cluster, time, tree } = setUp({ endpoints: [A, B] });
     cluster.member(A).sessionErrorCode = 'DENIED';
     const refused = [captureError(tree.set('/x', '1')), captureError(tree.set('/x', '2'))];

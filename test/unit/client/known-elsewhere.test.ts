@@ -20,7 +20,7 @@ function started(ids: string) {
   return { ...view, replace };
 }
 
-test('is its list, of whatever revision, and nobody of the former', () => {
+test('after a cluster change, a view takes the new list whatever its revision, and drops all old instances', () => {
   const { known, watch, replace, observedStates } = started('abcdef');
   replace();
   watch.receive(snapshot(4, nodes('z')));
@@ -29,7 +29,7 @@ test('is its list, of whatever revision, and nobody of the former', () => {
   expect(observedStates).toEqual(['STALE abcdef', 'STALE z', 'LIVE z']);
 });
 
-test('is the former list, STALE, while nobody is there, until that is confirmed', async () => {
+test('after a cluster change, a view keeps the old list as STALE until the new empty list is confirmed', async () => {
   const { known, watch, replace, reads, observedStates, time } = started('abc');
   replace();
   watch.receive(snapshot(1, []));
@@ -42,7 +42,7 @@ test('is the former list, STALE, while nobody is there, until that is confirmed'
   expect([formatCache(known), known.ageMs]).toEqual(['CONFIRMED_EMPTY ', 0]);
 });
 
-test('is not nobody by a read that the former cluster has answered', async () => {
+test('after a cluster change, an empty read answered by the old cluster does not confirm an empty list', async () => {
   const { known, watch, replace, reads, time } = started('abc');
   replace();
   watch.receive(snapshot(1, []));
@@ -52,7 +52,7 @@ test('is not nobody by a read that the former cluster has answered', async () =>
   expect(formatCache(known)).toBe('STALE abc');
 });
 
-test('shows servers as they register there', () => {
+test('after a cluster change, a view lists servers as they register with the new cluster', () => {
   const { known, watch, replace, observedStates } = started('abc');
   replace();
   watch.receive(snapshot(1, []));
@@ -63,7 +63,7 @@ test('shows servers as they register there', () => {
   expect(observedStates).toEqual(['STALE abc', 'LIVE a', 'LIVE ab']);
 });
 
-test('takes a loss after a recovery of its cluster for what it is: servers that have not come back yet', () => {
+test('after disaster recovery of the same cluster, a view keeps the servers that have not re-registered yet', () => {
   const { known, watch, replace } = started('abcdef');
   replace('c1.2.m');
   watch.receive(snapshot(4_000_000, nodes('a')));

@@ -55,25 +55,25 @@ test.each<[keyof typeof NEWS, string]>([
   ['a restored list', 'restored restored restored restored restored restored'],
   ['a leader confirmation', 'nothing saved view doubted confirmed restored'],
   ['a loss of the leader', 'nothing saved view doubted view restored'],
-])('after %s', (news, after) => {
+])('the service cache switches to the expected data source after %s', (news, after) => {
   const all = Object.values(GROUNDS).map((source) =>
     reduceCacheState({ ...INITIAL_CACHE_STATE, source }, NEWS[news]),
   );
   expect(all.map(({ source }) => source.type).join(' ')).toBe(after);
 });
 
-test('a file comes too late once a member has followed a leader', () => {
+test('the service cache ignores a disk cache entry once a leader has confirmed the view', () => {
   const led = reduceCacheState(on('view'), NEWS['a leader confirmation']);
   expect(reduceCacheState(led, NEWS['a disk cache entry ahead of the member'])).toBe(led);
 });
 
-test('nothing is news after the end', () => {
+test('a closed service cache ignores all updates', () => {
   const closed = reduceCacheState(on('doubted'), { type: 'closed' });
   for (const news of Object.values(NEWS)) expect(reduceCacheState(closed, news)).toBe(closed);
   expect(toDiscoveryState(closed)).toBe('CLOSED');
 });
 
-test('the list is current where members follow a leader, and nobody who was shown is missing unconfirmed', () => {
+test('a view is LIVE only when its member has a leader and no loss of instances is unconfirmed', () => {
   const states = (fields?: Partial<CacheState>): string =>
     (Object.keys(GROUNDS) as CacheSource['type'][])
       .map((type) => toDiscoveryState(on(type, fields)))

@@ -46,7 +46,7 @@ function follow(port = 80) {
   return { host, own, seen, show };
 }
 
-test('another claim on its id ends it', () => {
+test('a registration ends with REPLACED when another registration takes its instance ID', () => {
   const { seen, show } = follow();
   show(OURS);
   show(OURS + 2);
@@ -54,7 +54,7 @@ test('another claim on its id ends it', () => {
 });
 
 test.each([97, 98])(
-  'who has taken the id is named, and whether it passes for this server at port %i',
+  'the REPLACED error names the new holder of the ID, and says whether it has the same address as this server on port %i',
   (port) => {
     const { seen, show } = follow(port);
     show(OURS + 2);
@@ -64,7 +64,7 @@ test.each([97, 98])(
 );
 
 test.each([OURS, OURS + 2])(
-  'in another cluster nothing is its own, whatever number it has: %i',
+  'a node in a different cluster is never treated as the own registration, even with incarnation %i',
   (incarnation) => {
     const { host, seen, show } = follow();
     show(OURS);

@@ -10,8 +10,8 @@ import { errorWith } from '../../support/errors.js';
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
-describe('a client', () => {
-  test('says of itself which program it is, and where', () => {
+describe('client options', () => {
+  test('the default client label includes the process ID and host name', () => {
     const { label } = resolveClientConfig({});
     expect(label).toMatch(/ pid \d+ on /);
     expect(label).toContain(hostname());
@@ -43,12 +43,12 @@ describe('a client', () => {
     ['tls.serverName', { tls: { serverName: '' } }],
     ['logger', { logger: { info() {} } }],
     ['signal', { signal: {} }],
-  ])('is refused for a nonsense %s', (option, options) => {
+  ])('connect rejects an invalid %s option and names it in the error', (option, options) => {
     const make = () => connect('127.0.0.1:1', options as ClientOptions);
     expect(make).toThrow(errorWith('INVALID_ARGUMENT', option));
   });
 
-  test('are told where they belong when they stand first', () => {
+  test('connect explains the correct argument order when options are passed first', () => {
     const make = () => connect({ timeoutMs: 100 } as unknown as string);
     expect(make).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
     expect(make).toThrow('connect(undefined, options)');
@@ -62,13 +62,13 @@ describe('a client', () => {
     { locality: { zone: 'eu-1' } },
     { label: 'é'.repeat(128), logger: log },
     { tls: {} },
-  ])('takes %j', async (options) => {
+  ])('connect accepts the options %j', async (options) => {
     const made = connect('127.0.0.1:1', options);
     await made.close();
     expect(made.state).toBe('CLOSED');
   });
 
-  test('refuses a deadline that is none, call by call', async () => {
+  test('each call rejects a timeoutMs of NaN with INVALID_ARGUMENT', async () => {
     const made = connect('127.0.0.1:1', { failFast: true });
     onTestFinished(() => made.close());
     const nonsense = { timeoutMs: Number.NaN };
@@ -78,7 +78,7 @@ describe('a client', () => {
     }
   });
 
-  test('refuses what is no name of a service, or of a balancer', async () => {
+  test('a client rejects an invalid service name or an unknown balancer name', async () => {
     const made = connect('127.0.0.1:1');
     onTestFinished(() => made.close());
     expect(() => made.discover('a/b')).toThrow(errorWith('INVALID_ARGUMENT'));

@@ -56,8 +56,8 @@ function replace({ cluster }: Started, history: ClusterEpoch, endpoints: readonl
   }
 }
 
-describe('a client of one endpoint', () => {
-  test('follows another cluster there: marked snapshots, sessions anew, one warning', async () => {
+describe('a client with one endpoint', () => {
+  test('a client switches to a new cluster at its only endpoint, with resync snapshots, a new session and one warning', async () => {
     const started = start([A]);
     const { time, tree, connection, links, warnings } = started;
     const seen = follow(started);
@@ -81,7 +81,7 @@ describe('a client of one endpoint', () => {
     `);
   });
 
-  test('does not send it a change that names a revision of the former', async () => {
+  test('a write guarded by a revision of the old cluster fails with WRONG_CLUSTER instead of being sent to the new one', async () => {
     const started = start([A]);
     const { cluster, time, tree } = started;
     await tree.set('/s/old', 'x');
@@ -94,7 +94,7 @@ describe('a client of one endpoint', () => {
     expect(await outdated).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
   });
 
-  test('follows its cluster through a recovery, and not back', async () => {
+  test('a client follows its cluster into a recovered epoch and never returns to the older one', async () => {
     const started = start([A]);
     const { cluster, time, tree, links } = started;
     await tree.set('/s/old', 'x');
@@ -110,8 +110,8 @@ describe('a client of one endpoint', () => {
   });
 });
 
-describe('a client of endpoints that belong to two clusters', () => {
-  test('fails from the start, naming which belongs to which', async () => {
+describe('a client whose endpoints belong to two clusters', () => {
+  test('calls fail with WRONG_CLUSTER, naming the cluster of each endpoint, when the endpoints disagree at startup', async () => {
     const started = start([A, B], { [B]: OTHER });
     const { tree, cluster } = started;
     const watch = tree.watch('/s');
@@ -123,7 +123,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect(cluster.applied).toEqual([]);
   });
 
-  test('is told by one member that is in touch with all endpoints, and takes no other for in touch', async () => {
+  test('a client checks the cluster of another endpoint only if the first member reports it as unreachable', async () => {
     const { Members } = services.Cluster;
     const askedBy = async (role: string) => {
       const { tree, cluster } = start([A, B]);
@@ -139,7 +139,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect(await askedBy('unreachable')).toBe(true);
   });
 
-  test('works as soon as they belong to one', async () => {
+  test('calls succeed as soon as all endpoints belong to the same cluster', async () => {
     const started = start([A, B], { [B]: OTHER });
     const { tree, cluster, time } = started;
     await captureError(tree.get('/x'));
@@ -149,7 +149,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect((await set).revision).toBeGreaterThan(0);
   });
 
-  test.each([A, B])('does not take one of them for its own because %s is late', async (late) => {
+  test.each([A, B])('a client does not settle on one of two conflicting clusters just because %s is slow', async (late) => {
     const { tree, cluster, time } = start([A, B], { [B]: OTHER });
     await captureError(tree.get('/x'));
     cluster.member(late).isHung = true;
@@ -165,7 +165,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     [B, 'hangs'],
     [A, 'is dead'],
     [B, 'is dead'],
-  ])('uses the one that is left when %s %s for long', async (gone, how) => {
+  ])('a client settles on the remaining cluster when the conflicting endpoint %s %s for a long time', async (gone, how) => {
     const { tree, cluster, time } = start([A, B], { [B]: OTHER });
     await captureError(tree.get('/x'));
     if (how === 'hangs') cluster.member(gone).isHung = true;
@@ -180,7 +180,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect((await set).revision).toBeGreaterThan(0);
   });
 
-  test('adds no members to its endpoints before the first contact is over', async () => {
+  test('a client learns no new member endpoints until it has verified the cluster of its initial ones', async () => {
     const { tree, links } = setUp({ endpoints: [A, B], learnMembers: true });
     const known = () => links.describe().map(({ endpoint }) => endpoint);
     links.updateMembers([A, B, 'c:1']);
@@ -189,7 +189,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect(known()).toContain('c:1');
   });
 
-  test('stays with its own when one goes over to others, also while its own is away', async () => {
+  test('a client stays with its cluster when one endpoint joins another, even while its own members are down', async () => {
     const started = start([A, B]);
     const { tree, cluster, time, links, warnings } = started;
     await tree.set('/s/a', 'x');
@@ -211,7 +211,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     `);
   });
 
-  test('does not follow one that nobody knew to be others’ when its own is away for seconds', async () => {
+  test('a client does not switch to a newly seen cluster when its own is down for only a few seconds', async () => {
     const { tree, cluster, time, links } = start([A, B]);
     await tree.set('/s/a', 'x');
     cluster.member(B).history = OTHER;
@@ -223,7 +223,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect([(await get)?.path, links.cluster.history]).toEqual(['/s/a', 'ours.1']);
   });
 
-  test('follows the one that is left when its own does not come back', async () => {
+  test('a client switches to the remaining cluster when its own does not come back', async () => {
     const { tree, cluster, time, links } = start([A, B]);
     await tree.set('/s/a', 'x');
     cluster.member(A).crash();
@@ -235,7 +235,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect([(await get)?.path, links.cluster.history]).toEqual(['/s/a', 'other.1']);
   });
 
-  test('follows when all have gone over, one after the other', async () => {
+  test('a client switches cluster once all its endpoints have moved to the new one, one after another', async () => {
     const started = start([A, B]);
     const { tree, cluster, time, links, warnings } = started;
     const seen = follow(started);
@@ -258,7 +258,7 @@ describe('a client of endpoints that belong to two clusters', () => {
   });
 });
 
-test('a session of its own is lost with its cluster, as by any other loss', async () => {
+test('an explicit session is LOST with SESSION_EXPIRED when a different cluster replaces its own', async () => {
   const session = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
   const made = setUp({ endpoints: [A], session });
   made.cluster.history = OURS;

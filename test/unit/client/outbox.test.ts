@@ -16,7 +16,7 @@ function operation(isWrite: boolean, bytes = 10): Operation {
 const MAY_WRITE = { nowMs: 0, canWrite: true };
 
 describe('an outbox', () => {
-  test('numbers changes when they are first sent, and reads never', () => {
+  test('the outbox assigns a sequence number to a write when it is first sent, and none to a read', () => {
     const outbox = new Outbox();
     const all = [operation(true), operation(false), operation(true)];
     for (const each of all) outbox.push(each);
@@ -25,7 +25,7 @@ describe('an outbox', () => {
     expect(all.map(({ message }) => message.seq)).toEqual([1, 0, 2]);
   });
 
-  test('holds everything behind a change that may not go yet', () => {
+  test('the outbox holds back all operations behind a write that cannot be sent yet', () => {
     const outbox = new Outbox();
     for (const isWrite of [false, true, false]) outbox.push(operation(isWrite));
     expect(outbox.takeFrame({ nowMs: 0, canWrite: false }).length).toBe(1);
@@ -33,7 +33,7 @@ describe('an outbox', () => {
     expect(outbox.takeFrame(MAY_WRITE).length).toBe(2);
   });
 
-  test('gives members longer than callers wait: what they give up would go again, and all behind it', () => {
+  test('the timeout sent to the member exceeds the time left to the caller, so that late operations are not resent', () => {
     const outbox = new Outbox();
     const all = [operation(true), operation(false)];
     for (const each of all) outbox.push(each);
@@ -42,7 +42,7 @@ describe('an outbox', () => {
     expect(sent.map(({ timeoutMs }) => timeoutMs > 500)).toEqual([true, true]);
   });
 
-  test('knows whether a frame would be empty', () => {
+  test('hasNext is true exactly when the next frame would not be empty', () => {
     const outbox = new Outbox();
     expect(outbox.hasNext(true)).toBe(false);
     for (let i = 0; i < SESSION_WINDOW_SEQS_MAX + 1; i++) outbox.push(operation(true));
@@ -54,7 +54,7 @@ describe('an outbox', () => {
     expect(outbox.hasNext(true)).toBe(true);
   });
 
-  test('sends what is unresolved again, with its seqs, under new ids', () => {
+  test('after a rewind, unresolved writes are resent with the same sequence numbers and new request IDs', () => {
     const outbox = new Outbox();
     const all = [operation(true), operation(true), operation(true)];
     for (const each of all) outbox.push(each);
@@ -67,7 +67,7 @@ describe('an outbox', () => {
     expect(outbox.takeInFlight(ids[1]!, 0)).toBeUndefined();
   });
 
-  test('that a stream broke on awaits one by one only what goes again, not what was given up', () => {
+  test('after a broken stream, abandoned operations do not force later ones to be sent one at a time', () => {
     const outbox = new Outbox();
     const given = Array.from({ length: 500 }, () => operation(false));
     for (const each of given) outbox.push(each);
@@ -79,7 +79,7 @@ describe('an outbox', () => {
     expect(outbox.takeFrame(MAY_WRITE)).toHaveLength(10);
   });
 
-  test('acknowledges up to the first change without a result', () => {
+  test('the acknowledged sequence number stops at the first write without a result', () => {
     const outbox = new Outbox();
     const all = [operation(true), operation(true), operation(true)];
     for (const each of all) outbox.push(each);
@@ -90,7 +90,7 @@ describe('an outbox', () => {
     expect(outbox.ackedSeq).toBe(3);
   });
 
-  test('that is stuck behind its first change forgets what ended since', () => {
+  test('an outbox blocked by its first write does not retain the operations that finished behind it', () => {
     const outbox = new Outbox();
     outbox.push(operation(true));
     outbox.takeFrame(MAY_WRITE);
@@ -104,7 +104,7 @@ describe('an outbox', () => {
     expect(outbox.takeFrame(MAY_WRITE).map(({ seq }) => seq)).toEqual([1]);
   });
 
-  test('acknowledges numbered changes that ended behind a stuck one once that has ended', () => {
+  test('writes that finished behind a blocked write are acknowledged once that write finishes', () => {
     const outbox = new Outbox();
     const changes = Array.from({ length: 1_024 }, () => operation(true));
     for (const each of changes) outbox.push(each);
@@ -120,7 +120,7 @@ describe('an outbox', () => {
     expect(outbox.isEmpty).toBe(true);
   });
 
-  test('counts the bytes that wait the same however often everything goes again', () => {
+  test('the count of queued bytes stays correct across repeated rewinds', () => {
     const outbox = new Outbox();
     const [first, second] = [operation(true), operation(false, 40 * 1024 * 1024)];
     outbox.push(first);
@@ -138,7 +138,7 @@ describe('an outbox', () => {
     expect(outbox.isFull).toBe(true);
   });
 
-  test('starts counting anew when the session is lost, and keeps what had no seq', () => {
+  test('after a session loss, sequence numbers restart at 1 and writes that were never sent stay queued', () => {
     const outbox = new Outbox();
     const [sent, waiting] = [operation(true), operation(true)];
     outbox.push(sent);
@@ -150,14 +150,14 @@ describe('an outbox', () => {
     expect(outbox.ackedSeq).toBe(2);
   });
 
-  test('keeps frames small, but sends a large operation on its own', () => {
+  test('the outbox limits the frame size, but sends an oversized operation in a frame of its own', () => {
     const outbox = new Outbox();
     for (const bytes of [100_000, 500_000, 1_000_000, 10]) outbox.push(operation(true, bytes));
     const counts = Array.from({ length: 5 }, () => outbox.takeFrame(MAY_WRITE).length);
     expect(counts).toEqual([1, 1, 1, 1, 0]);
   });
 
-  test('is full by count and by bytes, and takes again when something has gone', () => {
+  test('the outbox is full when its queued bytes exceed the limit, and has capacity again after sending', () => {
     const outbox = new Outbox();
     for (let i = 0; i < 70; i++) outbox.push(operation(false, 1_000_000));
     expect(outbox.isFull).toBe(true);
@@ -181,7 +181,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ type: fc.constant('turnAway' as const) }) },
 );
 
-test('seqs arrive without gaps on every stream, whatever is lost or turned away', () => {
+test('sequence numbers arrive without gaps on every stream, despite lost streams and rejections', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const outbox = new Outbox();

@@ -51,18 +51,18 @@ function shareInTime({ isWrite, askedInMs, answeredInMs, pausedMs = 0 }: Load): 
   return answered / (SECONDS * 500 * answeredInMs);
 }
 
-describe.each([true, false])('writes: %s', (isWrite) => {
+describe.each([true, false])('under overload (writes: %s)', (isWrite) => {
   test.each([
     ['slightly more than the member can handle', { askedInMs: 3, answeredInMs: 2 }],
     ['ten times what the member can handle', { askedInMs: 10, answeredInMs: 1 }],
     ['more slow requests than the member can handle', { askedInMs: 2, answeredInMs: 0.2 }],
     ['nearly the full capacity after a long pause of the member', { askedInMs: 2, answeredInMs: 2.2, pausedMs: 1_500 }],
-  ])('a client that asks for %s gets answers all the same', (_name, load) => {
+  ])('a client that sends %s still gets timely responses', (_name, load) => {
     expect(shareInTime({ isWrite, ...load })).toBeGreaterThan(0.5);
   });
 });
 
-test('calls that were made at once are all answered, however long each takes of what they have', async () => {
+test('all calls of one burst get a response, even when each round trip uses much of their timeout', async () => {
   const outbox = new Outbox();
   const calls = Array.from({ length: 2_500 }, () => {
     const message = { id: 0, seq: 0, timeoutMs: 0 };
@@ -117,21 +117,21 @@ function failuresOf(
   return failures;
 }
 
-describe('no call fails that would be answered in time', () => {
+describe('load shedding spares calls that would complete in time', () => {
   const untilMs = SECONDS * 1_000 - TIMEOUT_MS;
 
-  test('because its member is far away', () => {
+  test('no call is shed because of a high round-trip time to the member', () => {
     const often = (nowMs: number) => (nowMs < untilMs ? [TIMEOUT_MS, TIMEOUT_MS] : []);
     expect(failuresOf(often, (sentAtMs) => sentAtMs + 300)).toBe(0);
   });
 
-  test('because others waited while a leader was replaced', () => {
+  test('no call is shed because earlier calls were delayed by a leader election', () => {
     const often = (nowMs: number) => (nowMs < untilMs ? Array(6).fill(TIMEOUT_MS) : []);
     const isOut = (nowMs: number) => nowMs >= 1_000 && nowMs < 1_850;
     expect(failuresOf(often, (sentAtMs) => (isOut(sentAtMs) ? 1_850 : sentAtMs + 2))).toBe(0);
   });
 
-  test('because another one took long before nobody asked for anything', () => {
+  test('no call is shed because of one slow call that preceded an idle period', () => {
     const timeouts = new Map([
       [0, [5_000]],
       [3_000, [500, 5_000]],

@@ -37,8 +37,8 @@ function emfile(): Error {
   return new TypeError('fetch failed', { cause });
 }
 
-describe('a call for which its caller has no descriptor', () => {
-  test('is tried elsewhere, 50 ms later at the earliest, and blames nobody', async () => {
+describe('a call that fails because the caller is out of file descriptors', () => {
+  test('a call that fails with EMFILE is retried elsewhere after at least 50 ms, without penalizing the instance', async () => {
     const { host, time, results } = setUp();
     const beganMs: number[] = [];
     const startMs = time.nowMs();
@@ -55,7 +55,7 @@ describe('a call for which its caller has no descriptor', () => {
     expect(results).toEqual(['i0 cancelled', 'i1 cancelled', 'i2 ok']);
   });
 
-  test('fails with what helps, when it does not go elsewhere either', async () => {
+  test('a call that keeps failing with EMFILE suggests raising ulimit -n', async () => {
     const { host, time } = setUp();
     const call = runWithRetries(host, () => Promise.reject(emfile()));
     const failed = expect(call).rejects.toThrow(/^fetch failed: .*ulimit -n/);
@@ -63,7 +63,7 @@ describe('a call for which its caller has no descriptor', () => {
     await failed;
   });
 
-  test('ends with its time or with its caller, who is told of his own reason', async () => {
+  test('the EMFILE backoff ends at the deadline with the EMFILE error, or on abort with ABORTED', async () => {
     const { host, time, results } = setUp();
     const late = runWithRetries(host, () => Promise.reject(emfile()), { timeoutMs: 30 });
     const isLate = expect(late).rejects.toThrow('ulimit -n');
@@ -80,7 +80,7 @@ describe('a call for which its caller has no descriptor', () => {
     expect(results).toEqual(['i0 cancelled', 'i1 cancelled']);
   });
 
-  test('is not repeated when it was for somebody else, unless it may be done twice', async () => {
+  test('an EMFILE error for a connection to another service is retried only if the call is idempotent', async () => {
     const { host, time, results } = setUp();
     const ask = () => Promise.reject(Object.assign(emfile(), { port: 5432 }));
     await expect(runWithRetries(host, ask)).rejects.toThrow('ulimit -n');
@@ -92,7 +92,7 @@ describe('a call for which its caller has no descriptor', () => {
   });
 });
 
-test('a call that is aborted in a way of its own counts against nobody, and is not repeated', async () => {
+test('a call that throws its own AbortError does not penalize the instance and is not retried', async () => {
   const { host, results } = setUp();
   const ask = () => Promise.reject(new DOMException('This operation was aborted', 'AbortError'));
   const call = runWithRetries(host, ask, { idempotent: true });
@@ -100,7 +100,7 @@ test('a call that is aborted in a way of its own counts against nobody, and is n
   expect(results).toEqual(['i0 cancelled']);
 });
 
-test('a 404 that a client throws is an answer, and is not asked for again', async () => {
+test('a 404 thrown by an HTTP client counts as a client error and is not retried', async () => {
   const { host, results } = setUp();
   const ask = () => Promise.reject(Object.assign(new Error('no'), { response: { status: 404 } }));
   for (let i = 0; i < 5; i++) {

@@ -57,8 +57,8 @@ async function ends<T>(items: AsyncIterable<T>, end: (iterator: AsyncIterator<T>
 
 const OVER = { done: true, value: undefined };
 
-describe('a reader of states', () => {
-  test('that lags is shown the latest in place of what it missed', async () => {
+describe('a state iterator', () => {
+  test('a slow state iterator gets the latest value instead of the ones it missed', async () => {
     const cell = new ObservableValue(0);
     const states = cell.iterate();
     expect((await states.next()).value).toBe(0);
@@ -67,7 +67,7 @@ describe('a reader of states', () => {
   });
 
   test.each<End>(['close', 'abort', 'return'])(
-    'that waits ends by %s, with no listener left',
+    'a waiting state iterator ends on %s and leaves no abort listener',
     async (end) => {
       const cell = new ObservableValue(0);
       const controller = new AbortController();
@@ -85,7 +85,7 @@ describe('a reader of states', () => {
     },
   );
 
-  test('that was never begun holds nothing', async () => {
+  test('a state iterator that was never started adds no abort listener', async () => {
     const { signal } = new AbortController();
     const states = new ObservableValue(0).iterate(signal);
     expect(getEventListeners(signal, 'abort')).toEqual([]);
@@ -94,8 +94,8 @@ describe('a reader of states', () => {
   });
 });
 
-describe('a reader of anything', () => {
-  test('is given the failure of what it reads once, and then the end', async () => {
+describe('the generic iterator wrapper', () => {
+  test('an iterator rejects once with the error of its source, and is then done', async () => {
     const { signal } = new AbortController();
     const items = createAbortableIterator<number>(async function* () {
       yield 1;
@@ -107,7 +107,7 @@ describe('a reader of anything', () => {
     expect(getEventListeners(signal, 'abort')).toEqual([]);
   });
 
-  test('that was aborted before it began ends at once', async () => {
+  test('an iterator whose signal is already aborted is done immediately', async () => {
     const items = createAbortableIterator(async function* (over) {
       if (!over.aborted) yield 1;
     }, AbortSignal.abort());
@@ -116,7 +116,7 @@ describe('a reader of anything', () => {
 });
 
 describe('a watch', () => {
-  test.each<End>(['close', 'abort', 'return'])('ends for its waiting reader by %s', async (end) => {
+  test.each<End>(['close', 'abort', 'return'])('a waiting watch iterator ends on %s and stops the watch', async (end) => {
     const controller = new AbortController();
     const { watch, running } = setUpWatch({ signal: controller.signal });
     const result = await ends(watch, (iterator) => {
@@ -129,7 +129,7 @@ describe('a watch', () => {
     expect(getEventListeners(controller.signal, 'abort')).toEqual([]);
   });
 
-  test('is released by a loop that breaks', async () => {
+  test('breaking out of a for-await loop stops the watch and frees its buffer', async () => {
     const { signal } = new AbortController();
     const { watch, running, changes } = setUpWatch({ signal });
     watch.receive(snapshot(1));
@@ -140,7 +140,7 @@ describe('a watch', () => {
     expect(watch.describe().buffered).toBe(0);
   });
 
-  test('has one reader at a time, and says so to a second', async () => {
+  test('a watch rejects a second concurrent reader with INVALID_ARGUMENT', async () => {
     const { watch } = setUpWatch();
     const first = watch[Symbol.asyncIterator]();
     expect(() => watch[Symbol.asyncIterator]()).toThrow(errorWith('INVALID_ARGUMENT'));
@@ -149,7 +149,7 @@ describe('a watch', () => {
     for await (const _ of watch) expect.unreachable('the watch was closed');
   });
 
-  test('past its buffer starts again with a marked snapshot when its reader comes back', async () => {
+  test('a watch that overflows its buffer restarts with a resync snapshot when its reader resumes', async () => {
     const { watch, running, changes } = setUpWatch({ buffer: 4 });
     const events = watch[Symbol.asyncIterator]();
     watch.receive(snapshot(1));
@@ -163,7 +163,7 @@ describe('a watch', () => {
     expect((await next).value).toMatchObject({ type: 'snapshot', revision: 2_000, resync: true });
   });
 
-  test('past its buffer fails, if that was asked for', async () => {
+  test('a watch that overflows its buffer fails with OVERLOADED when onOverflow is "fail"', async () => {
     const { watch, running, changes } = setUpWatch({ buffer: 4, onOverflow: 'fail' });
     watch.receive(snapshot(1));
     changes(10, 2);
@@ -175,7 +175,7 @@ describe('a watch', () => {
 });
 
 describe('a subscription to a watch', () => {
-  test('is told everything in order, from the first event on', async () => {
+  test('a watch subscriber receives all events in order, including those buffered before it subscribed', async () => {
     const { watch, changes } = setUpWatch();
     watch.receive(snapshot(1));
     const told: WatchEvent['type'][] = [];
@@ -185,7 +185,7 @@ describe('a subscription to a watch', () => {
     expect(told).toEqual(['snapshot', 'change', 'change']);
   });
 
-  test('that is disposed is told no more, and the watch is closed', async () => {
+  test('disposing a watch subscription closes the watch and calls the end callback without an error', async () => {
     const { watch, running } = setUpWatch();
     const told: (RollcallError | undefined)[] = [];
     const subscription = watch.subscribe(
@@ -197,7 +197,7 @@ describe('a subscription to a watch', () => {
     expect([running.size, told]).toEqual([0, [undefined]]);
   });
 
-  test('is told why it cannot go on, even when that was before', async () => {
+  test('a watch subscriber receives the error of a watch that failed before it subscribed', async () => {
     const { watch } = setUpWatch();
     watch.fail(new RollcallError('DENIED', 'no'));
     const told: unknown[] = [];
@@ -210,7 +210,7 @@ describe('a subscription to a watch', () => {
   });
 });
 
-describe('a roll', () => {
+describe('an instance event stream', () => {
   const follow = (options: WatchOptions = {}, signal?: AbortSignal) => {
     const parts: ReturnType<typeof setUpWatch>[] = [];
     const watch = (_path: string, over: AbortSignal): TreeWatch => {
@@ -221,14 +221,14 @@ describe('a roll', () => {
     return { roll: streamInstanceEvents({ time: new TestTime(), watch }, 's', { signal }), parts };
   };
 
-  test('starts nothing before it is read', async () => {
+  test('an instance event stream starts no watch until it is read', async () => {
     const { roll, parts } = follow();
     expect(parts).toEqual([]);
     await roll[Symbol.asyncIterator]().return?.();
     expect(parts).toEqual([]);
   });
 
-  test('ends for its waiting reader by return, and lets go of its watch', async () => {
+  test('return() ends a waiting instance event iterator and stops its watch', async () => {
     const { signal } = new AbortController();
     const { roll, parts } = follow({}, signal);
     expect(await ends(roll, (iterator) => iterator.return?.())).toEqual(OVER);
@@ -236,7 +236,7 @@ describe('a roll', () => {
     expect(getEventListeners(signal, 'abort')).toEqual([]);
   });
 
-  test('that is read too slowly goes on with what differs, marked', async () => {
+  test('an instance event stream that is read too slowly continues with a resync snapshot', async () => {
     const { roll, parts } = follow({ buffer: 2 });
     const events = roll[Symbol.asyncIterator]() as AsyncIterator<InstanceEvent>;
     const first = events.next();

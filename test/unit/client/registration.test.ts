@@ -72,8 +72,8 @@ async function setUpRegistered() {
   return { ...parts, registration };
 }
 
-describe('a registration that was given up', () => {
-  test('does not stand when its answer came after its deadline', async () => {
+describe('an abandoned registration', () => {
+  test('a registration that is applied after its deadline is removed from the catalog', async () => {
     const { cluster, time, register, other } = await setUpShared();
     cluster.member(A).isHung = true;
     const late = captureError(register().start({ timeoutMs: 100 }));
@@ -85,7 +85,7 @@ describe('a registration that was given up', () => {
     expect(other.state).toBe('REGISTERED');
   });
 
-  test('does not stand either when its member came back much later', async () => {
+  test('a timed-out registration is removed from the catalog even when its member recovers much later', async () => {
     const { cluster, time, register, other } = await setUpShared();
     const member = cluster.member(A);
     member.isHung = true;
@@ -99,7 +99,7 @@ describe('a registration that was given up', () => {
     expect(other.state).toBe('REGISTERED');
   });
 
-  test('does not stand when it was closed before it was answered', async () => {
+  test('a registration that is closed before the response arrives is removed from the catalog', async () => {
     const { cluster, time, register } = await setUpShared();
     cluster.member(A).isHung = true;
     const registration = register();
@@ -112,7 +112,7 @@ describe('a registration that was given up', () => {
     expect([...cluster.catalog.keys()]).toEqual(['/services/s/other']);
   });
 
-  test('leaves alone what others have registered since', async () => {
+  test('cleaning up a timed-out registration does not remove an instance that another client has since registered', async () => {
     const { cluster, time, register } = await setUpShared();
     cluster.member(A).isHung = true;
     const late = captureError(register().start({ timeoutMs: 100 }));
@@ -131,7 +131,7 @@ describe('a registration that was given up', () => {
   });
 });
 
-test('who tries again and again until there is a leader asks for one session', async () => {
+test('repeated registration attempts against an unresponsive member request only one session', async () => {
   const { cluster, time, register } = setUpPool();
   cluster.member(A).isHung = true;
   for (let attempt = 0; attempt < 4; attempt++) {
@@ -166,8 +166,8 @@ function loseSession({ cluster }: ReturnType<typeof setUpPool>): () => void {
   };
 }
 
-describe('a change of a registration', () => {
-  test('while it is registered again waits for it, and is not taken for another claim', async () => {
+describe('updating a registration', () => {
+  test('an update during re-registration waits for it and is not mistaken for a takeover', async () => {
     const { cluster, time, registration } = await setUpRegistered();
     cluster.expireSessions();
     for (const stream of cluster.member(A).streams)
@@ -180,7 +180,7 @@ describe('a change of a registration', () => {
     expect(cluster.catalog.get(PATH)!.state).toBe(DRAINING);
   });
 
-  test('that was refused does not come back with the next registration', async () => {
+  test('a rejected update is not reapplied when the instance re-registers', async () => {
     const { cluster, time, registration } = await setUpRegistered();
     const tags = { huge: 'x'.repeat(2 * 1024 * 1024) };
     expect((await captureError(registration.set({ tags }))).code).toBe('TOO_LARGE');
@@ -192,7 +192,7 @@ describe('a change of a registration', () => {
     expect(registration.instance.tags).toEqual({});
   });
 
-  test('that came too late says that it may yet be applied, and is', async () => {
+  test('an update that times out reports an unknown outcome and is applied on re-registration', async () => {
     const parts = await setUpRegistered();
     const heal = loseSession(parts);
     const late = captureError(parts.registration.set({ weight: 7 }, { timeoutMs: 100 }));
@@ -204,7 +204,7 @@ describe('a change of a registration', () => {
     expect(parts.registration.instance.weight).toBe(7);
   });
 
-  test('that another cluster comes between is told there, with the registration', async () => {
+  test('an update interrupted by a cluster change is applied to the new cluster along with the registration', async () => {
     const { cluster, time, registration } = await setUpRegistered();
     const member = cluster.member(A);
     member.crash();
@@ -218,7 +218,7 @@ describe('a change of a registration', () => {
     expect(cluster.catalog.get(PATH)!.state).toBe(DRAINING);
   });
 
-  test('waits for the next session while its caller has time', async () => {
+  test('an update waits for the next session until its deadline', async () => {
     const parts = await setUpRegistered();
     const heal = loseSession(parts);
     const set = parts.registration.set({ weight: 7 }, { timeoutMs: 30_000 });
@@ -229,7 +229,7 @@ describe('a change of a registration', () => {
   });
 
   test.each([{ tags: { a: '👋'.slice(1) } }, { address: '[::1]' }, { protocol: '' }])(
-    'that makes no sense is refused at once, and the registration goes on: %j',
+    'an invalid update is rejected immediately and leaves the registration intact: %j',
     async (patch) => {
       const parts = await setUpRegistered();
       const heal = loseSession(parts);

@@ -36,7 +36,7 @@ function started(ids: string, history = RESTORED[0]!) {
 }
 
 test.each(RESTORED)(
-  'is the list from before the restore, corrected by each claim (%s)',
+  'after a restore, a view keeps its previous list and updates it as instances re-register (%s)',
   (history) => {
     const { known, watch, restore, observedStates } = started('acd', history);
     restore([suspectNode('a', { port: 9 }), suspectNode('b')]);
@@ -52,19 +52,19 @@ test.each(RESTORED)(
   },
 );
 
-test('is the list of another cluster at once if its suspects only timed out', () => {
+test('a view takes the list of a new cluster immediately if its suspects timed out rather than were restored', () => {
   const { known, restore } = started('ab');
   restore([timedOutSuspectNode('x'), node('y')]);
   expect(formatCache(known)).toBe('LIVE xy');
 });
 
-test('includes the suspects that timed out after the restore', () => {
+test('after a restore, a view includes suspects that timed out since the restore', () => {
   const { known, restore } = started('a');
   restore([suspectNode('b'), timedOutSuspectNode('x')]);
   expect(formatCache(known)).toBe('LIVE ax');
 });
 
-test('is the roll again after a minute, when nobody else has claimed a place', async () => {
+test('one minute after a restore, a view drops the previous instances that have not re-registered', async () => {
   const { known, watch, restore, time } = started('ac');
   restore(suspectNodes('ab'));
   watch.receive(events(2 ** 50 + 1, 'join', { ids: 'c' }));
@@ -75,7 +75,7 @@ test('is the roll again after a minute, when nobody else has claimed a place', a
   expect(formatCache(known)).toBe('LIVE c');
 });
 
-test('is the roll after a minute, however few have come back', async () => {
+test('one minute after a restore, a view takes the list of the cluster however few instances re-registered', async () => {
   const { known, watch, restore, time } = started('abcdef');
   restore(suspectNodes('abcdef'));
   watch.receive(events(2 ** 50 + 1, 'change', { ids: 'a', cause: 'takeover' }));
@@ -86,7 +86,7 @@ test('is the roll after a minute, however few have come back', async () => {
   expect(formatCache(known)).toBe('LIVE a');
 });
 
-test('stays in force over a gap, and a second restore', () => {
+test('the pre-restore list stays in use across a resync and a second restore', () => {
   const { known, watch, restore, stream } = started('ac');
   restore(suspectNodes('ab'));
   watch.assembler.resetForNewEpoch();
@@ -98,13 +98,13 @@ test('stays in force over a gap, and a second restore', () => {
   expect(formatCache(known)).toBe('LIVE ac');
 });
 
-test('shows the suspects to one who knew nothing', () => {
+test('a view without a previous list reports the restored suspects', () => {
   const view = setUp();
   view.watch.receive(snapshot(2 ** 50, suspectNodes('ab')));
   expect([joinIds(view.known.instances), view.known.instances[0]?.suspect]).toEqual(['ab', true]);
 });
 
-test('is still the list from before when yet another cluster answers, with nobody', () => {
+test('a view keeps its pre-restore list as STALE when yet another cluster reports no instances', () => {
   const { known, watch, stream, restore } = started('acd');
   restore(suspectNodes('ab'));
   stream.history = 'c3.1';

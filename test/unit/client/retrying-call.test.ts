@@ -56,7 +56,7 @@ function refusal(): Error {
 }
 
 describe('a call to an instance', () => {
-  test('counts while it is under way, and not when it has ended, well or badly', async () => {
+  test('a call counts as in flight until it ends, whether it succeeds or fails', async () => {
     const host = pool('a');
     const result = await runWithRetries(host, async () => host.active()[0]);
     expect([result, ...host.active()]).toEqual([1, 0]);
@@ -65,7 +65,7 @@ describe('a call to an instance', () => {
     expect(host.active()).toEqual([0]);
   });
 
-  test('goes once more, to another instance, when the connection was refused', async () => {
+  test('a call is retried on another instance when the connection is refused', async () => {
     const host = pool('a', 'b');
     const tried: string[] = [];
     const call = runWithRetries(host, async ({ id }, { attempt }) => {
@@ -78,7 +78,7 @@ describe('a call to an instance', () => {
     expect(host.active()).toEqual([0, 0]);
   });
 
-  test('asks nobody behind a port that has refused it', async () => {
+  test('a refused call is not retried on instances that share the refusing address and port', async () => {
     const getIdsAtSameAddress = ({ id }: { readonly id: string }) =>
       id === 'c' ? ['c'] : ['a', 'b'];
     const tried: string[] = [];
@@ -90,12 +90,12 @@ describe('a call to an instance', () => {
     expect(tried).toEqual(['a', 'c']);
   });
 
-  test('says why it was refused when there is no other instance', async () => {
+  test('a refused call fails with the connection error when there is no other instance', async () => {
     const call = runWithRetries(pool('a'), () => Promise.reject(refusal()));
     await expect(call).rejects.toThrow('fetch failed');
   });
 
-  test('has an answer that came while its own process stood still, and blames nobody', async () => {
+  test('a response that arrives during a stall of the caller is used, and the instance is not penalized', async () => {
     const clock = new TestTime();
     const host = { ...pool('a', 'b'), time: clock };
     let answer = (_: string): void => undefined;
@@ -111,7 +111,7 @@ describe('a call to an instance', () => {
     expect(host.results).toEqual(['a ok']);
   });
 
-  test('that still has no answer soon after its process stood still has failed', async () => {
+  test('a call that still has no response shortly after a stall of the caller fails with TIMEOUT', async () => {
     const clock = new TestTime();
     const host = { ...pool('a'), time: clock };
     const call = runWithRetries(host, () => new Promise(() => undefined), { timeoutMs: 500 });
@@ -122,7 +122,7 @@ describe('a call to an instance', () => {
     expect(host.results).toEqual(['a error']);
   });
 
-  test('is tried on as many as refuse it, ten at most: half of a service may have died at once', async () => {
+  test('a refused call is tried on up to ten instances, since many may have crashed at once', async () => {
     const refuse = (ids: string[], dead: number) => async (instance: { readonly id: string }) => {
       ids.push(instance.id);
       if (ids.length <= dead) throw refusal();
@@ -141,7 +141,7 @@ describe('a call to an instance', () => {
     expect(once).toHaveLength(1);
   });
 
-  test('is not repeated after any other failure', async () => {
+  test('a non-idempotent call is not retried after a connection reset', async () => {
     let calls = 0;
     const call = runWithRetries(pool('a', 'b'), async () => {
       calls++;
@@ -151,7 +151,7 @@ describe('a call to an instance', () => {
     expect(calls).toBe(1);
   });
 
-  test('is not repeated when it was somebody else who refused', async () => {
+  test('a call is not retried when the refused connection was to a port of another service', async () => {
     const tried: number[] = [];
     const refusedAt = (port: number) => async () => {
       tried.push(port);
@@ -162,7 +162,7 @@ describe('a call to an instance', () => {
     expect(tried).toEqual([5432, 81, 81]);
   });
 
-  test('is not begun when its caller has aborted before', async () => {
+  test('a call is not started when its signal is already aborted', async () => {
     const host = pool('a');
     let calls = 0;
     const begun = runWithRetries(host, async () => calls++, {
@@ -172,7 +172,7 @@ describe('a call to an instance', () => {
     expect([calls, ...host.active()]).toEqual([0, 0]);
   });
 
-  test('ends at its deadline even when it does not listen', async () => {
+  test('a call fails at its deadline even if the callback ignores its abort signal', async () => {
     const host = pool('a');
     const call = runWithRetries(host, () => new Promise(() => undefined), { timeoutMs: 5 });
     await expect(advanceUntilSettled(call)).rejects.toMatchObject({
@@ -182,7 +182,7 @@ describe('a call to an instance', () => {
     expect(host.active()).toEqual([0]);
   });
 
-  test('ends when the caller aborts, and lets go of the signal', async () => {
+  test('aborting a call aborts the signal of the attempt and removes the listener from the signal of the caller', async () => {
     const controller = new AbortController();
     const { signal } = controller;
     let seen: AbortSignal | undefined;
@@ -201,13 +201,13 @@ describe('a call to an instance', () => {
   });
 });
 
-describe('a call that may be done twice', () => {
+describe('an idempotent call', () => {
   const failing = (ids: string[]) => async (instance: { readonly id: string }) => {
     ids.push(instance.id);
     throw new Error('reset');
   };
 
-  test('is tried on one instance after the other, as often as it may', async () => {
+  test('an idempotent call is retried on different instances up to the maximum number of attempts', async () => {
     const host = pool('a', 'b', 'c', 'd');
     const ids: string[] = [];
     const call = runWithRetries(host, failing(ids), { idempotent: true });
@@ -215,7 +215,7 @@ describe('a call that may be done twice', () => {
     expect(ids).toEqual(['a', 'b', 'c']);
   });
 
-  test('has failed as it did when another instance is not given out', async () => {
+  test('an idempotent call fails with its original error when the retry cannot acquire an instance', async () => {
     const host = pool('a', 'b', 'c');
     const ids: string[] = [];
     const call = () => runWithRetries(host, failing(ids), { idempotent: true });
@@ -223,7 +223,7 @@ describe('a call that may be done twice', () => {
     expect(ids.length).toBe(ATTEMPTS_IN_ALL);
   });
 
-  test('is a load on top, but for what was refused', async () => {
+  test('a retry counts against the retry budget, except after a refused connection', async () => {
     const host = pool('a', 'b', 'c');
     const ask = async (_: unknown, { attempt }: { readonly attempt: number }) => {
       if (attempt === 1) throw refusal();
@@ -233,7 +233,7 @@ describe('a call that may be done twice', () => {
     expect(host.repeated).toEqual([false, false, true]);
   });
 
-  test('leaves an instance that takes too long, whose signal aborts', async () => {
+  test('an idempotent call aborts an attempt that exceeds attemptTimeoutMs and moves to another instance', async () => {
     const host = pool('a', 'b');
     const aborted: string[] = [];
     const call = runWithRetries(
@@ -250,8 +250,8 @@ describe('a call that may be done twice', () => {
   });
 });
 
-describe('what a call says of its instance', () => {
-  test('nothing, when its caller gave it up', async () => {
+describe('the result that a call reports for its instance', () => {
+  test('a call aborted by its caller is reported as cancelled', async () => {
     const host = pool('a');
     const controller = new AbortController();
     const { signal } = controller;
@@ -261,7 +261,7 @@ describe('what a call says of its instance', () => {
     expect(host.results).toEqual(['a cancelled']);
   });
 
-  test('a fault, when the time is up that its caller gave by a signal', async () => {
+  test('a call aborted by AbortSignal.timeout is reported as an error of the instance', async () => {
     const host = pool('a');
     const signal = AbortSignal.timeout(5);
     const call = runWithRetries(host, () => new Promise(() => undefined), { signal });
@@ -269,7 +269,7 @@ describe('what a call says of its instance', () => {
     expect(host.results).toEqual(['a error']);
   });
 
-  test('nothing, when the function that is to judge throws, and it is under way no longer', async () => {
+  test('a call whose isFailure predicate throws is reported as cancelled and is no longer in flight', async () => {
     const host = pool('a');
     const isFailure = () => {
       throw new Error('bad judge');
@@ -279,7 +279,7 @@ describe('what a call says of its instance', () => {
     expect([host.results, host.active()]).toEqual([['a cancelled'], [0]]);
   });
 
-  test('no fault, when the error is an answer', async () => {
+  test('an error for which isFailure returns false is reported as ok and is not retried', async () => {
     const host = pool('a', 'b');
     const isFailure = (error: unknown) => (error as Error).message !== 'not found';
     const ask = () => Promise.reject(new Error('not found'));
@@ -290,7 +290,7 @@ describe('what a call says of its instance', () => {
 });
 
 describe('a value that the function returns', () => {
-  test('counts as a failure with status 500, and is returned unread and not retried', async () => {
+  test('a returned response with status 500 counts as a failure, and is passed on unread without a retry', async () => {
     const host = pool('a', 'b');
     const response = await runWithRetries(
       host,
@@ -302,7 +302,7 @@ describe('a value that the function returns', () => {
     expect([host.results, await response.text()]).toEqual([['a error'], 'sorry']);
   });
 
-  test('is classified by isFailureResponse, not by isFailure', async () => {
+  test('a returned value is classified by isFailureResponse, not by isFailure', async () => {
     const host = pool('a');
     await runWithRetries(host, async () => ({ status: 500 }), { isFailureResponse: () => false });
     await runWithRetries(host, async () => 'busy', {
@@ -312,7 +312,7 @@ describe('a value that the function returns', () => {
     expect(host.results).toEqual(['a ok', 'a error', 'a ok']);
   });
 
-  test('ends the call without a retry when isFailureResponse throws', async () => {
+  test('a call ends without a retry when isFailureResponse throws', async () => {
     const host = pool('a', 'b');
     const isFailureResponse = () => {
       throw new Error('bad predicate');
@@ -326,7 +326,7 @@ describe('a value that the function returns', () => {
 describe('the buffer of a watch', () => {
   const live = { type: 'live', revision: 1 } as const;
 
-  test('gives what was kept and then the end', async () => {
+  test('an ended event buffer yields its remaining events before it reports the end', async () => {
     const buffer = new EventBuffer(4);
     buffer.push(live);
     buffer.end();
@@ -334,7 +334,7 @@ describe('the buffer of a watch', () => {
     expect(await buffer.take(() => undefined)).toBeUndefined();
   });
 
-  test('throws the error that ended it, after what was kept', async () => {
+  test('a failed event buffer yields its remaining events before it throws the error', async () => {
     const buffer = new EventBuffer(4);
     buffer.push(live);
     buffer.end(new RollcallError('INTERNAL', 'broken'));
@@ -343,7 +343,7 @@ describe('the buffer of a watch', () => {
     await expect(buffer.take(() => undefined)).rejects.toThrow('broken');
   });
 
-  test('ends for everyone who waits', async () => {
+  test('ending an event buffer resolves all waiting readers', async () => {
     const buffer = new EventBuffer(4);
     const waiting = [buffer.take(() => undefined), buffer.take(() => undefined)];
     await new Promise((resolve) => setImmediate(resolve));
@@ -351,7 +351,7 @@ describe('the buffer of a watch', () => {
     expect(await Promise.all(waiting)).toEqual([undefined, undefined]);
   });
 
-  test('drops everything, and says so, when it is full by count or by bytes', () => {
+  test('push returns false when the event buffer overflows by count or by bytes', () => {
     const buffer = new EventBuffer(2);
     expect([buffer.push(live), buffer.push(live), buffer.push(live)]).toEqual([true, true, false]);
     const big = new EventBuffer(100);
@@ -361,8 +361,8 @@ describe('the buffer of a watch', () => {
   });
 });
 
-describe('a state', () => {
-  test('is shown now, at every change, and ends with the last', async () => {
+describe('an observable state', () => {
+  test('a state iterator yields the current value, each distinct change, and the final value', async () => {
     const cell = new ObservableValue('one');
     const seen: string[] = [];
     const done = (async () => {
@@ -379,7 +379,7 @@ describe('a state', () => {
     expect(seen).toEqual(['one', 'two', 'three', 'end']);
   });
 
-  test('stops being shown when its reader aborts, and keeps nothing of the reader', async () => {
+  test('aborting a state iterator ends it and removes its abort listener', async () => {
     const cell = new ObservableValue(1);
     const controller = new AbortController();
     const values = cell.values(controller.signal);

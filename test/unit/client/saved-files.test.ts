@@ -34,8 +34,8 @@ function decoded(bytes: Buffer, subject: CacheKey = CACHE_KEY): DecodeResult {
   for (let step = decoding.next(); ; step = decoding.next()) if (step.done) return step.value;
 }
 
-describe('the text of a saved list', () => {
-  test('holds the list as it was', () => {
+describe('the disk cache format', () => {
+  test('an instance list round-trips through the disk cache format', () => {
     const override = { action: 'drain', actor: 'ada', reason: 'x\t\n', until: 7 } as const;
     const drained: Instance = {
       ...instance('d'),
@@ -55,14 +55,14 @@ describe('the text of a saved list', () => {
     });
   });
 
-  test('keeps the suspect and restored marks', () => {
+  test('the disk cache format preserves the suspect and restored flags', () => {
     const timedOut: Instance = { ...instance('a'), suspect: true };
     const restored: Instance = { ...instance('b'), suspect: true, restored: true };
     const saved = cachedInstanceList({ instances: [timedOut, restored, instance('c')] });
     expect(decoded(textOf(saved))).toEqual({ cachedList: saved });
   });
 
-  test('is refused with any byte another, any missing and any too many', () => {
+  test('a cache file is rejected if any byte is changed, missing or appended', () => {
     const text = textOf(cachedInstanceList());
     for (let i = 0; i < text.length; i++) {
       const other = Buffer.from(text);
@@ -75,7 +75,7 @@ describe('the text of a saved list', () => {
     );
   });
 
-  test('is refused when it is anything else, whatever that is', () => {
+  test('random bytes are rejected as a cache file', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
         expect(decoded(Buffer.from(bytes)).rejectReason).toBeDefined();
@@ -83,14 +83,14 @@ describe('the text of a saved list', () => {
     );
   });
 
-  test('of a later format is refused as such', () => {
+  test('a cache file with a newer format version is rejected with that reason', () => {
     const later = textOf(cachedInstanceList()).toString().replace('roll 1\n', 'roll 2\n');
     expect(decoded(Buffer.from(later)).rejectReason).toMatchInlineSnapshot(
       `"the file has format version 2, which is newer than this client supports"`,
     );
   });
 
-  test('of another service or filter is refused as such', () => {
+  test('a cache file for another service or filter is rejected with that reason', () => {
     const filter = { zone: 'z', tags: { b: '1', a: '2' } };
     const text = textOf(cachedInstanceList(), { service: 's', filter });
     const same = { zone: 'z', states: [], tags: { a: '2', b: '1' } };
@@ -104,7 +104,7 @@ describe('the text of a saved list', () => {
     }
   });
 
-  test('is made and read in pieces', () => {
+  test('a large cached list is encoded and decoded incrementally', () => {
     const many = Array.from({ length: 2_000 }, (_, i) => ({ ...instance('a'), id: `i${i}` }));
     expect([...encodeCacheFile(CACHE_KEY, cachedInstanceList({ instances: many }))].length).toBe(
       22,
@@ -116,8 +116,8 @@ describe('the text of a saved list', () => {
   });
 });
 
-describe('a file', () => {
-  test('has a name that is safe and its own, whatever the service is called', () => {
+describe('disk cache files', () => {
+  test('a cache file name is safe and unique for any service name', () => {
     const name = fc.string({ minLength: 1, maxLength: 255, unit: 'grapheme' });
     fc.assert(
       fc.property(name, name, (a, b) => {
@@ -129,7 +129,7 @@ describe('a file', () => {
     expect(getCacheFileName({ service: '../..' })).toMatch(/^_\.[0-9a-f]{16}\.roll$/);
   });
 
-  test('is the one or the other, never a mixture, however many write it', async () => {
+  test('a reader always sees one complete cache file, even with concurrent writers', async () => {
     const folder = createCacheDir();
     const files = [new CacheFileStore(folder), new CacheFileStore(folder)];
     const [small, large] = [
@@ -153,7 +153,7 @@ describe('a file', () => {
     expect(readdirSync(folder)).toEqual([getCacheFileName(CACHE_KEY)]);
   });
 
-  test('that is too large is not written, and leaves the one before', async () => {
+  test('an oversized list is not written, and the previous cache file stays intact', async () => {
     const folder = createCacheDir();
     const files = new CacheFileStore(folder);
     await files.write(CACHE_KEY, cachedInstanceList());
@@ -166,7 +166,7 @@ describe('a file', () => {
     expect(readdirSync(folder).length).toBe(1);
   });
 
-  test('that a writer left half done is cleared away when it is old, and nothing else is', async () => {
+  test('cleanup removes old unfinished cache files and nothing else', async () => {
     const folder = createCacheDir();
     const files = new CacheFileStore(folder);
     const [old, fresh] = ['7-aa', '8-bb'].map(
@@ -180,7 +180,7 @@ describe('a file', () => {
     expect(readdirSync(folder).sort()).toEqual([fresh, 'notes.tmp', 'other.roll'].sort());
   });
 
-  test('goes when it is the oldest of too many', async () => {
+  test('cleanup evicts the oldest cache files when there are too many', async () => {
     const folder = createCacheDir();
     const names = Array.from({ length: DISK_CACHE_FILES_MAX }, (_, i) =>
       getCacheFileName({ service: `s${i}` }),
@@ -196,7 +196,7 @@ describe('a file', () => {
   });
 });
 
-test('a file is for people to read, too', async () => {
+test('a cache file is human-readable text', async () => {
   const folder = createCacheDir();
   await new CacheFileStore(folder).write(
     CACHE_KEY,

@@ -11,8 +11,8 @@ import {
 } from '../../support/client/saved-setup.js';
 import { until } from '../../support/drill.js';
 
-describe('a client', () => {
-  test('writes what is new, and again only after five seconds', async () => {
+describe('writing the disk cache', () => {
+  test('the disk cache writes a changed list at once, and then at most every five seconds', async () => {
     const folder = createCacheDir();
     const { diskCache, time, read } = createDiskCache(folder);
     const { source: kept, saveRequest } = createListSource(cachedInstanceList());
@@ -34,7 +34,7 @@ describe('a client', () => {
     await diskCache.close();
   });
 
-  test('writes what it knows at the end, and what a view knew when it ended', async () => {
+  test('on close, the disk cache writes the list that each view had when it ended', async () => {
     const { diskCache, read } = createDiskCache(createCacheDir());
     const { source: kept, saveRequest } = createListSource(cachedInstanceList());
     const place = diskCache.open(saveRequest);
@@ -46,7 +46,7 @@ describe('a client', () => {
     expect(await read()).toEqual(cachedInstanceList({ revision: 11 }));
   });
 
-  test('keeps the time when its list was last current, though nothing changes', async () => {
+  test('the disk cache periodically refreshes the timestamp of an unchanged list', async () => {
     const { diskCache, time, read } = createDiskCache(createCacheDir());
     const { source: kept, saveRequest } = createListSource(cachedInstanceList());
     diskCache.open(saveRequest).markDirty();
@@ -62,7 +62,7 @@ describe('a client', () => {
     await diskCache.close();
   });
 
-  test('writes nothing where there is nothing to be believed', async () => {
+  test('the disk cache writes nothing for a view that has no trustworthy list', async () => {
     const folder = createCacheDir();
     const { diskCache } = createDiskCache(folder);
     diskCache.open(createListSource(undefined).saveRequest).markDirty();
@@ -82,7 +82,7 @@ describe('a client', () => {
       { clusterEpoch: 'c2.1', revision: 1, currentAt: 7 },
       { currentAt: 5 },
     ],
-  ])('does not write over what another process has written: %s', async (_, theirs, ours) => {
+  ])('the disk cache does not overwrite a newer file from another process: %s', async (_, theirs, ours) => {
     const folder = createCacheDir();
     await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList(theirs));
     const { diskCache, read } = createDiskCache(folder);
@@ -98,7 +98,7 @@ describe('a client', () => {
       { clusterEpoch: 'c2.1', revision: 99, currentAt: 1 },
     ],
     ['a timestamp in the future', { clusterEpoch: '', currentAt: 4_000_000_000_000 }],
-  ])('writes over what is older: %s', async (_, theirs) => {
+  ])('the disk cache overwrites an outdated file: %s', async (_, theirs) => {
     const folder = createCacheDir();
     await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList(theirs));
     const { diskCache, read } = createDiskCache(folder);
@@ -107,7 +107,7 @@ describe('a client', () => {
     expect(await read()).toEqual(cachedInstanceList({ currentAt: 5 }));
   });
 
-  test('writes over what is damaged, with a word when it would have read it', async () => {
+  test('the disk cache logs a warning when it loads a corrupt file, and overwrites it', async () => {
     const folder = createCacheDir();
     writeFileSync(
       join(folder, getCacheFileName(CACHE_KEY)),
@@ -126,7 +126,7 @@ describe('a client', () => {
     expect(await read()).toEqual(cachedInstanceList());
   });
 
-  test('says once that a folder cannot be written, and tries again later', async () => {
+  test('the disk cache warns once about an unwritable directory and keeps retrying', async () => {
     const folder = createCacheDir();
     const taken = join(folder, 'taken');
     writeFileSync(taken, '');
@@ -148,7 +148,7 @@ describe('a client', () => {
     expect(await read()).toEqual(cachedInstanceList());
   });
 
-  test('that closes while a write fails tries once more', async () => {
+  test('the disk cache retries a failing write once more on close', async () => {
     const folder = createCacheDir();
     const taken = join(folder, 'taken');
     writeFileSync(taken, '');
@@ -163,7 +163,7 @@ describe('a client', () => {
     expect(await read()).toEqual(cachedInstanceList());
   });
 
-  test('uses no list of a cluster that is not the one it knows', async () => {
+  test('the disk cache ignores a list from a different cluster, unless the cluster is not yet known', async () => {
     const folder = createCacheDir();
     await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList({ clusterEpoch: 'c2.1' }));
     const { diskCache, log } = createDiskCache(folder);

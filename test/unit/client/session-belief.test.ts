@@ -12,15 +12,15 @@ function opened(terms: SessionTiming): SessionStateTracker {
   return belief;
 }
 
-describe('a session without grace', () => {
-  test('is touched three times within its timeout', () => {
+describe('a session without a grace period', () => {
+  test('a session is touched three times per timeout', () => {
     const belief = opened(TERMS);
     expect(belief.touchDueMs).toBeCloseTo(10_000 / 3);
     belief.sendTouch(4_000);
     expect(belief.touchDueMs).toBeCloseTo(4_000 + 10_000 / 3);
   });
 
-  test('stays connected as long as touches are acknowledged', () => {
+  test('a session stays CONNECTED as long as its touches are acknowledged', () => {
     const belief = opened(TERMS);
     for (let nowMs = 3_000; nowMs < 60_000; nowMs += 3_000) {
       belief.onTouchAcked(belief.sendTouch(nowMs), nowMs);
@@ -28,7 +28,7 @@ describe('a session without grace', () => {
     }
   });
 
-  test('is lost 5 % before its timeout, counted from when the last acknowledged touch was sent', () => {
+  test('a session is LOST at 95% of its timeout, counted from when the last acknowledged touch was sent', () => {
     const belief = opened(TERMS);
     const touch = belief.sendTouch(3_000);
     belief.onTouchAcked(touch, 3_000);
@@ -37,7 +37,7 @@ describe('a session without grace', () => {
     expect(belief.tick(12_500)).toBe('LOST');
   });
 
-  test('stays lost, whatever is acknowledged later', () => {
+  test('a LOST session stays LOST even if a touch or attach is acknowledged later', () => {
     const belief = opened(TERMS);
     const touch = belief.sendTouch(9_000);
     belief.tick(9_500);
@@ -46,7 +46,7 @@ describe('a session without grace', () => {
     expect(belief.state).toBe('LOST');
   });
 
-  test('an answer to a later touch also vouches for the earlier ones', () => {
+  test('an acknowledged touch is not superseded by the late acknowledgement of an earlier one', () => {
     const belief = opened(TERMS);
     const first = belief.sendTouch(1_000);
     const second = belief.sendTouch(2_000);
@@ -55,7 +55,7 @@ describe('a session without grace', () => {
     expect(belief.lastAckedTouchAtMs).toBe(2_000);
   });
 
-  test('answers to touches of a former attachment do not count', () => {
+  test('acknowledgements of touches sent on a previous attachment are ignored', () => {
     const belief = opened(TERMS);
     const touch = belief.sendTouch(5_000);
     belief.onAttached(4_000, 5_000);
@@ -64,14 +64,14 @@ describe('a session without grace', () => {
   });
 });
 
-describe('a session with grace', () => {
+describe('a session with a grace period', () => {
   const terms = { ...TERMS, graceMs: 2_000 };
 
-  test('is touched three times within its grace', () => {
+  test('a session with a grace period is touched three times per grace period', () => {
     expect(opened(terms).touchIntervalMs).toBeCloseTo(2_000 / 3);
   });
 
-  test('is suspended past its grace and lost only past its timeout', () => {
+  test('a session is SUSPENDED after its grace period and LOST only after its timeout', () => {
     const belief = opened(terms);
     expect(belief.tick(1_899)).toBe('CONNECTED');
     expect(belief.nextDueMs(1_899)).toBe(1_900);
@@ -81,7 +81,7 @@ describe('a session with grace', () => {
     expect(belief.tick(9_500)).toBe('LOST');
   });
 
-  test('is connected again by an acknowledged touch or an attach', () => {
+  test('a SUSPENDED session becomes CONNECTED after an acknowledged touch or attach', () => {
     const belief = opened(terms);
     belief.tick(3_000);
     belief.onTouchAcked(belief.sendTouch(3_000), 3_000);
@@ -92,7 +92,7 @@ describe('a session with grace', () => {
   });
 });
 
-test('an answer that comes later than its sign of life is good for gives no trust', () => {
+test('an acknowledgement that arrives after its validity period leaves the session SUSPENDED', () => {
   const touched = opened({ ...TERMS, graceMs: 2_000 });
   const touch = touched.sendTouch(600);
   touched.tick(1_900);
@@ -114,7 +114,7 @@ describe('a session whose opening waited for a leader', () => {
   }
 
   test.each([5_000, 9_000, 60_000])(
-    'for %i ms is neither usable nor lost, and is touched at once',
+    'a session whose open took %i ms is neither usable nor LOST, and is touched immediately',
     (waitMs) => {
       const belief = openedAfter(waitMs);
       expect(belief.isUsable).toBe(false);
@@ -124,7 +124,7 @@ describe('a session whose opening waited for a leader', () => {
     },
   );
 
-  test('is usable after a touch, and from then on is lost by the clock for good', () => {
+  test('a slowly opened session becomes usable after a touch, and from then on expires by the clock as usual', () => {
     const belief = openedAfter(12_000);
     belief.onTouchAcked(belief.sendTouch(12_000), 12_100);
     expect(belief).toMatchObject({ isUsable: true, state: 'CONNECTED' });
@@ -134,14 +134,14 @@ describe('a session whose opening waited for a leader', () => {
     expect(belief.state).toBe('LOST');
   });
 
-  test('is not saved by a late response to an attach once it is usable', () => {
+  test('a late attach response does not rescue a session that was already usable and has timed out', () => {
     const belief = openedAfter(0);
     belief.onAttached(1_000, 12_000);
     expect(belief.tick(12_000)).toBe('LOST');
   });
 });
 
-test('a session that owns nothing waits for the word of the cluster', () => {
+test('a session that owns no ephemeral nodes becomes LOST only when the cluster says so', () => {
   const belief = opened({ ...TERMS, expiresLocally: false });
   expect(belief.tick(1_000_000)).toBe('SUSPENDED');
   expect(belief.nextDueMs(1_000_000)).toBe(Number.POSITIVE_INFINITY);
@@ -149,7 +149,7 @@ test('a session that owns nothing waits for the word of the cluster', () => {
   expect(belief.state).toBe('LOST');
 });
 
-test('whoever wakes when a change is due finds it come, however the clock rounds', () => {
+test('a tick at nextDueMs always triggers the state change, despite floating-point rounding', () => {
   const uneven = fc.double({ min: 1, max: 1e7, noNaN: true });
   const check = fc.property(uneven, uneven, uneven, (sentAtMs, timeoutMs, graceMs) => {
     const belief = new SessionStateTracker({ timeoutMs, graceMs, expiresLocally: true }, sentAtMs);

@@ -11,7 +11,7 @@ import { ServiceCache } from '../../../src/client/discovery/service-cache.js';
 import { nodes, snapshot } from '../../support/client/known-setup.js';
 import { firstChoice, TestTime } from '../../support/client/test-time.js';
 
-test('a view that was not confirmed for too long is STALE to whoever asks first', () => {
+test('a view that was not confirmed for too long reads as STALE immediately after a process stall', () => {
   const time = new TestTime();
   const ignore = () => undefined;
   const terms = { random: firstChoice, seen: { revision: 0, history: '' }, onChanged: ignore };

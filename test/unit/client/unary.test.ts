@@ -52,8 +52,8 @@ function fails(
   };
 }
 
-describe('a read', () => {
-  test.each(['down', 'hung'])('goes to another member when the first is %s', async (state) => {
+describe('a unary read', () => {
+  test.each(['down', 'hung'])('a unary read fails over to another member when the first is %s', async (state) => {
     const { cluster, ask, answers } = await setUpCalls();
     if (state === 'down') cluster.member(A).isDown = true;
     else cluster.member(A).isHung = true;
@@ -61,7 +61,7 @@ describe('a read', () => {
     expect(await ask('read')).toEqual({ response: { revision: 7 }, endpoint: B });
   });
 
-  test('that fails everywhere was certainly without effect', async () => {
+  test('a unary read that fails on every member has the outcome "not-applied"', async () => {
     const { ask, answers } = await setUpCalls();
     for (const endpoint of [A, B]) answers(endpoint, fails('UNAVAILABLE', 'unknown'));
     expect(await captureError(ask('read'))).toMatchObject({
@@ -70,7 +70,7 @@ describe('a read', () => {
     });
   });
 
-  test('waits for a quorum, and asks again', async () => {
+  test('a unary read is retried on the same member until there is a quorum', async () => {
     const { ask, answers, asked } = await setUpCalls();
     let times = 0;
     answers(A, () => (times++ < 2 ? fails('NO_QUORUM', 'not-applied')() : { revision: 7 }));
@@ -79,8 +79,8 @@ describe('a read', () => {
   });
 });
 
-describe('an act', () => {
-  test('that is not to be done twice is not sent again once it may have been applied', async () => {
+describe('a unary write', () => {
+  test('a non-idempotent write is not resent once it may have been applied', async () => {
     const { ask, answers, asked } = await setUpCalls();
     for (const endpoint of [A, B]) answers(endpoint, fails('UNAVAILABLE', 'unknown'));
     expect(await captureError(ask('once'))).toMatchObject({
@@ -90,14 +90,14 @@ describe('an act', () => {
     expect(asked()).toEqual([1, 0]);
   });
 
-  test('that certainly was not applied is sent again, whatever it is', async () => {
+  test('a non-idempotent write is resent to another member if it certainly was not applied', async () => {
     const { ask, answers } = await setUpCalls();
     answers(A, fails('UNAVAILABLE', 'not-applied'));
     answers(B, () => ({ revision: 7 }));
     expect(await ask('once')).toMatchObject({ endpoint: B });
   });
 
-  test('that may be done twice is, and what the first did is not undone by a later refusal', async () => {
+  test('an idempotent write is resent, and keeps the outcome "unknown" even if the retry is denied', async () => {
     const { ask, answers, asked } = await setUpCalls();
     answers(A, fails('UNAVAILABLE', 'unknown'));
     answers(B, fails('DENIED', 'not-applied'));
@@ -108,7 +108,7 @@ describe('an act', () => {
     expect(asked()).toEqual([1, 1]);
   });
 
-  test('that its caller aborts under way says that it is not known', async () => {
+  test('a write that is aborted in flight has the outcome "unknown"', async () => {
     const { cluster, start } = await setUpCalls();
     cluster.member(A).isHung = true;
     const controller = new AbortController();
@@ -121,14 +121,14 @@ describe('an act', () => {
   });
 });
 
-test('a deadline that has come ends it, hung or not', async () => {
+test('a unary call fails with TIMEOUT at its deadline when all members hang', async () => {
   const { cluster, ask } = await setUpCalls();
   for (const endpoint of [A, B]) cluster.member(endpoint).isHung = true;
   const error = await captureError(ask('once', { timeoutMs: 40 }));
   expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
 });
 
-test('a member that had only the last moments of a call is not left for it, and what it said before is told', async () => {
+test('a call whose last retry is cut short reports the earlier error, and the client stays with the member', async () => {
   const { cluster, ask, answers, asked } = await setUpCalls();
   answers(A, () => {
     cluster.member(A).isHung = true;
@@ -141,7 +141,7 @@ test('a member that had only the last moments of a call is not left for it, and 
   expect(asked()[1]).toBe(0);
 });
 
-test('a member that hangs is left, be the deadlines of the calls ever so short', async () => {
+test('a client fails over from a hung member even when every call has a very short deadline', async () => {
   const { cluster, ask, answers } = await setUpCalls();
   cluster.member(A).isHung = true;
   answers(B, () => ({ revision: 7 }));
@@ -155,7 +155,7 @@ test('a member that hangs is left, be the deadlines of the calls ever so short',
   expect(response).toMatchObject({ endpoint: B });
 });
 
-test('who was refused for his token is told so, though another member did not answer in time', async () => {
+test('a call reports UNAUTHENTICATED from one member rather than the timeout of another', async () => {
   const { cluster, ask, answers } = await setUpCalls();
   answers(A, fails('UNAUTHENTICATED', 'not-applied'));
   cluster.member(B).isHung = true;
@@ -163,7 +163,7 @@ test('who was refused for his token is told so, though another member did not an
   expect(error).toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'not-applied' });
 });
 
-test('whom the members refuse, and whose connections they close then, reads why he was refused', async () => {
+test('a call reports UNAUTHENTICATED even when the members close the connection after rejecting it', async () => {
   const { cluster, links } = setUp();
   onTestFinished(() => links.close());
   for (const member of cluster.members.values())
@@ -179,7 +179,7 @@ test('whom the members refuse, and whose connections they close then, reads why 
   });
 });
 
-test('a call that waits long for a first member leaves no listeners behind', async () => {
+test('a call that waits a long time for a first member leaks no listeners', async () => {
   const { cluster, links, time } = setUp();
   const warned = vi.fn();
   process.on('warning', warned);
@@ -197,7 +197,7 @@ test('a call that waits long for a first member leaves no listeners behind', asy
   expect(warned).not.toHaveBeenCalled();
 });
 
-test('an endpoint that is none is refused', async () => {
+test('a call with an invalid endpoint option is rejected with INVALID_ARGUMENT', async () => {
   const { ask } = await setUpCalls();
   expect(await captureError(ask('read', { endpoint: 'nowhere' }))).toMatchObject({
     code: 'INVALID_ARGUMENT',

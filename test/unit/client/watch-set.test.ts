@@ -38,7 +38,7 @@ function eventsAt(revision: number): wire.WatchResponse {
   return { events: { revision, events: [event] } } as unknown as wire.WatchResponse;
 }
 
-test('a bookmark that was on its way before the member knew of a watch costs it no event', () => {
+test('a bookmark sent before the member started a watch does not make that watch skip events', () => {
   const { watches, send } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   const told: WatchEvent[] = [];
@@ -53,7 +53,7 @@ test('a bookmark that was on its way before the member knew of a watch costs it 
   expect([watch.revision, watch.isLive]).toEqual([9, true]);
 });
 
-test('a watch that has nothing to tell is live once the read sent behind it is answered', () => {
+test('a watch without events becomes live only after the probe read sent after it is answered', () => {
   const { watches, send } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   const messages = send();
@@ -67,7 +67,7 @@ test('a watch that has nothing to tell is live once the read sent behind it is a
   expect([watch.revision, watch.isLive]).toEqual([9, true]);
 });
 
-test('the end of another watch is answered before the member has come to a watch, and costs that one no event', () => {
+test('the response to an unwatch does not prove that the member has started another watch', () => {
   const { watches, send } = setUp();
   const other = new TreeWatch(watches, '/other', { from: 5 });
   send();
@@ -80,7 +80,7 @@ test('the end of another watch is answered before the member has come to a watch
   expect([watch.revision, watch.isLive]).toEqual([5, false]);
 });
 
-test('a read that is refused may be so before the member has come to a watch: another one is sent', () => {
+test('a rejected probe read does not prove that the member has started a watch, so another probe is sent', () => {
   const { watches, send } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   const [, probe] = send();
@@ -94,7 +94,7 @@ test('a read that is refused may be so before the member has come to a watch: an
   expect([watch.revision, watch.isLive]).toEqual([9, true]);
 });
 
-test('the refusal of a call that was sent behind a watch costs that one no event', () => {
+test('the rejection of a call sent after a watch does not make that watch skip events', () => {
   const { watches } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   let ids = 0;
@@ -108,7 +108,7 @@ test('the refusal of a call that was sent behind a watch costs that one no event
   expect(watches.withBarrier([], takeId)).toMatchObject([PROBE_REQUEST]);
 });
 
-test('a snapshot says of itself that the member knows of the watch: no read is sent behind it', () => {
+test('no probe read is sent after a watch that starts with a snapshot', () => {
   const { watches, send } = setUp();
   new TreeWatch(watches, '/n', {});
   expect(send().map(({ get }) => get)).toEqual([undefined]);

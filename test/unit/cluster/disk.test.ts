@@ -10,7 +10,7 @@ import { VERSION } from '../../../src/gen/version.js';
 const read = (name: string): string =>
   readFileSync(new URL(`../../../cluster/kubernetes/${name}`, import.meta.url), 'utf8');
 
-test('it mounts what the first member of the StatefulSet claims, where that has it', () => {
+test('the recovery pod has the volume, mount path, image and security context of the first StatefulSet member', () => {
   const { spec } = parse(read('disk.yaml'));
   const set = parseAllDocuments(read('base/members.yaml'))
     .map((document) => document.toJS())

@@ -16,8 +16,8 @@ function written(write: (writer: ByteWriter) => void): Uint8Array {
 const readVarint = (reader: ByteReader) => reader.varint();
 const readText = (reader: ByteReader) => reader.text();
 
-describe('the byte cursor', () => {
-  it('carries every integer below 2^53 through a varint', () => {
+describe('ByteWriter and ByteReader', () => {
+  it('every integer below 2^53 round-trips through a varint', () => {
     const edges = Array.from({ length: 53 }, (_, i) => [2 ** i - 1, 2 ** i, 2 ** i + 1]).flat();
     for (const value of [...edges, Number.MAX_SAFE_INTEGER]) {
       expect(
@@ -44,15 +44,15 @@ describe('the byte cursor', () => {
     ['with a redundant trailing byte', [0x80, 0x00]],
     ['of 2^53', [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x10]],
     ['that never terminates', [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]],
-  ])('refuses a varint %s', (_, bytes) => {
+  ])('the reader rejects a varint %s', (_, bytes) => {
     expect(decodeWith(Uint8Array.from(bytes), readVarint)).toBeUndefined();
   });
 
-  it.each([-1, 0.5, Number.NaN, 2 ** 53])('does not write %d as a varint', (value) => {
+  it.each([-1, 0.5, Number.NaN, 2 ** 53])('the writer throws when asked to write %d as a varint', (value) => {
     expect(() => written((w) => w.varint(value))).toThrow();
   });
 
-  it('carries text of any kind and length, a leading BOM included', () => {
+  it('any text round-trips through the writer and reader, including a leading BOM', () => {
     const anyText = fc.string({ unit: 'grapheme', maxLength: 100 });
     fc.assert(
       fc.property(anyText, (text) => {
@@ -83,11 +83,11 @@ describe('the byte cursor', () => {
     ['a surrogate', [0xed, 0xa0, 0x80]],
     ['truncated', [0xe2, 0x82]],
     ['a stray continuation byte', [0x80]],
-  ])('refuses text that is %s', (_, bytes) => {
+  ])('the reader rejects UTF-8 text that is %s', (_, bytes) => {
     expect(decodeWith(Uint8Array.from([bytes.length, ...bytes]), readText)).toBeUndefined();
   });
 
-  it('carries fixed-width numbers, booleans and blocks', () => {
+  it('fixed-width numbers, booleans and byte blocks round-trip through the writer and reader', () => {
     const bytes = written((w) => {
       w.u8(200);
       w.u32(0xfffffffe);
@@ -99,23 +99,23 @@ describe('the byte cursor', () => {
     expect(values).toEqual([200, 0xfffffffe, -0.25, true, [1, 2, 3]]);
   });
 
-  it('refuses a boolean that is neither 0 nor 1', () => {
+  it('the reader rejects a boolean that is neither 0 nor 1', () => {
     expect(decodeWith(Uint8Array.of(2), (r) => r.bool())).toBeUndefined();
   });
 
-  it('refuses counts and blocks larger than what is left, or than the caller allows', () => {
+  it('the reader rejects a count or block larger than the remaining input or the given limit', () => {
     expect(decodeWith(Uint8Array.of(5, 0, 0), (r) => r.count())).toBeUndefined();
     expect(decodeWith(Uint8Array.of(5, 0, 0), (r) => r.block())).toBeUndefined();
     expect(decodeWith(Uint8Array.of(2, 0, 0), (r) => r.block(1))).toBeUndefined();
   });
 
-  it('stays within the bounds it was given', () => {
+  it('the reader throws instead of reading past its end offset', () => {
     const reader = new Reader(Uint8Array.of(1, 2, 3, 4), 1, 3);
     expect([reader.u8(), reader.u8()]).toEqual([2, 3]);
     expect(() => reader.u8()).toThrow();
   });
 
-  it('lets errors that are not about the input through', () => {
+  it('decodeWith rethrows errors that are not decode errors', () => {
     const boom = () => {
       throw new TypeError('bug');
     };

@@ -49,8 +49,8 @@ function encoded(envelope: Envelope, body: CommandBody): Uint8Array {
   return writer.finish().slice();
 }
 
-describe('a command', () => {
-  it('comes back equal', () => {
+describe('command encoding', () => {
+  it('any command round-trips through encoding and decoding', () => {
     fc.assert(
       fc.property(anyCommand, ([envelope, body]) => {
         const decoded = decodeCommand(encoded(envelope, body));
@@ -60,7 +60,7 @@ describe('a command', () => {
     );
   });
 
-  it('lets its envelope be read even when its body cannot', () => {
+  it('the envelope of a command can be read even when its body is invalid', () => {
     fc.assert(
       fc.property(anyCommand, ([envelope, body]) => {
         const bytes = encoded(envelope, body);
@@ -71,7 +71,7 @@ describe('a command', () => {
     );
   });
 
-  it('has the same hash for the same body and another for another', () => {
+  it('the body hash of a command depends only on the body, not on the envelope', () => {
     const envelope = { ...fc.sample(envelopeFor('set'), 1)[0]!, seq: 1 };
     const body = { kind: 'set', path: '/a', data: new Uint8Array([1]), version: 1 } as const;
     const hash = (b: CommandBody, e = envelope) => decodeCommand(encoded(e, b))!.bodyHash;
@@ -80,13 +80,13 @@ describe('a command', () => {
     expect(hash({ ...body, path: '/b' })).not.toBe(hash(body));
   });
 
-  it('is not hashed where no retry has to be told from another', () => {
+  it('the body hash is 0 for a command without a sequence number, which needs no retry detection', () => {
     const envelope = { ...fc.sample(envelopeFor('set'), 1)[0]!, seq: 0 };
     const body = { kind: 'set', path: '/a', data: new Uint8Array([1]), version: 1 } as const;
     expect(decodeCommand(encoded(envelope, body))!.bodyHash).toBe(0);
   });
 
-  it('begins with the version that one must know to read it', () => {
+  it('an encoded command starts with the cluster version needed to read it', () => {
     const bytes = encodeEntry({ kind: 'raiseVersion', version: 9 });
     expect(getRequiredVersion(bytes)).toBe(9);
     expect(getRequiredVersion(encodeEntry({ kind: 'skip' }))).toBe(FIRST_VERSION);
@@ -97,7 +97,7 @@ describe('a command', () => {
     expect(decodeCommand(bytes), 'a version raise with an understated version prefix').toBeUndefined();
   });
 
-  it('cut anywhere is no command', () => {
+  it('a truncated command fails to decode', () => {
     fc.assert(
       fc.property(anyCommand, fc.nat(), ([envelope, body], at) => {
         const bytes = encoded(envelope, body);
@@ -106,7 +106,7 @@ describe('a command', () => {
     );
   });
 
-  it('never throws, whatever the bytes', () => {
+  it('decoding a command never throws on random or corrupted bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         decodeCommand(bytes);
@@ -125,7 +125,7 @@ describe('a command', () => {
   });
 });
 
-describe('a body is turned away before it is proposed', () => {
+describe('validation of a command body before it is proposed', () => {
   const create = {
     kind: 'create',
     path: '/a',
@@ -269,11 +269,11 @@ describe('a body is turned away before it is proposed', () => {
       'INVALID_ARGUMENT',
     ],
   ];
-  it.each(rows)('%s', (_, body, code) => {
+  it.each(rows)('rejects an invalid command body: %s', (_, body, code) => {
     expect(validateBody(body)?.code).toBe(code);
   });
 
-  it('with the field whose name is none', () => {
+  it('the validation error for an invalid service name or instance ID names the field', () => {
     const bodies = [
       { ...register, id: 'x'.repeat(256) },
       { ...register, service: 'a/b' },
@@ -284,7 +284,7 @@ describe('a body is turned away before it is proposed', () => {
     ]);
   });
 
-  it('and a good one is not', () => {
+  it('valid command bodies pass validation', () => {
     const rules = [
       rule,
       { ...rule, rule: token },
@@ -298,7 +298,7 @@ describe('a body is turned away before it is proposed', () => {
   });
 });
 
-it('a body stays as it was while others are encoded, long ones among them', () => {
+it('an encoded body is not overwritten when further bodies are encoded, including large ones', () => {
   const bodies = Array.from({ length: 2_000 }, (_, i): CommandBody => {
     const data = new Uint8Array(i % 100 === 0 ? 100_000 : 100).fill(i);
     return { kind: 'set', path: `/${i}`, data, version: -1 };

@@ -8,7 +8,7 @@ import { validateInstanceUrl } from '../../../src/codec/instance-address.js';
 
 const PLACE = { address: '10.0.0.1', protocol: 'http', basePath: '' };
 
-describe('an address', () => {
+describe('instance address validation', () => {
   test.each([
     '[::1]',
     '[::1]:80',
@@ -31,7 +31,7 @@ describe('an address', () => {
     '1234',
     ':::1',
     '👋'.slice(0, 1),
-  ])('%j is refused, and the text says what to write', (address) => {
+  ])('rejects the instance address %j with a message that says what to use instead', (address) => {
     const problem = validateInstanceUrl({ ...PLACE, address });
     expect(problem).toBeDefined();
     expect(problem).toMatchSnapshot();
@@ -49,7 +49,7 @@ describe('an address', () => {
     'köln.example',
     'r2d2',
     '3com.example',
-  ])('%j makes a URL', (address) => {
+  ])('accepts the instance address %j, which forms a valid URL', (address) => {
     expect(validateInstanceUrl({ ...PLACE, address })).toBeUndefined();
     expect(URL.canParse(instanceUrl({ ...PLACE, address, port: 80 }))).toBe(true);
   });
@@ -61,7 +61,7 @@ test.each([
   { protocol: '1x' },
   { basePath: '/a b' },
   { basePath: '/a?b=c' },
-])('%j is refused', (wrong) => {
+])('rejects the invalid protocol or base path %j', (wrong) => {
   const problem = validateInstanceUrl({ ...PLACE, ...wrong });
   expect(problem).toBeDefined();
   expect(problem).toMatchSnapshot();

@@ -40,8 +40,8 @@ function nodeOf(json: unknown, override?: Override): TreeNode {
 
 const plain = { address: '10.0.0.1', port: 80 };
 
-describe('an instance', () => {
-  it('comes back as it was said', () => {
+describe('instance encoding', () => {
+  it('any instance spec round-trips through encoding and decoding', () => {
     fc.assert(
       fc.property(anySpec, anyStat, (spec, someStat) => {
         const node = {
@@ -63,7 +63,7 @@ describe('an instance', () => {
     );
   });
 
-  it('is written in the field set that Curator reads, without a payload', () => {
+  it('an instance is encoded with the fields that Curator reads, and without a payload', () => {
     const spec = fc.sample(anySpec, 1)[0]!;
     const json = JSON.parse(
       new TextDecoder().decode(encodeInstance({ ...spec, protocol: 'https' })),
@@ -85,12 +85,12 @@ describe('an instance', () => {
     ['UP', true],
     ['DRAINING', false],
     ['DOWN', false],
-  ] as const)('in state %s tells Curator enabled = %s', (state, enabled) => {
+  ] as const)('an instance in state %s is encoded with the Curator field enabled = %s', (state, enabled) => {
     const spec = { ...fc.sample(anySpec, 1)[0]!, state };
     expect(JSON.parse(new TextDecoder().decode(encodeInstance(spec))).enabled).toBe(enabled);
   });
 
-  it('of Curator’s own making is understood', () => {
+  it('an instance record written by Curator is decoded', () => {
     const foreign = {
       name: 'web',
       id: 'a',
@@ -121,18 +121,18 @@ describe('an instance', () => {
     ['a wildcard address', { address: '0.0.0.0' }],
     ['port 0', { port: 0 }],
     ['no protocol', { protocol: '' }],
-  ])('that others wrote with %s is DOWN: nobody can call it', (_, wrong) => {
+  ])('an externally written instance with %s is decoded as DOWN, because it is unreachable', (_, wrong) => {
     expect(decodeInstance(nodeOf({ ...plain, ...wrong }))).toMatchObject({ state: 'DOWN' });
   });
 
-  it('under an operator’s override is draining, and says so', () => {
+  it('an instance under a drain override is decoded as DRAINING and flagged as overridden', () => {
     const revision = asRevision(stat.modifyRevision + 1);
     const override = { action: 'drain', actor: 'ops', reason: '', until: 0, revision } as const;
     const instance = decodeInstance(nodeOf(plain, override));
     expect(instance).toMatchObject({ state: 'DRAINING', overridden: true, revision });
   });
 
-  it('takes its service and id from its path, not from what it claims', () => {
+  it('an instance takes its service and ID from its node path, not from its data', () => {
     const instance = decodeInstance(nodeOf({ ...plain, name: 'bank', id: 'root' }));
     expect(instance).toMatchObject({ service: 'web', id: 'a' });
   });
@@ -146,11 +146,11 @@ describe('an instance', () => {
     ['missing the port', { address: 'a' }],
     ['an object with a port out of range', { address: 'a', port: 70_000 }],
     ['an object with a string as the port', { address: 'a', port: '80' }],
-  ])('is none when its data is %s', (_, json) => {
+  ])('a node is not decoded as an instance when its data is %s', (_, json) => {
     expect(decodeInstance(nodeOf(json))).toBeUndefined();
   });
 
-  it('never throws, whatever the bytes or the JSON', () => {
+  it('decoding an instance never throws on arbitrary bytes or JSON', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (data) => {
         decodeInstance({ path: '/services/web/a', data, stat });
@@ -179,7 +179,7 @@ describe('an instance', () => {
     );
   });
 
-  it('cannot reach a prototype', () => {
+  it('decoding an instance is safe from prototype pollution', () => {
     const json =
       '{"address":"a","port":1,"tags":{"__proto__":"x","constructor":"y"},"__proto__":{"zone":"evil"}}';
     const instance = decodeInstance(nodeOf(json))!;
@@ -193,12 +193,12 @@ describe('an instance', () => {
     ['fe80::1', '', 'http://[fe80::1]:80'],
     ['host', 'api', 'http://host:80/api'],
     ['host', '/api', 'http://host:80/api'],
-  ])('at %s with base path %j has the URL %s', (address, basePath, url) => {
+  ])('an instance at %s with base path %j has the URL %s', (address, basePath, url) => {
     expect(instanceUrl({ protocol: 'http', address, port: 80, basePath })).toBe(url);
   });
 });
 
-it('services stand below one root', () => {
+it('service and instance paths are located under /services', () => {
   expect(servicePath('web')).toBe('/services/web');
   expect(instancePath('web', 'a')).toBe('/services/web/a');
 });

@@ -19,8 +19,8 @@ function bytesOf(run: LogBatch): Uint8Array {
   return writer.finish().slice();
 }
 
-describe('a run as bytes', () => {
-  it('comes back equal', () => {
+describe('log batch encoding', () => {
+  it('any log batch round-trips through encoding and decoding', () => {
     fc.assert(
       fc.property(anyLogBatch(), (run) => {
         const reader = new ByteReader(bytesOf(run));
@@ -30,7 +30,7 @@ describe('a run as bytes', () => {
     );
   });
 
-  it('leaves what follows it to the next reader', () => {
+  it('decoding a log batch consumes only its own bytes', () => {
     fc.assert(
       fc.property(anyLogBatch(), anyLogBatch(), (a, b) => {
         const reader = new ByteReader(Buffer.concat([bytesOf(a), bytesOf(b)]));
@@ -40,7 +40,7 @@ describe('a run as bytes', () => {
     );
   });
 
-  it('is its header followed by its own buffer', () => {
+  it('an encoded log batch is its header followed by its entry buffer', () => {
     fc.assert(
       fc.property(anyLogBatch(), (run) => {
         const header = new ByteWriter();
@@ -50,19 +50,19 @@ describe('a run as bytes', () => {
     );
   });
 
-  it('decodes to views on the input, uncopied', () => {
+  it('a decoded log batch is a view on the input, not a copy', () => {
     const bytes = bytesOf(run(['one', 'two']));
     expect(decodeLogBatch(new ByteReader(bytes))?.bytes.buffer).toBe(bytes.buffer);
   });
 
-  it('is refused when cut anywhere', () => {
+  it('a log batch truncated at any offset fails to decode', () => {
     const bytes = bytesOf(run(['one', 'two', 'three']));
     for (let end = 0; end < bytes.length; end++) {
       expect(decodeLogBatch(new ByteReader(bytes, 0, end))).toBeUndefined();
     }
   });
 
-  it('is never a crash, whatever the bytes, and what decodes holds the invariants', () => {
+  it('decoding a corrupted log batch never throws, and any result satisfies the invariants', () => {
     fc.assert(
       fc.property(anyLogBatch(), fc.nat(), fc.nat({ max: 255 }), (run, at, value) => {
         const bytes = bytesOf(run);
@@ -81,15 +81,15 @@ describe('a run as bytes', () => {
     ['two no-op entries', { kind: 'noop' as const }],
     ['a no-op with a payload', { kind: 'noop' as const, ...batch(['x']) }],
     ['an invalid configuration entry', { kind: 'configuration' as const, ...batch(['x']) }],
-  ])('is refused with %s', (_, broken) => {
+  ])('rejects a log batch with %s', (_, broken) => {
     expect(
       decodeLogBatch(new ByteReader(bytesOf({ ...run(['a', 'b']), ...broken }))),
     ).toBeUndefined();
   });
 });
 
-describe('a configuration as bytes', () => {
-  it('of a newer build is known to be one, and is written as it came', () => {
+describe('Raft configuration encoding', () => {
+  it('a Raft configuration from a newer version is preserved as opaque bytes', () => {
     const unread = { version: MAX_SUPPORTED_VERSION + 1, bytes: Uint8Array.of(1, 2, 3) };
     const bytes = encodeConfiguration({ voters: [], learners: [], unread });
     expect(decodeConfiguration(bytes)).toEqual({ voters: [], learners: [], unread });
@@ -99,7 +99,7 @@ describe('a configuration as bytes', () => {
     ).toBeUndefined();
   });
 
-  it('comes back equal', () => {
+  it('any Raft configuration round-trips through encoding and decoding', () => {
     fc.assert(
       fc.property(anyConfiguration(), (configuration) => {
         expect(decodeConfiguration(encodeConfiguration(configuration))).toEqual(configuration);
@@ -107,7 +107,7 @@ describe('a configuration as bytes', () => {
     );
   });
 
-  it('is refused when it names a member twice, or when bytes trail', () => {
+  it('rejects a Raft configuration with a duplicate member or trailing bytes', () => {
     const member = { id: 'a' as never, name: 'a', peerAddress: 'h:1' };
     const twice = encodeConfiguration({ voters: [member], learners: [member] });
     expect(decodeConfiguration(twice)).toBeUndefined();

@@ -12,8 +12,8 @@ function bytesOf(message: RaftMessage): Uint8Array {
   return writer.finish().slice();
 }
 
-describe('a raft message as bytes', () => {
-  it('comes back equal', () => {
+describe('Raft message encoding', () => {
+  it('any Raft message round-trips through encoding and decoding', () => {
     fc.assert(
       fc.property(anyRaftMessage(), (message) => {
         expect(decodeMessage(bytesOf(message))).toEqual(message);
@@ -22,7 +22,7 @@ describe('a raft message as bytes', () => {
     );
   });
 
-  it('is refused when it is cut or when bytes trail', () => {
+  it('rejects a Raft message that is truncated or has trailing bytes', () => {
     fc.assert(
       fc.property(anyRaftMessage(), fc.nat(), (message, cut) => {
         const bytes = bytesOf(message);
@@ -32,7 +32,7 @@ describe('a raft message as bytes', () => {
     );
   });
 
-  it('is never a crash when bytes are changed, and what decodes has one encoding', () => {
+  it('decoding a corrupted Raft message never throws, and any result re-encodes to the same bytes', () => {
     fc.assert(
       fc.property(anyRaftMessage(), fc.array(fc.tuple(fc.nat(), fc.nat(255))), (message, edits) => {
         const bytes = bytesOf(message);
@@ -44,7 +44,7 @@ describe('a raft message as bytes', () => {
     );
   });
 
-  it('is never a crash on random bytes', () => {
+  it('decoding random bytes as a Raft message never throws', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         decodeMessage(bytes);

@@ -11,7 +11,7 @@ function encoded(outcome: Outcome): Uint8Array {
   return writer.finish().slice();
 }
 
-it('an outcome comes back equal', () => {
+it('any command outcome round-trips through encoding and decoding', () => {
   fc.assert(
     fc.property(anyOutcome, (outcome) => {
       expect(decodeOutcome(encoded(outcome))).toEqual(outcome);
@@ -19,7 +19,7 @@ it('an outcome comes back equal', () => {
   );
 });
 
-it('what is not exactly one outcome is none', () => {
+it('rejects an encoded outcome that is truncated or has trailing bytes', () => {
   fc.assert(
     fc.property(anyOutcome, fc.nat(), (outcome, at) => {
       const bytes = encoded(outcome);
@@ -29,6 +29,6 @@ it('what is not exactly one outcome is none', () => {
   );
 });
 
-it('decoding never throws, whatever the bytes', () => {
+it('decoding random bytes as an outcome never throws', () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => void decodeOutcome(bytes)));
 });

@@ -21,7 +21,7 @@ import {
 import { propertyRuns } from '../../support/property-runs.js';
 
 describe('peer messages', () => {
-  it('come back as they went, many in one payload', () => {
+  it('several peer messages in one payload round-trip through encoding and decoding', () => {
     fc.assert(
       fc.property(fc.array(anyPeerMessage(), { maxLength: 8 }), (messages) => {
         expect(decodePeerMessages(encodePeerMessages(messages))).toEqual(messages);
@@ -29,7 +29,7 @@ describe('peer messages', () => {
     );
   });
 
-  it('may be joined as bytes', () => {
+  it('encoded peer messages can be concatenated', () => {
     fc.assert(
       fc.property(anyPeerMessage(), anyPeerMessage(), (one, two) => {
         const joined = Buffer.concat([encodePeerMessages([one]), encodePeerMessages([two])]);
@@ -38,7 +38,7 @@ describe('peer messages', () => {
     );
   });
 
-  it('are refused when cut short', () => {
+  it('rejects a truncated peer message', () => {
     fc.assert(
       fc.property(anyPeerMessage(), fc.nat(), (message, at) => {
         const bytes = encodePeerMessages([message]);
@@ -48,7 +48,7 @@ describe('peer messages', () => {
     );
   });
 
-  it('never throw on bytes of any kind', () => {
+  it('decoding peer messages never throws on random or corrupted bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         decodePeerMessages(bytes);
@@ -73,11 +73,11 @@ describe('peer messages', () => {
     ['a report that claims a million attachments', [3, 1, 0xc0, 0x84, 0x3d]],
     ['a reply with an invalid accepted flag', [2, 1, 1, 2]],
     ['a request number past the safe integers', [1, 1, ...Array(7).fill(0xff), 0x0f, 1, 0]],
-  ])('refuses %s', (_reason, bytes) => {
+  ])('the peer message decoder rejects %s', (_reason, bytes) => {
     expect(decodePeerMessages(Uint8Array.from(bytes))).toBeUndefined();
   });
 
-  it('takes the entry bytes of a forward as a view, not a copy', () => {
+  it('the entries of a decoded forward message are a view on the input, not a copy', () => {
     const bytes = encodePeerMessages([
       {
         type: 'forward',
@@ -90,7 +90,7 @@ describe('peer messages', () => {
     expect(message?.type === 'forward' && message.batch.bytes.buffer === bytes.buffer).toBe(true);
   });
 
-  it('reserves enough for the large ones', () => {
+  it('estimateBytes covers the encoded size of a forward message', () => {
     fc.assert(
       fc.property(anyForward(), (message) => {
         expect(estimateBytes(message)).toBeGreaterThanOrEqual(
@@ -101,7 +101,7 @@ describe('peer messages', () => {
   });
 });
 
-describe('hello', () => {
+describe('the peer hello message', () => {
   const hello: PeerHello = {
     history: { lineage: asClusterId('c'.repeat(32)), generation: 2, mark: 'ab' },
     memberId: asMemberId('a'.repeat(16)),
@@ -110,7 +110,7 @@ describe('hello', () => {
     proof: 'd'.repeat(64),
   };
 
-  it('comes back as it went, with and without a cluster', () => {
+  it('a peer hello round-trips with and without its optional fields', () => {
     expect(decodeHello(encodeHello(hello))).toEqual(hello);
     const unfounded = { ...hello, history: undefined };
     expect(decodeHello(encodeHello(unfounded))).toEqual(unfounded);
@@ -122,7 +122,7 @@ describe('hello', () => {
     expect(decodeHello(encodeHello(farewell))).toEqual(farewell);
   });
 
-  it('skips what a later version appends', () => {
+  it('decoding a peer hello ignores fields appended by a later version', () => {
     const named = { ...hello, cluster: 'staging' };
     const longer = Uint8Array.from([...encodeHello(named), 1, 2, 3]);
     expect(decodeHello(longer)).toEqual(named);
@@ -134,7 +134,7 @@ describe('hello', () => {
       expect(decodeHello(bytes.subarray(0, length))).toBeUndefined();
   });
 
-  it('needs a member id', () => {
+  it('rejects a peer hello with an empty member ID', () => {
     expect(decodeHello(encodeHello({ ...hello, memberId: asMemberId('') }))).toBeUndefined();
   });
 });

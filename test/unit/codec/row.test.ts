@@ -11,8 +11,8 @@ import { anyPath } from '../../support/codec/command-arbitraries.js';
 import { anyNodeRow, anyRow, encodeRow } from '../../support/codec/row-arbitraries.js';
 import { propertyRuns } from '../../support/property-runs.js';
 
-describe('a row', () => {
-  it('comes back equal', () => {
+describe('checkpoint row encoding', () => {
+  it('any checkpoint row round-trips through encoding and decoding', () => {
     fc.assert(
       fc.property(anyRow, (row) => {
         expect(decodeRow(encodeRow(row))).toEqual(row);
@@ -20,7 +20,7 @@ describe('a row', () => {
     );
   });
 
-  it('cut or flipped anywhere never throws', () => {
+  it('decoding a truncated or corrupted checkpoint row never throws', () => {
     fc.assert(
       fc.property(anyRow, fc.nat(), fc.nat(255), (row, at, byte) => {
         const { key, value } = encodeRow(row);
@@ -33,13 +33,13 @@ describe('a row', () => {
     );
   });
 
-  it('of random bytes never throws', () => {
+  it('decoding random bytes as a checkpoint row never throws', () => {
     const bytes = fc.uint8Array({ maxLength: 60 });
     fc.assert(fc.property(bytes, bytes, (key, value) => void decodeRow({ key, value })));
   });
 });
 
-describe('what ties a node to others', () => {
+describe('partial decoding of a node row', () => {
   const tiesOf = ({ key, value }: Row) => {
     const row = decodeRow({ key, value });
     if (row?.table !== 'node') return undefined;
@@ -47,7 +47,7 @@ describe('what ties a node to others', () => {
     return { path, kind: stat.kind, owner: stat.owner, acl, dataLength: data.length };
   };
 
-  it('is read as the whole row is, and refused with it', () => {
+  it('decoding only the link fields of a node row agrees with a full decode, also on corrupt input', () => {
     const anyNode = anyPath.chain(anyNodeRow).map(encodeRow);
     fc.assert(
       fc.property(anyNode, fc.nat(), fc.nat(255), ({ key, value }, at, byte) => {
@@ -66,7 +66,7 @@ describe('what ties a node to others', () => {
 describe('the order of keys', () => {
   const key = (row: StateRow) => Buffer.from(encodeRow(row).key);
 
-  it('puts a node before those below it', () => {
+  it('the checkpoint key of a node sorts before the keys of its descendants', () => {
     fc.assert(
       fc.property(anyPath, anyPath, (a, b) => {
         const [x, y] = [fc.sample(anyNodeRow(a), 1)[0]!, fc.sample(anyNodeRow(b), 1)[0]!];
@@ -76,7 +76,7 @@ describe('the order of keys', () => {
     );
   });
 
-  it('puts sessions before nodes and in the order of their ids', () => {
+  it('session keys sort by ID and before all node keys', () => {
     const session = (id: number): StateRow => ({
       table: 'session',
       id: asSessionId(id),

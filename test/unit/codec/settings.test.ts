@@ -25,8 +25,8 @@ const anySettings: fc.Arbitrary<ServiceSettings> = fc.record({
   ),
 });
 
-describe('settings', () => {
-  it('come back equal when nothing speaks against them', () => {
+describe('service settings encoding', () => {
+  it('valid service settings round-trip through encoding and decoding', () => {
     fc.assert(
       fc.property(anySettings, (settings) => {
         if (validateSettings(settings) !== undefined) return;
@@ -35,38 +35,38 @@ describe('settings', () => {
     );
   });
 
-  it('that say nothing are no bytes, so that the service may be reaped', () => {
+  it('empty service settings encode to zero bytes, so that the service node can be reaped', () => {
     expect(encodeSettings(NO_SETTINGS)).toHaveLength(0);
     expect(decodeSettings(new Uint8Array(0))).toEqual(NO_SETTINGS);
   });
 
-  it('of a later version lose only what this one does not know', () => {
+  it('decoding service settings from a later version drops only the unknown fields', () => {
     expect(decodeSettings(json({ ...some, split: { a: 1 } }))).toEqual(some);
   });
 
-  it('of the wrong types are as if unset', () => {
+  it('service settings with values of the wrong type are decoded as unset', () => {
     const odd = { policy: 7, minimumHealthy: 101, fields: { a: 1, b: 'c' } };
     expect(decodeSettings(json(odd))).toEqual({ ...NO_SETTINGS, fields: { b: 'c' } });
   });
 
-  it('cannot reach a prototype', () => {
+  it('decoding service settings is safe from prototype pollution', () => {
     const text = '{"fields":{"__proto__":"x","a":"b"},"__proto__":{"policy":"evil"}}';
     const decoded = decodeSettings(new TextEncoder().encode(text))!;
     expect(Object.keys(decoded.fields)).toEqual(['a']);
     expect(decoded.policy).toBe('');
   });
 
-  it.each([['[]'], ['"x"'], ['null'], ['{'], ['7'], ['\u0000']])('%s are none', (text) => {
+  it.each([['[]'], ['"x"'], ['null'], ['{'], ['7'], ['\u0000']])('%s does not decode as service settings', (text) => {
     expect(decodeSettings(new TextEncoder().encode(text))).toBeUndefined();
   });
 
-  it('never throw, whatever the bytes', () => {
+  it('decoding service settings never throws on arbitrary bytes or JSON', () => {
     fc.assert(fc.property(fc.uint8Array(), (bytes) => void decodeSettings(bytes)));
     fc.assert(fc.property(fc.jsonValue(), (value) => void decodeSettings(json(value))));
   });
 });
 
-describe('settings are turned away before they are proposed', () => {
+describe('validation of service settings before they are proposed', () => {
   const many = Object.fromEntries(Array.from({ length: 257 }, (_, i) => [`x-${i}`, '']));
   // The last column is data that the message must contain; the snapshot has the whole text.
   // The prefix "too large" is not prose: the API derives the code TOO_LARGE from it.
@@ -103,13 +103,13 @@ describe('settings are turned away before they are proposed', () => {
       ['too large', '65536'],
     ],
   ];
-  it.each(rows)('%s', (_, change, data) => {
+  it.each(rows)('rejects service settings with %s', (_, change, data) => {
     const problem = validateSettings({ ...some, ...change });
     expect(problem).toEqual(mentioning(...data));
     expect(problem).toMatchSnapshot();
   });
 
-  it('and good ones are not', () => {
+  it('valid service settings pass validation', () => {
     expect(validateSettings(some)).toBeUndefined();
     expect(validateSettings(NO_SETTINGS)).toBeUndefined();
     const fields = {

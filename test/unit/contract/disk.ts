@@ -13,7 +13,7 @@ export interface DiskUnderTest {
 }
 
 export function describeDisk(name: string, create: () => Promise<DiskUnderTest>): void {
-  describe(`${name} keeps the contract of a disk`, () => {
+  describe(`${name} satisfies the Disk contract`, () => {
     let made: DiskUnderTest;
     let disk: Disk;
     beforeEach(async () => {
@@ -22,7 +22,7 @@ export function describeDisk(name: string, create: () => Promise<DiskUnderTest>)
     });
     afterEach(() => made.dispose());
 
-    it('reads back what was written at an offset, in parts', async () => {
+    it('reads back data that was written at an offset in several parts', async () => {
       const file = await disk.open('a', 'create');
       await file.write(3, [bytes(1, 2), bytes(), bytes(3)]);
       expect(await file.read(0, 6)).toEqual(bytes(0, 0, 0, 1, 2, 3));
@@ -30,7 +30,7 @@ export function describeDisk(name: string, create: () => Promise<DiskUnderTest>)
       await file.close();
     });
 
-    it('reads short past the end', async () => {
+    it('a read past the end of a file returns only the available bytes', async () => {
       const file = await disk.open('a', 'create');
       await file.write(0, [bytes(1, 2, 3)]);
       expect(await file.read(1, 100)).toEqual(bytes(2, 3));
@@ -38,7 +38,7 @@ export function describeDisk(name: string, create: () => Promise<DiskUnderTest>)
       await file.close();
     });
 
-    it('does not keep a hold on the memory it was given', async () => {
+    it('a write does not retain the buffer of the caller', async () => {
       const file = await disk.open('a', 'create');
       const given = bytes(1, 2, 3);
       await file.write(0, [given]);
@@ -47,7 +47,7 @@ export function describeDisk(name: string, create: () => Promise<DiskUnderTest>)
       await file.close();
     });
 
-    it('fills with zeros between the end and a write beyond it, and after a cut', async () => {
+    it('a write beyond the end of a truncated file fills the gap with zeros', async () => {
       const file = await disk.open('a', 'create');
       await file.write(0, [bytes(7, 7, 7, 7)]);
       await file.truncate(1);
@@ -57,7 +57,7 @@ export function describeDisk(name: string, create: () => Promise<DiskUnderTest>)
       await file.close();
     });
 
-    it('empties a file that is created again', async () => {
+    it('opening an existing file in create mode truncates it', async () => {
       const first = await disk.open('a', 'create');
       await first.write(0, [bytes(1)]);
       await first.close();
@@ -66,13 +66,13 @@ export function describeDisk(name: string, create: () => Promise<DiskUnderTest>)
       await second.close();
     });
 
-    it('refuses to open, rename or remove what is not there', async () => {
+    it('opening, renaming or removing a missing file rejects with ENOENT', async () => {
       await expect(disk.open('none', 'existing')).rejects.toMatchObject({ code: 'ENOENT' });
       await expect(disk.rename('none', 'b')).rejects.toMatchObject({ code: 'ENOENT' });
       await expect(disk.remove('none')).rejects.toMatchObject({ code: 'ENOENT' });
     });
 
-    it('lists, renames over an existing name, and removes', async () => {
+    it('lists files, renames one over an existing name, and removes it', async () => {
       for (const name of ['b', 'a']) {
         const file = await disk.open(name, 'create');
         await file.write(0, [bytes(name.charCodeAt(0))]);
@@ -89,7 +89,7 @@ export function describeDisk(name: string, create: () => Promise<DiskUnderTest>)
       expect(await disk.list()).toEqual([]);
     });
 
-    it('takes a write larger than one system call would', async () => {
+    it('writes 3 MiB completely, even if that takes several system calls', async () => {
       const file = await disk.open('large', 'create');
       const part = new Uint8Array(1024 * 1024).fill(5);
       await file.write(0, [part, part, part]);

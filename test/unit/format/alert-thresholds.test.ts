@@ -15,7 +15,7 @@ import { HEALTH_REASONS } from '../../../src/model/service-health.js';
 
 const RULES = readFileSync('cluster/prometheus/rollcall.rules.yaml', 'utf8');
 
-test('the alarms have the same bounds', () => {
+test('the Prometheus alert rules use the same latency thresholds as the web UI', () => {
   expect(RULES).toContain(`rollcall:service_p99_seconds > ${SLOW_MS / 1_000}\n`);
   expect(RULES).toContain(
     `rollcall:service_p99_seconds > ${SLOW_BASELINE_FACTOR} * quantile_over_time(0.5`,
@@ -23,7 +23,7 @@ test('the alarms have the same bounds', () => {
   expect(RULES).toContain(`and rollcall:service_calls >= ${SLOW_MIN_REQUEST_RATE}\n`);
 });
 
-test('the alerts select only reasons that the members report', () => {
+test('the alert rules select only health reasons that the members report', () => {
   const selected = [...RULES.matchAll(/service_health\{reason=~?"([^"]+)"/g)];
   const reasons = new Set(selected.flatMap((match) => match[1]!.split('|')));
   expect(Object.keys(HEALTH_REASONS).filter((reason) => !reasons.delete(reason))).toEqual([
@@ -35,7 +35,7 @@ test('the alerts select only reasons that the members report', () => {
   expect([...reasons]).toEqual([]);
 });
 
-test('a few calls, and what is slow every day, wake nobody', () => {
+test('a service is not flagged as slow at low traffic, or when its latency is usually that high', () => {
   const seen = { perSecond: 10, p99Ms: 1_500 };
   expect([isSlow(seen, 400), isSlow(seen, 800), isSlow({ ...seen, perSecond: 1 }, 400)]).toEqual([
     true,

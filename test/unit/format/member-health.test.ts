@@ -71,14 +71,14 @@ it.each<[string, MemberView, 'healthy' | 'following' | 'not following']>([
   ['has changed its peer address', row({ configuredAddress: 'old:1' }, { leader: undefined }), 'not following'],
   ['is dead', mute(SILENT), 'not following'],
   ['runs an outdated build', mute({ ...SILENT, maxSupportedVersion: 2 }), 'not following'],
-])('one that %s', (_what, member, state) => {
+])('reports the health of a member that %s', (_what, member, state) => {
   const trouble = describeIssue(member, STANDING);
   expect(trouble === undefined).toBe(state === 'healthy');
   if (trouble !== undefined) expect(trouble).toMatchSnapshot();
   expect(isFollowingLeader(member, STANDING)).toBe(state !== 'not following');
 });
 
-it('what only we do not reach is no trouble of the cluster, and counts as the others tell', () => {
+it('a member that only this client cannot reach is counted as healthy, as its peers report', () => {
   const unseen = mute({ voter: true, address: 'r3:8655' }, { fromHere: 'no answer' });
   expect(describeIssue(unseen, STANDING)).toBeUndefined();
   expect(isFollowingLeader(unseen, STANDING)).toBe(true);
@@ -90,7 +90,7 @@ it('what only we do not reach is no trouble of the cluster, and counts as the ot
   expect(describeRole(unseen)).toBe('follower');
 });
 
-it('who refuses us is not dead, and nobody is told to start it again', () => {
+it('a member that rejects this client is not reported as dead, and the hint does not suggest a restart', () => {
   const refusing = mute({ ...SILENT, voter: true }, { fromHere: 'refused' });
   expect(describeIssue(refusing, STANDING)).toMatchInlineSnapshot(
     `"r3 is not responding to r1, although it is running: it rejected this request, so it is alive: leave it running, and check its log and the network between the members"`,
@@ -98,7 +98,7 @@ it('who refuses us is not dead, and nobody is told to start it again', () => {
   expect(describeIssue(refusing, STANDING)).not.toMatch(DISTURBING);
 });
 
-it('the word of a member without a quorum costs nobody a disk or a process either', () => {
+it('hints based on a member without quorum never suggest restarting or wiping another member', () => {
   const cutOff = { ...STANDING, leader: undefined, hasQuorum: false };
   const silent = mute({ ...SILENT, voter: true });
   expect(describeIssue(silent, cutOff)).toMatchInlineSnapshot(
@@ -120,7 +120,7 @@ it('the word of a member without a quorum costs nobody a disk or a process eithe
   );
 });
 
-it('a quorum and too few that follow are never said together, however slow some are to answer', () => {
+it('the status never reports both a quorum and too few followers, however slowly members respond', () => {
   const late = ['r1', 'r2', 'r3'].map((name) => row({ name, voter: true }, { hasQuorum: false }));
   const gone = ['r1', 'r2', 'r3'].map((name) => mute({ ...SILENT, name, voter: true }));
   for (const rows of [late, gone]) {
@@ -130,7 +130,7 @@ it('a quorum and too few that follow are never said together, however slow some 
   }
 });
 
-it('says who keeps the cluster version from rising, and whether its operator is to', () => {
+it('the version summary names the members that block a cluster version upgrade, and whether it is automatic', () => {
   const of = (known: number[], autoUpgrade = false) =>
     describeVersion(
       { ...STANDING, autoUpgrade },
@@ -160,7 +160,7 @@ it.each<[string, object | undefined, object, boolean]>([
   ['has no quorum', { hasQuorum: false }, {}, false],
   ['is quarantined', { appliedIndex: 90 }, { role: 'quarantined' }, false],
   ['has a disk that stalls', { appliedIndex: 90, disk: 'stalled' }, {}, false],
-])('while one %s the next may be stopped, or may not', (_what, view, member, mayStop) => {
+])('decides whether the next member may be stopped while another %s', (_what, view, member, mayStop) => {
   const well = { disk: 'ok', appliedIndex: 100, commitIndex: 100 };
   const others = ['r1', 'r2'].map((name) => row({ name }, well));
   const third = { ...row(member, { ...well, ...view }), ...(view ? {} : { view: undefined }) };
@@ -169,7 +169,7 @@ it.each<[string, object | undefined, object, boolean]>([
   if (!mayStop) expect(found).toMatchSnapshot();
 });
 
-it('lets no member be stopped while one may have died that the others still show as it was', () => {
+it('no member may be stopped while an unresponsive one could have died unnoticed by its peers', () => {
   const well = { disk: 'ok', appliedIndex: 100, commitIndex: 100 };
   const third = { ...row({ appliedIndex: 100 }, well), view: undefined };
   const all = picture({}, [...['r1', 'r2'].map((name) => row({ name }, well)), third]);
@@ -179,7 +179,7 @@ it('lets no member be stopped while one may have died that the others still show
   expect(findMaintenanceBlocker(all, 100, () => 3_000)).toBeUndefined();
 });
 
-it('lets no member be stopped where there is no quorum', () => {
+it('no member may be stopped when there is no quorum', () => {
   const lacking = row({ voter: true }, { hasQuorum: false });
   expect(
     findMaintenanceBlocker(picture({ hasQuorum: false }, [lacking, lacking]), 0, () => 0),
@@ -190,7 +190,7 @@ it('lets no member be stopped where there is no quorum', () => {
   ).toMatchInlineSnapshot(`"r1 has no quorum"`);
 });
 
-it('says what the cluster survives, and who has no vote yet', () => {
+it('the summary shows the failure tolerance of the cluster and lists non-voting members', () => {
   const voters = ['r1', 'r2', 'r3'].map((name) => row({ name, voter: true }));
   const all = [...voters, row({ name: 'r4', voter: false, role: 'learner' })];
   const of = (targetVoters: number, rows = all) =>
@@ -206,7 +206,7 @@ it('says what the cluster survives, and who has no vote yet', () => {
   expect(describeRole(all[3]!)).toMatchInlineSnapshot(`"learns from r1"`);
 });
 
-it('counts who answers where none leads, whether enough do or not', () => {
+it('without a leader, the summary shows how many voters respond', () => {
   const voters = ['r1', 'r2', 'r3'].map((name) =>
     row({ name, voter: true }, { leader: undefined, hasQuorum: false }),
   );
@@ -221,7 +221,7 @@ it('counts who answers where none leads, whether enough do or not', () => {
   );
 });
 
-it('a newcomer to a cluster whose revisions do not count from 1 is behind by all', () => {
+it('the lag of an empty joining member is shown as "all" when cluster revisions start at a high number', () => {
   const [old, young] = [1_885_286_789_283_845, 0].map((appliedIndex) =>
     row({}, { appliedIndex, commitIndex: appliedIndex }),
   );

@@ -105,7 +105,7 @@ function golden(name: string): string {
   return readFileSync(`${FOLDER}${name}`, 'utf8');
 }
 
-test('everything a member writes is among the files, byte for byte', () => {
+test('everything that a member writes to disk matches the golden files byte for byte', () => {
   expect(readdirSync(FOLDER).sort()).toEqual([...written.keys()].sort());
   for (const [name, text] of written) expect(text, name).toBe(golden(name));
 });
@@ -116,7 +116,7 @@ test('everything a member writes is among the files, byte for byte', () => {
  */
 const FIRST_KINDS = 34;
 
-test('a new kind of command names its version in model/cluster-version.ts, and has an example in examples.ts', () => {
+test('every new command kind declares its version in model/cluster-version.ts and has an example in examples.ts', () => {
   const shown = new Set(Object.values(BODIES).map(({ kind }) => kind));
   const newer = COMMAND_KINDS.slice(FIRST_KINDS);
   const isKnown = (version: number) => version > FIRST_VERSION && version <= MAX_SUPPORTED_VERSION;
@@ -125,10 +125,10 @@ test('a new kind of command names its version in model/cluster-version.ts, and h
   expect(newer.filter((kind) => !shown.has(kind))).toEqual([]);
 });
 
-describe('a log segment', () => {
+describe('the golden log segment', () => {
   const read = () => undump(golden(SEGMENT_FILE));
 
-  test('scans to its operations', () => {
+  test('scanning the golden log segment yields the expected operations', () => {
     const scan = scanSegment(read(), { owner: OWNER, number: 1 });
     expect(scan.verdict).toEqual({ type: 'sound' });
     expect(scan.preamble).toMatchObject({ ...OWNER, number: 1 });
@@ -143,7 +143,7 @@ describe('a log segment', () => {
     });
   });
 
-  test('is started from', async () => {
+  test('log recovery from the golden segment yields the expected base, hard state and entries', async () => {
     const found = new MemoryDisk();
     found.overwrite(SEGMENT, read());
     const options = { ...OWNER, founders: FOUNDERS, random: createRandom(2) };
@@ -155,7 +155,7 @@ describe('a log segment', () => {
   });
 });
 
-describe('a row', () => {
+describe('the golden checkpoint rows', () => {
   const lines = golden(ROW_FILE).split('\n');
   const found = Array.from({ length: Math.floor(lines.length / 3) }, (_, i) => ({
     name: lines[i * 3]!,
@@ -163,12 +163,12 @@ describe('a row', () => {
     value: undump(lines[i * 3 + 2]!.trim()),
   }));
 
-  test.each(found)('of the kind of $name decodes to what it stands for', ({ name, key, value }) => {
+  test.each(found)('the golden row for $name decodes to its example and encodes to the same bytes', ({ name, key, value }) => {
     expect(decodeRow({ key, value })).toEqual(ROWS[name]);
     expect(encodeRow(ROWS[name]!)).toEqual({ key, value });
   });
 
-  test('stands in the order of its table, and nodes before what is under them', () => {
+  test('the golden row keys cover every table and sort by table, with parents before children', () => {
     const keys = found.map(({ key }) => Buffer.from(key));
     expect([...keys].sort(Buffer.compare)).toEqual(keys);
     expect(new Set(keys.map((key) => key[0]))).toEqual(
@@ -177,22 +177,22 @@ describe('a row', () => {
   });
 });
 
-test.each(Object.entries(BODIES))('%s in the log', (name, body) => {
+test.each(Object.entries(BODIES))('the golden log entry for %s decodes to its example command', (name, body) => {
   const [, bytes = ''] = golden(BODY_FILE).split(`${name}\n  `);
   expect(decodeCommand(undump(bytes.split('\n')[0]!))?.body).toEqual(body);
 });
 
-test.each(Object.entries(CONFIGURATIONS))('who the members are: %s', (name, configuration) => {
+test.each(Object.entries(CONFIGURATIONS))('the golden Raft configuration decodes to its example: %s', (name, configuration) => {
   const [, bytes = ''] = golden(CONFIGURATION_FILE).split(`${name}\n  `);
   expect(decodeConfiguration(undump(bytes.split('\n')[0]!))).toEqual(configuration);
 });
 
-test('the description of a checkpoint, as it goes to another member and as it is stored', () => {
+test('the golden checkpoint metadata decodes in both its wire form and its stored form', () => {
   expect(decodeCheckpointMeta(undump(golden(CHECKPOINT_FILE)))).toEqual(CHECKPOINT);
   expect(decodeStoredMeta(undump(golden(STORED_CHECKPOINT_FILE)))).toEqual(CHECKPOINT);
 });
 
-test('an identity', async () => {
+test('the golden identity.json decodes to the expected member identity', async () => {
   const found = new MemoryDisk();
   found.overwrite('identity.json', new Uint8Array(Buffer.from(golden('identity.json.txt'))));
   const { memberId, clusterId } = OWNER;
@@ -207,7 +207,7 @@ test('an identity', async () => {
   expect(await readIdentity(found)).toEqual(identity);
 });
 
-test('a quarantine', async () => {
+test('the golden quarantine.json is recovered with its reason and hard state flag', async () => {
   const found = await exampleDisk();
   found.overwrite('quarantine.json', new Uint8Array(Buffer.from(golden('quarantine.json.txt'))));
   const options = { ...OWNER, founders: FOUNDERS, random: createRandom(2) };

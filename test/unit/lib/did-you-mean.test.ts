@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { editDistance, findSimilarNames, formatDidYouMean } from '../../../src/lib/did-you-mean.js';
 
-describe('near names', () => {
+describe('name suggestions', () => {
   it.each([
     ['wbe', ['web', 'api', 'db'], ['web'], 'two adjacent letters swapped'],
     ['wb', ['web'], ['web'], 'one letter missing'],
@@ -18,18 +18,18 @@ describe('near names', () => {
     ['database', ['api'], [], 'no similar name'],
     ['x', ['a', 'b'], [], 'no suggestions for a single character'],
     ['web', ['web'], [], 'an exact match is not suggested'],
-  ])('of %s among %j are %j (%s)', (wanted, names, near) => {
+  ])('the suggestions for %s among %j are %j (%s)', (wanted, names, near) => {
     expect(findSimilarNames(wanted, names)).toEqual(near);
   });
 
-  it('are three at most, the nearest first', () => {
+  it('suggests at most the three closest names', () => {
     const names = ['abcdez', 'abcdxf', 'abcdef1', 'abcdfe', 'abcxyz'];
     const near = findSimilarNames('abcdef', names);
     expect(near).toHaveLength(3);
     expect(near).not.toContain('abcxyz');
   });
 
-  it('read as a question', () => {
+  it('formats suggestions as a "did you mean" question', () => {
     expect(formatDidYouMean([])).toBe('');
     expect(formatDidYouMean(['web'])).toMatchInlineSnapshot(`"; did you mean web?"`);
     expect(formatDidYouMean(['a', 'b', 'c'])).toMatchInlineSnapshot(`"; did you mean a, b or c?"`);
@@ -56,8 +56,8 @@ function slowDistance(a: string, b: string): number {
   return d[a.length]![b.length]!;
 }
 
-describe('the distance of two names', () => {
-  it('is what the whole matrix gives, as long as it is within the limit', () => {
+describe('edit distance', () => {
+  it('the bounded edit distance matches the reference implementation when within the limit', () => {
     const word = fc.string({ unit: fc.constantFrom('a', 'b', 'c'), maxLength: 8 });
     fc.assert(
       fc.property(word, word, fc.integer({ min: 0, max: 4 }), (a, b, limit) => {

@@ -21,7 +21,7 @@ function timesOf(durations: readonly number[]): CallTimes {
   return times;
 }
 
-test('a thousand calls: counts and the longest are exact, quantiles right to a step', () => {
+test('a histogram of 1,000 calls has exact counts and maximum, and quantiles accurate to one bucket', () => {
   const times = timesOf(DURATIONS);
   const sorted = [...DURATIONS].sort((a, b) => a - b);
   expect(times).toMatchObject({ count: 1_000, failures: 100 });
@@ -35,7 +35,7 @@ test('a thousand calls: counts and the longest are exact, quantiles right to a s
   }
 });
 
-test('parts add up to what the whole would have been, over the wire or not', () => {
+test('merging serialized partial histograms gives the same result as recording all calls in one', () => {
   const whole = timesOf(DURATIONS);
   const sum = new CallTimes();
   for (let i = 0; i < 1_000; i += 100) sum.merge(timesOf(DURATIONS.slice(i, i + 100)).row);
@@ -43,7 +43,7 @@ test('parts add up to what the whole would have been, over the wire or not', () 
   expect(validateCallTimes(sum.row, 1_000)).toBeUndefined();
 });
 
-test('what is no duration counts as none', () => {
+test('NaN, negative and infinite durations are recorded as zero', () => {
   const times = new CallTimes();
   for (const ms of [Number.NaN, -1, Number.POSITIVE_INFINITY, 0]) times.add(ms, false);
   expect(times.row).toEqual({ failures: 0, clientErrors: 0, sumUs: 0, maxUs: 0, steps: [0, 4] });
@@ -71,7 +71,7 @@ test.each<[string, Partial<CallTimesRow>]>([
   ['a sum below the maximum', { sumUs: 1_999 }],
   ['a sum above the maximum times the count', { sumUs: 4_001 }],
   ['a maximum outside the highest bucket', { maxUs: 3_000 }],
-])('%s is nonsense', (_, odd) => {
+])('rejects a latency histogram with %s', (_, odd) => {
   expect(validateCallTimes(GOOD, 1_000)).toBeUndefined();
   expect(validateCallTimes({ ...GOOD, ...odd }, 1_000)).toBeDefined();
 });

@@ -21,11 +21,11 @@ test.each([
   ['aa', 0x9747b28c, 0x5d211726],
   ['a', 0x9747b28c, 0x7fa09ea6],
   ['ππππππππ', 0x9747b28c, 0xd58063c1],
-])('%j with seed %i hashes as everywhere', (text, seed, hash) => {
+])('the hash of %j with seed %i matches the MurmurHash3 reference value', (text, seed, hash) => {
   expect(hash32(text, seed)).toBe(hash);
 });
 
-test('takes any text: longer than the buffer, beyond the plane, half a pair', () => {
+test('hashes text longer than the internal buffer, astral characters and lone surrogates', () => {
   const texts = ['x'.repeat(341), 'x'.repeat(342), 'x'.repeat(100_000), '𝒳'.repeat(170), '\ud800'];
   const hashes = texts.map((text) => hash32(text));
   expect(new Set(hashes).size).toBe(texts.length);
@@ -52,12 +52,12 @@ function worstBias(hash: (a: number, b: number) => number, flipsFirst: boolean):
   return Math.max(...flips.flat().map((count) => Math.abs(count / trials - 0.5)));
 }
 
-test('mixing lets each bit of either move each bit of it in half the cases', () => {
+test('the mixer meets the avalanche criterion for both of its inputs', () => {
   expect(worstBias(mix, true)).toBeLessThan(0.05);
   expect(worstBias(mix, false)).toBeLessThan(0.05);
 });
 
-test('mixing small numbers spreads them over all of the range', () => {
+test('the mixer spreads small inputs uniformly over the 32-bit range', () => {
   const buckets = new Array<number>(64).fill(0);
   for (let a = 0; a < 100; a++) {
     for (let b = 0; b < 100; b++) buckets[mix(a, b) >>> 26]!++;

@@ -14,12 +14,12 @@ test.each<[string, () => string]>([
   ['as a property of an error', () => inspect(Object.assign(new Error('failed'), { secret }))],
   ['when copied with object spread', () => `${inspect({ ...secret })}${SHOWN}`],
   ['as a key of an object', () => inspect({ [String(secret)]: 1 })],
-])('a secret shows nothing of itself %s', (_, shown) => {
+])('a Secret is redacted %s', (_, shown) => {
   expect(shown()).toContain(SHOWN);
   expect(shown()).not.toContain('sword');
 });
 
-test('a secret is given to whoever asks for it by name', () => {
+test('reveal() returns the value of a Secret', () => {
   expect(secret.reveal()).toBe('swordfish');
   const bytes = new Secret(Buffer.from('swordfish'));
   expect(inspect(bytes)).toBe(SHOWN);

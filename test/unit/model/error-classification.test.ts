@@ -16,7 +16,7 @@ const emfile = { code: 'EMFILE', syscall: 'connect', port: 80 };
 const late = { name: 'TimeoutError', code: 23 };
 const metadata = {};
 
-describe('of the instance an error says', () => {
+describe('classifying a call error', () => {
   test.each([
     ['a connection reset', { code: 'ECONNRESET' }, 'error'],
     ['a generic Error', new Error('no'), 'error'],
@@ -71,7 +71,7 @@ describe('of the instance an error says', () => {
     ['a timeout', late, 'error'],
     ['a timeout from node:http', { name: 'AbortError', cause: late }, 'error'],
     ['a timeout from axios', { name: 'AxiosError', code: 'ECONNABORTED' }, 'error'],
-  ])('%s', (_, error, expected) => {
+  ])('classifies a call that fails with %s', (_, error, expected) => {
     expect(classifyError(error)).toBe(expected);
   });
 });
@@ -131,8 +131,8 @@ test('a predicate decides what is a failure, and a 4xx that it accepts stays a c
   expect(classifyGrpcStatus(14, () => false)).toBe('ok');
 });
 
-describe('a limit of the caller', () => {
-  test('stands in the error, wherever that is shown, once', () => {
+describe('errors caused by a resource limit of the caller', () => {
+  test('the ulimit hint is added once to both the message and the stack of an EMFILE error', () => {
     const error = new TypeError('fetch failed', { cause: emfile });
     appendResourceLimitHint(error);
     appendResourceLimitHint(error);
@@ -141,7 +141,7 @@ describe('a limit of the caller', () => {
     expect(error.stack!.split('\n')[0]).toBe(`TypeError: ${error.message}`);
   });
 
-  test('is not said of other errors, nor forced upon those that cannot be changed', () => {
+  test('the ulimit hint is not added to unrelated or frozen errors', () => {
     const other = new Error('reset');
     const frozen = Object.freeze(new Error('fetch failed', { cause: emfile }));
     for (const error of [other, frozen, emfile, undefined]) appendResourceLimitHint(error);
@@ -149,7 +149,7 @@ describe('a limit of the caller', () => {
   });
 });
 
-describe('a refusal', () => {
+describe('detecting a refused connection', () => {
   test.each([
     ['an ECONNREFUSED code', { code: 'ECONNREFUSED' }, true],
     ['a nested EHOSTUNREACH cause', { cause: { cause: { code: 'EHOSTUNREACH' } } }, true],
@@ -160,11 +160,11 @@ describe('a refusal', () => {
     ['a grpc-js call that was dropped in flight', { code: 14, details: 'Connection dropped' }, false],
     ['a plain string', 'ECONNREFUSED', false],
     ['undefined', undefined, false],
-  ])('by %s', (_, error, expected) => {
+  ])('decides whether the connection was refused, given %s', (_, error, expected) => {
     expect(wasConnectFailure(error)).toBe(expected);
   });
 
-  test('is looked for only so deep', () => {
+  test('the search for a refused connection terminates on a cyclic cause chain', () => {
     const error: Record<string, unknown> = {};
     error.cause = error;
     expect(wasConnectFailure(error)).toBe(false);

@@ -12,7 +12,7 @@ function filled(): FairQueue<string> {
   return lanes;
 }
 
-test('holders take turns, and what is of one keeps its order', () => {
+test('the fair queue serves keys round-robin and keeps the order within each key', () => {
   const lanes = filled();
   const taken = Array.from({ length: 3 }, () => lanes.take());
   lanes.push('ben', 'ben 0');
@@ -23,7 +23,7 @@ test('holders take turns, and what is of one keeps its order', () => {
   expect(lanes.has('greedy')).toBe(false);
 });
 
-test('a turn lasts until it is enough, or nothing of him waits any more', () => {
+test('takeUntil drains one key until the predicate matches or that key has no more items', () => {
   const lanes = filled();
   const isEnough = (item: string) => item.endsWith('2');
   expect(lanes.takeUntil(isEnough)).toEqual(['greedy 0', 'greedy 1', 'greedy 2']);
@@ -31,7 +31,7 @@ test('a turn lasts until it is enough, or nothing of him waits any more', () => 
   expect([...lanes]).toEqual(['greedy 3', 'greedy 4']);
 });
 
-test('who may not go on now is passed over, and loses nothing', () => {
+test('the fair queue skips keys that the filter rejects, and keeps their items', () => {
   const lanes = filled();
   const isAnn = (holder: string) => holder === 'ann';
   expect(lanes.takeUntil(() => true, isAnn)).toEqual(['ann 0']);

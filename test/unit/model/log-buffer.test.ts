@@ -18,7 +18,7 @@ function setting() {
   return { log, written };
 }
 
-test('warnings and errors are remembered with their name and fields, the rest is only written', () => {
+test('the log buffer retains warnings and errors with their event and fields, and only forwards other levels', () => {
   const { log, written } = setting();
   log.info({ peer: 'r2' }, 'linked');
   log.warn({ event: 'peer.down', peer: 'r2' }, 'peer is down');
@@ -31,7 +31,7 @@ test('warnings and errors are remembered with their name and fields, the rest is
   expect(log.since(2)).toHaveLength(1);
 });
 
-test('a field that the message tells already is not repeated', () => {
+test('the log buffer omits a field whose value already appears in the message', () => {
   const { log } = setting();
   const why = 'token:shop lacks "write /x"';
   const who = 'ip:10.0.0.7 token:shop';
@@ -43,7 +43,7 @@ test('a field that the message tells already is not repeated', () => {
   );
 });
 
-test('a log that repeats itself keeps its last lines, and long ones are cut', () => {
+test('the log buffer keeps only the latest lines and truncates long ones', () => {
   const { log } = setting();
   for (let i = 0; i < LOG_BUFFER_LINES_MAX + 10; i++)
     log.warn({ event: 'call.failed', stack: 'x'.repeat(10_000) }, `${i}`);

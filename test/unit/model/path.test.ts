@@ -11,7 +11,7 @@ import {
   validatePath,
 } from '../../../src/model/path.js';
 
-describe('a path', () => {
+describe('path validation', () => {
   it.each([
     ['/', 'the root'],
     ['/a', 'one segment'],
@@ -22,7 +22,7 @@ describe('a path', () => {
     ['/\uf900', 'first character after the private use area'],
     ['/\uffef', 'last character before the specials block'],
     [`/${'a'.repeat(4095)}`, 'exactly 4 KiB'],
-  ])('may be %j: %s', (path) => {
+  ])('accepts the path %j: %s', (path) => {
     expect(validatePath(path)).toBeUndefined();
   });
 
@@ -47,11 +47,11 @@ describe('a path', () => {
     ['/\uffff', 'not a character'],
     [`/${'a'.repeat(4096)}`, 'one byte too long'],
     [`/${'é'.repeat(2048)}`, 'too long in bytes, not in characters'],
-  ])('must not be %j: %s', (path) => {
+  ])('rejects the path %j: %s', (path) => {
     expect(validatePath(path)).toBeTypeOf('string');
   });
 
-  it('may leave the last segment to the suffix when sequential', () => {
+  it('the path of a sequential node may end in a segment that only its suffix makes valid', () => {
     expect(validatePath('/a/', true)).toBeUndefined();
     expect(validatePath('/', true)).toBeUndefined();
     expect(validatePath('/a/.', true)).toBeUndefined();
@@ -59,11 +59,11 @@ describe('a path', () => {
     expect(validatePath('/./', true)).toBeTypeOf('string');
   });
 
-  it('leaves room for the suffix when sequential', () => {
+  it('the path of a sequential node must leave room for its suffix within the length limit', () => {
     expect(validatePath(`/${'a'.repeat(4090)}`, true)).toBeTypeOf('string');
   });
 
-  it('knows parent, name and child', () => {
+  it('computes the parent, the name and a child of a path', () => {
     expect(parentPath('/')).toBeUndefined();
     expect(parentPath('/a')).toBe('/');
     expect(parentPath('/a/b')).toBe('/a');
@@ -72,7 +72,7 @@ describe('a path', () => {
     expect(childPath('/a', 'b')).toBe('/a/b');
   });
 
-  it('is within its ancestors and not within their namesakes', () => {
+  it('a path is within itself and its ancestors, but not within a path that is only a string prefix', () => {
     expect(isWithin('/a/b', '/a')).toBe(true);
     expect(isWithin('/a', '/a')).toBe(true);
     expect(isWithin('/ab', '/a')).toBe(false);
@@ -80,15 +80,15 @@ describe('a path', () => {
   });
 });
 
-describe('a name', () => {
+describe('name validation', () => {
   it.each(['', '.', '..', 'a/b', 'a\u0000', '\ud800', 'a'.repeat(256)])(
-    'must not be %j',
+    'rejects %j as a name',
     (name) => {
       expect(validateName(name)).toBeTypeOf('string');
     },
   );
 
-  it('may be what people type', () => {
+  it('accepts typical service names and instance IDs', () => {
     for (const name of ['web', 'host-1-8080', '10.0.0.1-80', 'é']) {
       expect(validateName(name)).toBeUndefined();
     }
@@ -101,7 +101,7 @@ describe('the order of paths', () => {
     .filter((text) => validateName(text) === undefined);
   const path = fc.array(name, { maxLength: 5 }).map((names) => `/${names.join('/')}`);
 
-  it('of names is the order of their bytes', () => {
+  it('names sort by their UTF-8 bytes', () => {
     fc.assert(
       fc.property(name, name, (a, b) => {
         expect(Math.sign(compareNames(a, b))).toBe(
@@ -111,7 +111,7 @@ describe('the order of paths', () => {
     );
   });
 
-  it('is that of their segments, one after the other', () => {
+  it('paths sort segment by segment', () => {
     const bySegments = (a: string, b: string): number => {
       const [x, y] = [a, b].map((p) => (p === '/' ? [] : p.slice(1).split('/')));
       for (let i = 0; i < Math.min(x!.length, y!.length); i++) {

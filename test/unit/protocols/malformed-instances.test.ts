@@ -79,7 +79,7 @@ const parse = async (body: Promise<Buffer>) => JSON.parse(String(await body));
 const areStrings = (values: unknown[]) => values.every((value) => typeof value === 'string');
 const isInt32 = (value: number) => (value | 0) === value;
 
-test('Consul lists keep their field types beside an arbitrary instance', () =>
+test('Consul responses keep their field types when a service has a malformed instance', () =>
   check(async (instances) => {
     const set = {
       instances,
@@ -100,7 +100,7 @@ test('Consul lists keep their field types beside an arbitrary instance', () =>
     expect(await parse(checksBody(catalog, 'any', systemTime))).toHaveLength(3);
   }));
 
-test('Eureka lists keep their field types beside an arbitrary instance', () =>
+test('Eureka responses keep their field types when a service has a malformed instance', () =>
   check(async (instances) => {
     const catalog = { ...catalogOf(instances), splits: new Map() };
     const { applications } = await parse(encodeApplications(catalog, 'json', systemTime));
@@ -115,7 +115,7 @@ test('Eureka lists keep their field types beside an arbitrary instance', () =>
     new SaxesParser().write(String(await encodeApplications(catalog, 'xml', systemTime))).close();
   }));
 
-test('SRV weights stay in range beside an arbitrary instance', () =>
+test('SRV weights stay in range when a service has a malformed instance', () =>
   check((instances) => {
     const weights = toSrvTargets(selectEndpoints(instances, '', { split: SPLIT })).map(
       ({ weight }) => weight,

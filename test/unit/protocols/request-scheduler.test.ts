@@ -16,7 +16,7 @@ function work(ms: number): void {
   vi.advanceTimersByTime(ms);
 }
 
-it('begins a few milliseconds of calls a turn, all of them in order', async () => {
+it('the request scheduler starts only a few milliseconds of calls per event-loop iteration, all in order', async () => {
   const beginnings = new RequestScheduler(virtualTime);
   const begun: number[] = [];
   const begin = (call: number) =>
@@ -40,7 +40,7 @@ it('begins a few milliseconds of calls a turn, all of them in order', async () =
   expect(begun).toEqual(Array.from({ length: CALLS + 1 }, (_, call) => call));
 });
 
-it('begins a single call at once', async () => {
+it('the request scheduler starts a single call immediately', async () => {
   const beginnings = new RequestScheduler(virtualTime);
   for (let turn = 0; turn < 3; turn++) {
     let hasBegun = false;
@@ -52,7 +52,7 @@ it('begins a single call at once', async () => {
   }
 });
 
-it('begins a call of somebody who has one before those of somebody who has a hundred', async () => {
+it('the request scheduler starts the only call of one client ahead of the 100-call backlog of another', async () => {
   const beginnings = new RequestScheduler(virtualTime);
   const begun: string[] = [];
   const add = (holder: string) =>

@@ -12,14 +12,14 @@ const ask = (cluster: Cluster, term: number) => {
   return answers(cluster, 'b');
 };
 
-test('what others remember of a vote is on the disk, and nobody gets that vote again', () => {
+test('a member that learns from its peers that it voted in a term refuses to vote in that term again', () => {
   const cluster = new Cluster(['a', 'b', 'c']);
   cluster.act('b', ({ raft }) => raft.assumeVotedIn(asTerm(5)));
   expect(ask(cluster, 5)).toMatchObject([{ term: 5, granted: false }]);
   expect(ask(cluster, 6)).toMatchObject([{ term: 6, granted: true }]);
 });
 
-test('a term that is over, or that makes no sense, changes nothing', () => {
+test('a remembered vote for a past, current or implausibly high term changes nothing', () => {
   const cluster = new Cluster(['a', 'b', 'c']);
   expect(ask(cluster, 6)).toMatchObject([{ granted: true }]);
   for (const term of [5, 6, 2 ** 50])

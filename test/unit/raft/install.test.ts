@@ -30,7 +30,7 @@ describe('a configuration that only a newer build can read', () => {
   const configuration = { voters: [], learners: [], unread };
   const address = { from: asMemberId('a'), to: asMemberId('b'), term: asTerm(2) };
 
-  it('stops a member before it is in its log', () => {
+  it('a configuration entry from a newer build stops the member before it is appended to the log', () => {
     const { raft } = withEntries().get('b');
     const bytes = encodeConfiguration(configuration);
     const offsets = Uint32Array.of(0, bytes.length);
@@ -48,7 +48,7 @@ describe('a configuration that only a newer build can read', () => {
     expect(raft.lastIndex).toBe(5);
   });
 
-  it('stops it before it fetches a state', () => {
+  it('a snapshot with a configuration from a newer build stops the member before it is fetched', () => {
     const { raft } = withEntries().get('b');
     const snapshot = { index: asIndex(9), term: asTerm(2), configuration };
     expect(() => raft.step({ type: 'installSnapshot', ...address, snapshot })).toThrow(
@@ -57,8 +57,8 @@ describe('a configuration that only a newer build can read', () => {
   });
 });
 
-describe('an installed state', () => {
-  it('keeps the entries behind it when it fits, and has them written again', () => {
+describe('an installed snapshot', () => {
+  it('a snapshot that matches the log keeps the later entries and has them rewritten', () => {
     const { raft } = withEntries().get('b');
     raft.snapshotInstalled(metaAt(2, 1));
     expect(raft).toMatchObject({ lastIndex: 5, trimmedIndex: 2, durableIndex: 2, commitIndex: 2 });
@@ -67,7 +67,7 @@ describe('an installed state', () => {
     expect(ready?.sendAfterPersist).toMatchObject([{ type: 'appendResponse', index: 2 }]);
   });
 
-  it('replaces a log of another history, and brings its own configuration', () => {
+  it('a snapshot that conflicts with the log replaces it and installs its own configuration', () => {
     const { raft } = withEntries().get('b');
     raft.snapshotInstalled(metaAt(4, 1));
     expect(raft).toMatchObject({ lastIndex: 4, trimmedIndex: 4, durableIndex: 4, commitIndex: 4 });
@@ -78,7 +78,7 @@ describe('an installed state', () => {
     });
   });
 
-  it('may be newer than what was ordered', () => {
+  it('an installed snapshot may be newer than the one that the leader announced', () => {
     const cluster = withEntries();
     send(cluster, 'a→b installSnapshot term=2 snapshot=9@2');
     const { raft } = cluster.get('b');
@@ -89,14 +89,14 @@ describe('an installed state', () => {
     expect(logOf(cluster, 'b')).toEqual(['z@2']);
   });
 
-  it('never takes back what was applied', () => {
+  it('installing a snapshot older than the applied index fails an assertion', () => {
     const cluster = withEntries();
     send(cluster, 'a→b append term=2 prev=5@2 commit=5');
     const { raft } = cluster.get('b');
     expect(() => raft.snapshotInstalled(metaAt(4, 2))).toThrow(AssertionError);
   });
 
-  it('while it is fetched, appends are ignored and the member does not campaign', () => {
+  it('while fetching a snapshot, a follower ignores appends and does not campaign', () => {
     const cluster = withEntries();
     send(cluster, 'a→b installSnapshot term=2 snapshot=9@2');
     send(cluster, 'a→b append term=2 prev=5@2 commit=5 6@2:z');
@@ -105,7 +105,7 @@ describe('an installed state', () => {
     expect(cluster.take()).toEqual([]);
   });
 
-  it('does not count for a write that was under way before it', () => {
+  it('a log write that was in flight before a snapshot install does not advance the durable index', () => {
     const cluster = withEntries();
     const { raft } = cluster.get('b');
     raft.step(forge('a→b append term=2 prev=5@2 commit=0 6@2:z'.split(' ')));
@@ -116,8 +116,8 @@ describe('an installed state', () => {
   });
 });
 
-describe('writes', () => {
-  it('settle in order, or the member stops', () => {
+describe('log writes', () => {
+  it('acknowledging log writes out of order fails an assertion', () => {
     const cluster = withEntries();
     const member = cluster.get('b');
     member.isSlow = true;
@@ -129,7 +129,7 @@ describe('writes', () => {
 });
 
 describe('a checkpoint', () => {
-  it('records the configuration at its index, not the latest', () => {
+  it('a checkpoint records the configuration at its own index, not the latest one', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     cluster.elect('a');
     const next = createConfiguration(['a', 'b', 'c', '+d']);
@@ -140,7 +140,7 @@ describe('a checkpoint', () => {
     expect(raft.snapshotAt(asIndex(2))).toMatchObject({ index: 2, term: 1, configuration: next });
   });
 
-  it('trims only what is applied', () => {
+  it('trimming the log beyond the applied index fails an assertion', () => {
     const { raft } = withEntries().get('b');
     expect(() => raft.trim(asIndex(3))).toThrow(AssertionError);
   });

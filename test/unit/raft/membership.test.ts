@@ -4,7 +4,7 @@ import { createConfigurationBatch } from '../../../src/raft/log.js';
 import { ConfigurationHistory, findChangedMember } from '../../../src/raft/membership.js';
 import { createConfiguration, toMemberId } from '../../support/raft/entries.js';
 
-describe('a change of membership', () => {
+describe('changedMember', () => {
   it.each([
     ['one voter is added', 'a b c', 'a b c d', 'd'],
     ['one voter is removed', 'a b c', 'a b', 'c'],
@@ -19,7 +19,7 @@ describe('a change of membership', () => {
     ['no voter remains (invalid)', 'a', '+a', undefined],
     ['a duplicate member id', 'a b', 'a b b', undefined],
     ['a member is both voter and learner (invalid)', 'a b +c', 'a b c +c', undefined],
-  ])('that is %s', (_, before, after, changed) => {
+  ])('changedMember returns the changed member, or undefined for an invalid change, when %s', (_, before, after, changed) => {
     const result = findChangedMember(
       createConfiguration(before.split(' ')),
       createConfiguration(after.split(' ')),
@@ -27,14 +27,14 @@ describe('a change of membership', () => {
     expect(result).toBe(changed);
   });
 
-  it('may be a new address', () => {
+  it('changedMember treats a new peer address as a change of that member', () => {
     const before = createConfiguration(['a', 'b']);
     const moved = { ...before.voters[1]!, peerAddress: 'elsewhere:1' };
     expect(findChangedMember(before, { ...before, voters: [before.voters[0]!, moved] })).toBe('b');
   });
 });
 
-describe('the history of configurations', () => {
+describe('ConfigurationHistory', () => {
   function history(): ConfigurationHistory {
     const records = new ConfigurationHistory(asIndex(0), createConfiguration(['a', 'b', 'c']));
     const append = (index: number, names: string[]) =>
@@ -50,13 +50,13 @@ describe('the history of configurations', () => {
     return records;
   }
 
-  it('knows what was in force at each index', () => {
+  it('the configuration history returns the configuration in force at each log index', () => {
     const records = history();
     const voters = [0, 2, 3, 6, 7, 9].map((at) => records.at(asIndex(at)).voters.length);
     expect(voters).toEqual([3, 3, 2, 2, 1, 1]);
   });
 
-  it('follows the log when it is cut, trimmed or restarted', () => {
+  it('the configuration history stays in step with the log when it is truncated, trimmed or restarted', () => {
     const records = history();
     records.truncate(asIndex(7));
     expect(records.latest.voterIds).toEqual(['a', 'b']);
@@ -68,7 +68,7 @@ describe('the history of configurations', () => {
     expect(records.latest).toMatchObject({ index: 9, voterIds: ['x'] });
   });
 
-  it('needs a leaving member until its leaving is committed', () => {
+  it('the configuration history reports a removed member as needed until its removal is committed', () => {
     const records = history();
     const needs = [0, 3, 6, 7].map((commit) =>
       records.mayBeVoter(toMemberId('a'), asIndex(commit)),

@@ -10,8 +10,8 @@ function replicating(match: number): Progress {
   return progress;
 }
 
-describe("a follower's progress", () => {
-  it('probes with one append at a time until one is accepted', () => {
+describe("Progress (the leader's replication state for one follower)", () => {
+  it('follower progress probes with one append at a time, and switches to replicate mode once one is accepted', () => {
     const progress = new Progress(asIndex(5), LIMITS);
     expect(progress).toMatchObject({ mode: 'probe', canSend: true });
     progress.onAppendSent(asIndex(7), 10);
@@ -20,7 +20,7 @@ describe("a follower's progress", () => {
     expect(progress).toMatchObject({ mode: 'replicate', matchIndex: 7, nextIndex: 8 });
   });
 
-  it('steps back on a refusal to where the logs may agree', () => {
+  it("a rejected append moves the follower's nextIndex back to the hinted index", () => {
     const progress = new Progress(asIndex(9), LIMITS);
     progress.onAppendSent(asIndex(9), 10);
     progress.rejected(asIndex(8), asIndex(3));
@@ -29,7 +29,7 @@ describe("a follower's progress", () => {
     expect(progress.nextIndex).toBe(4);
   });
 
-  it('goes below what was known to match when the follower has lost it, and no longer counts it', () => {
+  it('follower progress lowers matchIndex when repeated rejections show that the follower lost entries', () => {
     const progress = replicating(8);
     progress.rejected(asIndex(8), asIndex(2));
     expect(progress).toMatchObject({ mode: 'probe', matchIndex: 8, nextIndex: 9 });
@@ -37,19 +37,19 @@ describe("a follower's progress", () => {
     expect(progress).toMatchObject({ matchIndex: 2, nextIndex: 3 });
   });
 
-  it('takes no harm from late refusals', () => {
+  it('follower progress ignores a stale rejection below matchIndex', () => {
     const progress = replicating(8);
     progress.rejected(asIndex(5), asIndex(2));
     expect(progress).toMatchObject({ mode: 'replicate', matchIndex: 8 });
   });
 
-  it('never falls back on a late acceptance', () => {
+  it("a stale append acknowledgement never lowers the follower's matchIndex", () => {
     const progress = replicating(8);
     expect(progress.accepted(asIndex(6), asIndex(0))).toBe(false);
     expect(progress).toMatchObject({ matchIndex: 8, nextIndex: 9 });
   });
 
-  it('leaves the snapshot once the follower reaches the trim point', () => {
+  it("follower progress leaves snapshot mode once the follower reaches the leader's trim point", () => {
     const progress = new Progress(asIndex(2), LIMITS);
     progress.becomeSnapshot();
     progress.accepted(asIndex(4), asIndex(10));
@@ -58,7 +58,7 @@ describe("a follower's progress", () => {
     expect(progress).toMatchObject({ mode: 'replicate', nextIndex: 11 });
   });
 
-  it('tries an empty append after a sign of life, if something may be missing', () => {
+  it('a heartbeat response triggers an empty append only if the follower may be missing entries', () => {
     const progress = replicating(8);
     progress.onHeartbeatResponse(asIndex(8));
     expect(progress.needsEmptyAppend).toBe(false);
@@ -67,8 +67,8 @@ describe("a follower's progress", () => {
   });
 });
 
-describe('the window of appends', () => {
-  it('is full by number or by bytes, and freed up to an index', () => {
+describe('Inflights (window of unacknowledged appends)', () => {
+  it('the in-flight append window fills by count or by bytes, and is freed up to an acknowledged index', () => {
     const window = new Inflights(LIMITS);
     for (const index of [1, 2, 3]) window.add(asIndex(index), 1);
     expect(window.isFull).toBe(true);

@@ -192,8 +192,8 @@ function walk(size: number, seed: number): void {
   cluster.checkLogMatching();
 }
 
-describe('whatever the order, loss, crash or slow disk', () => {
-  it.each([3, 5])('%d members never disagree, and agree once healed', (size) => {
+describe('Raft under random message reordering, loss, crashes and slow disks', () => {
+  it.each([3, 5])('%d Raft members never disagree under random faults, and converge once the faults are healed', (size) => {
     const anySeed = fc.integer({ min: 1, max: 2 ** 30 });
     fc.assert(
       fc.property(anySeed, (seed) => walk(size, seed)),

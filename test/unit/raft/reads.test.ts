@@ -5,8 +5,8 @@ import { ForwardedReads, ReadRounds } from '../../../src/raft/reads.js';
 
 const ticket = (id: number) => ({ from: undefined, id });
 
-describe('read rounds at the leader', () => {
-  it('have one under way, and gather what comes meanwhile into the next', () => {
+describe('ReadRounds (ReadIndex rounds on the leader)', () => {
+  it('the leader keeps one ReadIndex round in flight and batches reads that arrive meanwhile into the next', () => {
     const rounds = new ReadRounds();
     rounds.add(ticket(1));
     expect(rounds.begin(asIndex(10))).toBe(true);
@@ -25,25 +25,25 @@ describe('read rounds at the leader', () => {
     });
   });
 
-  it('begin only with cause, and never with number 0', () => {
+  it('a ReadIndex round starts only when a read is pending, and is never numbered 0', () => {
     const rounds = new ReadRounds();
     expect(rounds.begin(asIndex(1))).toBe(false);
     expect(rounds.latestRound).toBeGreaterThan(0);
   });
 
-  it('are bounded', () => {
+  it('the leader rejects a read when RAFT_READS_PENDING_MAX reads are already pending', () => {
     const rounds = new ReadRounds();
     for (let id = 0; id < RAFT_READS_PENDING_MAX; id++) rounds.add(ticket(id));
     expect(rounds.add(ticket(-1))).toBe(false);
   });
 });
 
-describe('reads forwarded by a follower', () => {
+describe('ForwardedReads (reads that a follower forwards to the leader)', () => {
   function create(start: number): ForwardedReads {
     return new ForwardedReads({ below: () => start });
   }
 
-  it('never use a number twice, neither after a retry nor after a restart', () => {
+  it('forwarded reads never reuse a request ID, after a retry or after a restart', () => {
     const reads = create(5);
     reads.add(1);
     const first = reads.nextRequestId()!;
@@ -57,7 +57,7 @@ describe('reads forwarded by a follower', () => {
     expect(Math.abs(restarted.nextRequestId()! - first)).toBeGreaterThan(1_000_000);
   });
 
-  it('are answered where every answer comes after they were asked again, which is ever more seldom', () => {
+  it('forwarded reads retry with backoff, and complete even if the response to the first attempt arrives after the retries', () => {
     const reads = create(0);
     reads.add(1);
     const numbers = [reads.nextRequestId()!];
@@ -74,7 +74,7 @@ describe('reads forwarded by a follower', () => {
     expect(numbers.flatMap((number) => reads.takeResolved(number))).toEqual([]);
   });
 
-  it('are asked at most so many times at once, the rest in one batch behind', () => {
+  it('a follower has at most RAFT_FORWARDED_READS_MAX read requests in flight, and batches the remaining reads', () => {
     const reads = create(0);
     const attempts: number[] = [];
     for (let id = 0; id < 10; id++) {
@@ -87,7 +87,7 @@ describe('reads forwarded by a follower', () => {
     expect(reads.takeResolved(reads.nextRequestId()!)).toEqual([4, 5, 6, 7, 8, 9]);
   });
 
-  it('all come back when the leader is gone', () => {
+  it('takeAll returns every forwarded read, sent or queued, when the leader is lost', () => {
     const reads = create(0);
     reads.add(1);
     reads.nextRequestId();

@@ -10,8 +10,8 @@ import { runScript } from './support/script.js';
 const FOLDER = new URL('./scripts/', import.meta.url);
 const names = readdirSync(FOLDER).filter((name) => name.endsWith('.txt'));
 
-describe('a scripted cluster', () => {
-  it.each(names)('behaves as told in %s', (name) => {
+describe('Raft script tests', () => {
+  it.each(names)('a scripted Raft cluster produces the trace recorded in %s', (name) => {
     const file = new URL(name, FOLDER);
     const text = readFileSync(file, 'utf8');
     const seen = runScript(text);

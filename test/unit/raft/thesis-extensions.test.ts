@@ -9,7 +9,7 @@ import { forge } from './support/forge.js';
 import { answers, ELECTION, elected, from, logOf, propose, send } from './support/thesis.js';
 
 describe('thesis 3.10: leadership transfer', () => {
-  it('the target wins without waiting, and no proposal is taken meanwhile', () => {
+  it('during a leadership transfer the leader rejects proposals, and the target wins without waiting for a timeout', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.act('a', ({ raft }) => {
       expect(raft.transferLeadership(toMemberId('b'))).toBe(true);
@@ -19,7 +19,7 @@ describe('thesis 3.10: leadership transfer', () => {
     expect(cluster.get('b').raft).toMatchObject({ role: 'leader', term: 2 });
   });
 
-  it('without a target that answers it is given up after an election timeout', () => {
+  it('a leadership transfer is aborted after an election timeout if the target does not respond', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.isolate('b');
     cluster.act('a', ({ raft }) => raft.transferLeadership(toMemberId('b')));
@@ -30,8 +30,8 @@ describe('thesis 3.10: leadership transfer', () => {
   });
 });
 
-describe('thesis 3.5: what a follower says it has', () => {
-  it('it has on disk, also when another leader replaces it in the same turn', () => {
+describe('thesis 3.5: entries that a follower acknowledges', () => {
+  it('a follower acknowledges only entries it persists, even if a new leader overwrites them before the next Ready', () => {
     const { raft } = new Cluster(['a', 'b', 'c']).get('b');
     raft.step(forge('a→b append term=1 prev=0@0 commit=0 1@1:x,y,z'.split(' ')));
     raft.step(forge('c→b append term=2 prev=0@0 commit=0 1@2:w'.split(' ')));
@@ -41,8 +41,8 @@ describe('thesis 3.5: what a follower says it has', () => {
   });
 });
 
-describe('thesis 10.2.1: a leader that was told as a follower what its disk would commit', () => {
-  it('does not count that as uncommitted once the write that elects it has made it durable', () => {
+describe('thesis 10.2.1: a new leader that received a commit notice as a follower, before its own write was durable', () => {
+  it('a new leader does not count entries committed by its election write against the uncommitted-bytes limit', () => {
     const limits = { uncommittedBytesMax: 8 };
     const { raft } = new Cluster(['a', 'b', 'c'], { limits }).get('b');
     const hear = (text: string): void => raft.step(forge(text.split(' ')));
@@ -62,7 +62,7 @@ describe('thesis 10.2.1: a leader that was told as a follower what its disk woul
 });
 
 describe('thesis 4: membership', () => {
-  it('4.1: a configuration is used as soon as it is in the log', () => {
+  it('4.1: a configuration takes effect as soon as it is appended to the log', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.act('a', ({ raft }) => raft.proposeConfiguration(createConfiguration(['a', 'b'])));
     propose(cluster, 'a', 'x');
@@ -71,7 +71,7 @@ describe('thesis 4: membership', () => {
     expect(cluster.get('a').raft.commitIndex).toBe(3);
   });
 
-  it('4.1: one change at a time, and none before an entry of the own term is committed', () => {
+  it('4.1: the leader allows one membership change at a time, and none before it commits an entry of its own term', () => {
     const cluster = elected(['a', 'b', 'c']);
     const next = createConfiguration(['a', 'b', 'c', '+d']);
     cluster.act('a', ({ raft }) => {
@@ -86,20 +86,20 @@ describe('thesis 4: membership', () => {
     expect(fresh.get('a').raft.proposeConfiguration(next)).toBe('pending');
   });
 
-  it('4.1: a configuration that no member could read never enters the log', () => {
+  it('4.1: the leader rejects a configuration that members could not decode (oversized member ID)', () => {
     const cluster = elected(['a', 'b', 'c']);
     const next = createConfiguration(['a', 'b', 'c', `+${'d'.repeat(600)}`]);
     cluster.act('a', ({ raft }) => expect(raft.proposeConfiguration(next)).toBe('invalid'));
     expect(cluster.get('a').raft.configuration).toEqual(createConfiguration(['a', 'b', 'c']));
   });
 
-  it('4.1: members answer whoever asks, whatever their own configuration says', () => {
+  it('4.1: a member responds to a vote request from a peer that is not in its configuration', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     send(cluster, 'x→b voteRequest term=1 last=0@0');
     expect(answers(cluster, 'b')).toMatchObject([{ to: 'x', granted: true }]);
   });
 
-  it('4.2.1: a learner takes entries and counts for nothing', () => {
+  it('4.2.1: a learner replicates entries, but does not count toward quorum and never campaigns', () => {
     const cluster = elected(['a', 'b', '+c']);
     cluster.isolate('b');
     propose(cluster, 'a', 'x');
@@ -110,7 +110,7 @@ describe('thesis 4: membership', () => {
     expect(cluster.get('c').raft.role).toBe('follower');
   });
 
-  it('4.2.1: a learner that lacks entries which the leader has trimmed is not made a voter', () => {
+  it('4.2.1: a learner is not promoted while it lacks entries that the leader has trimmed', () => {
     const cluster = elected(['a', 'b', '+c']);
     cluster.cut('a', 'c');
     for (const value of ['x', 'y', 'z']) propose(cluster, 'a', value);
@@ -122,7 +122,7 @@ describe('thesis 4: membership', () => {
     });
   });
 
-  it('4.2.2: a leader outside the configuration leads until that is committed, not counting itself', () => {
+  it('4.2.2: a leader that removes itself leads until the change commits, without counting itself toward quorum', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.act('a', ({ raft }) => raft.proposeConfiguration(createConfiguration(['b', 'c'])));
     cluster.deliver(from('a'));
@@ -134,7 +134,7 @@ describe('thesis 4: membership', () => {
     expect(cluster.get('a').raft.role).toBe('follower');
   });
 
-  it('4.2.3: while the leader is heard, campaigns of removed members are ignored', () => {
+  it('4.2.3: members with a live leader ignore vote requests, so removed members cannot disrupt the cluster', () => {
     const cluster = elected(['a', 'b', 'c']);
     send(cluster, 'c→b voteRequest term=7 last=9@6');
     send(cluster, 'c→a voteRequest term=7 last=9@6');
@@ -145,7 +145,7 @@ describe('thesis 4: membership', () => {
 });
 
 describe('thesis 5: compaction', () => {
-  it('a snapshot carries index, term and configuration, and the log goes on behind it', () => {
+  it('a snapshot carries index, term and configuration, and replication resumes after it is installed', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.isolate('c');
     propose(cluster, 'a', 'x', 'y');
@@ -165,14 +165,14 @@ describe('thesis 5: compaction', () => {
 });
 
 describe('thesis 6: clients', () => {
-  it('6.2: a leader that hears no quorum for an election timeout steps down', () => {
+  it('6.2: a leader steps down when it has no contact with a quorum for an election timeout', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.isolate('a');
     cluster.tick('a', 2 * ELECTION);
     expect(cluster.get('a').raft).toMatchObject({ role: 'follower', leader: undefined });
   });
 
-  it('6.4: a read waits for the own-term no-op', () => {
+  it('6.4: a new leader delays reads until the no-op entry of its own term is committed', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     cluster.tick('a', ELECTION);
     send(cluster, 'b→a voteResponse term=1 pre granted');
@@ -184,7 +184,7 @@ describe('thesis 6: clients', () => {
     expect(cluster.get('a').reads).toEqual([{ id: 1, index: 1 }]);
   });
 
-  it('6.4: the heartbeats of a read put off the next ones that have no cause', () => {
+  it('6.4: heartbeats sent for a read reset the timer for periodic heartbeats', () => {
     const cluster = elected(['a', 'b', 'c']);
     const heartbeats = () => cluster.take(from('a', 'heartbeat')).length;
     cluster.tick('a', TICKS.heartbeatTicks - 1);
@@ -197,7 +197,7 @@ describe('thesis 6: clients', () => {
     expect(heartbeats()).toBe(2);
   });
 
-  it('6.4: a deposed leader answers no read', () => {
+  it('6.4: a deposed leader fails reads instead of serving them', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.isolate('a');
     cluster.elect('b');
@@ -219,7 +219,7 @@ describe('thesis 6: clients', () => {
 });
 
 describe('thesis 9.6: pre-vote', () => {
-  it('a member that cannot win raises no term, however long it is cut off', () => {
+  it('with pre-vote, a partitioned member never increments its term and does not disrupt the leader on rejoining', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.isolate('c');
     cluster.tick('c', 100 * ELECTION);
@@ -231,7 +231,7 @@ describe('thesis 9.6: pre-vote', () => {
     expect(cluster.get('c').raft.leader).toBe('a');
   });
 
-  it('a pre-vote binds nobody', () => {
+  it('granting a pre-vote changes neither the term nor the persisted vote', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     send(cluster, 'a→b voteRequest term=1 last=0@0 pre');
     send(cluster, 'c→b voteRequest term=1 last=0@0 pre');
@@ -241,7 +241,7 @@ describe('thesis 9.6: pre-vote', () => {
 });
 
 describe('thesis 10.2: performance', () => {
-  it('10.2.1: appends leave before the leader has written them, and may commit without it', () => {
+  it('10.2.1: the leader sends appends before its own disk write completes, and entries can commit without that write', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.get('a').isSlow = true;
     propose(cluster, 'a', 'x');
@@ -252,7 +252,7 @@ describe('thesis 10.2: performance', () => {
     expect(cluster.get('a').applied.at(-1)?.text).toBe('x');
   });
 
-  it('10.2.2: proposals of one turn share an append, and appends do not wait for answers', () => {
+  it('10.2.2: proposals made before the same Ready are batched into one append, and appends are pipelined', () => {
     const cluster = elected(['a', 'b']);
     cluster.act('a', ({ raft }) => {
       raft.propose(toEntryBatch(['x']), 0);

@@ -10,13 +10,13 @@ import { Cluster, TICKS } from './support/cluster.js';
 import { answers, ELECTION, elected, from, logOf, propose, send } from './support/thesis.js';
 
 describe('thesis 3.3: terms', () => {
-  it('a member that sees a higher term takes it, and a leader or candidate steps down', () => {
+  it('a leader that sees a higher term adopts it and steps down', () => {
     const cluster = elected(['a', 'b', 'c']);
     send(cluster, 'b→a heartbeat term=5 round=1');
     expect(cluster.get('a').raft).toMatchObject({ role: 'follower', term: 5, leader: 'b' });
   });
 
-  it('a request with an earlier term is refused', () => {
+  it('a member rejects an append from an earlier term', () => {
     const cluster = elected(['a', 'b', 'c']);
     send(cluster, 'c→b append term=0 prev=0@0 commit=0 1@0:x');
     expect(answers(cluster, 'b')).toMatchObject([{ accepted: false, term: 1 }]);
@@ -24,7 +24,7 @@ describe('thesis 3.3: terms', () => {
 });
 
 describe('thesis 3.4: leader election', () => {
-  it('a follower that hears its leader never campaigns', () => {
+  it('a follower that receives heartbeats from its leader never starts an election', () => {
     const cluster = elected(['a', 'b', 'c']);
     for (let i = 0; i < 10 * ELECTION; i++) {
       for (const name of ['a', 'b', 'c']) cluster.tick(name);
@@ -33,7 +33,7 @@ describe('thesis 3.4: leader election', () => {
     expect(cluster.get('a').raft).toMatchObject({ role: 'leader', term: 1 });
   });
 
-  it('each member votes for at most one candidate a term, first come, first served', () => {
+  it('a member votes for at most one candidate per term, first come, first served', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     send(cluster, 'a→b voteRequest term=1 last=0@0');
     send(cluster, 'c→b voteRequest term=1 last=0@0');
@@ -43,7 +43,7 @@ describe('thesis 3.4: leader election', () => {
     ]);
   });
 
-  it('a candidate that hears the leader of its term becomes its follower', () => {
+  it('a candidate becomes a follower when it receives a heartbeat from the leader of its term', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     cluster.tick('a', ELECTION);
     send(cluster, 'b→a voteResponse term=1 pre granted');
@@ -52,7 +52,7 @@ describe('thesis 3.4: leader election', () => {
     expect(cluster.get('a').raft).toMatchObject({ role: 'follower', term: 1, leader: 'c' });
   });
 
-  it('timeouts are drawn anew from the whole interval, so that split votes end', () => {
+  it('the election timeout is re-randomized over the full interval for each election, to resolve split votes', () => {
     const drawn: number[] = [];
     const bounds: number[] = [];
     const random = {
@@ -72,7 +72,7 @@ describe('thesis 3.4: leader election', () => {
     expect(cluster.take()).toHaveLength(2);
   });
 
-  it('a majority of refusals ends a campaign at once', () => {
+  it('a candidate reverts to follower as soon as a majority rejects its pre-vote', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     cluster.tick('a', ELECTION);
     send(cluster, 'b→a voteResponse term=0 pre refused');
@@ -81,8 +81,8 @@ describe('thesis 3.4: leader election', () => {
   });
 });
 
-describe('thesis figure 3.2: the properties', () => {
-  it('election safety: of two candidates of one term, one wins at most', () => {
+describe('thesis figure 3.2: safety properties', () => {
+  it('election safety: at most one of two candidates in the same term wins', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     cluster.tick('a', ELECTION);
     send(cluster, 'b→a voteResponse term=1 pre granted');
@@ -97,7 +97,7 @@ describe('thesis figure 3.2: the properties', () => {
     expect(leaders).toHaveLength(1);
   });
 
-  it('leader append-only: nothing that is sent to a leader changes its log', () => {
+  it("leader append-only: no incoming message of the same term changes the leader's log", () => {
     const cluster = elected(['a', 'b', 'c']);
     propose(cluster, 'a', 'x');
     const before = logOf(cluster, 'a');
@@ -107,7 +107,7 @@ describe('thesis figure 3.2: the properties', () => {
     expect(cluster.get('a').raft.role).toBe('leader');
   });
 
-  it('log matching: an append is taken only behind an entry that is the same', () => {
+  it('log matching: a follower accepts an append only if the previous index and term match its log', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     send(cluster, 'a→b append term=2 prev=0@0 commit=0 1@1:x,y');
     send(cluster, 'a→b append term=2 prev=2@2 commit=0 3@2:z');
@@ -117,7 +117,7 @@ describe('thesis figure 3.2: the properties', () => {
     expect(logOf(cluster, 'b')).toEqual(['x@1', 'y@1', 'z@2']);
   });
 
-  it('leader completeness: a member that lacks a committed entry cannot win', () => {
+  it('leader completeness: a member that lacks a committed entry cannot win an election', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.isolate('c');
     propose(cluster, 'a', 'x');
@@ -135,7 +135,7 @@ describe('thesis figure 3.2: the properties', () => {
     expect(cluster.get('b').raft.role).toBe('leader');
   });
 
-  it('state machine safety: what was applied stays, though its leader fell before telling anyone', () => {
+  it('state machine safety: an applied entry survives even if the leader crashes before announcing the commit', () => {
     const cluster = elected(['a', 'b', 'c']);
     propose(cluster, 'a', 'x');
     cluster.deliver(from('a'));
@@ -158,7 +158,7 @@ describe('thesis 3.5: log replication', () => {
     expect(cluster.get('a').raft.commitIndex).toBe(2);
   });
 
-  it('the leader retries for ever, and brings any log to its own', () => {
+  it("the leader retries indefinitely until a lagging follower's log matches its own", () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.isolate('c');
     for (let i = 0; i < 20; i++) propose(cluster, 'a', `x${i}`);
@@ -177,7 +177,7 @@ describe('thesis 3.6: safety', () => {
     ['a longer log with the same last term', '4@2', true],
     ['a shorter log with the same last term', '2@2', false],
     ['a longer log with a lower last term', '9@1', false],
-  ])('3.6.1: asked by %s, the vote is given only to logs as up to date', (_, last, granted) => {
+  ])('3.6.1: a member votes only for a candidate whose log is at least as up to date (candidate has %s)', (_, last, granted) => {
     const cluster = new Cluster(['a', 'b', 'c']);
     send(cluster, 'a→b append term=2 prev=0@0 commit=0 1@1:x 2@2:y,z');
     cluster.act('b', ({ raft }) => raft.peerDown(toMemberId('a')));
@@ -187,7 +187,7 @@ describe('thesis 3.6: safety', () => {
     expect(answers(cluster, 'b')).toMatchObject([{ granted }, { granted }]);
   });
 
-  it('3.6.2: entries of earlier terms are not committed by counting copies (r03 shows figure 3.7)', () => {
+  it('3.6.2: entries from earlier terms are not committed by counting replicas (script r03 covers figure 3.7)', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     send(cluster, 'x→a append term=1 prev=0@0 commit=0 1@1:old');
     send(cluster, 'x→b append term=1 prev=0@0 commit=0 1@1:old');
@@ -201,8 +201,8 @@ describe('thesis 3.6: safety', () => {
   });
 });
 
-describe('thesis 3.7 and 3.8: crashes and what is persistent', () => {
-  it('3.7: an append that arrives twice does no harm', () => {
+describe('thesis 3.7 and 3.8: crashes and persistent state', () => {
+  it("3.7: a duplicated append leaves the follower's log identical to the leader's", () => {
     const cluster = elected(['a', 'b', 'c']);
     propose(cluster, 'a', 'x');
     const appends = cluster.take(from('a'));
@@ -211,7 +211,7 @@ describe('thesis 3.7 and 3.8: crashes and what is persistent', () => {
     expect(logOf(cluster, 'b')).toEqual(logOf(cluster, 'a'));
   });
 
-  it('3.8: term, vote and log outlive a restart', () => {
+  it('3.8: term, vote and log survive a restart', () => {
     const cluster = elected(['a', 'b', 'c']);
     propose(cluster, 'a', 'x');
     cluster.settle();
@@ -222,7 +222,7 @@ describe('thesis 3.7 and 3.8: crashes and what is persistent', () => {
     expect(logOf(cluster, 'b')).toEqual(before);
   });
 
-  it('3.8: nothing that depends on the disk is said before the disk has it', () => {
+  it('3.8: a follower acknowledges an append only after it is persisted', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.get('b').isSlow = true;
     propose(cluster, 'a', 'x');

@@ -15,8 +15,8 @@ import {
   toPlainEntries,
 } from '../../support/raft/entries.js';
 
-describe('the value of a quorum', () => {
-  it('is the greatest that a majority has reached', () => {
+describe('quorumValue', () => {
+  it('quorumValue returns the highest value that a majority has reached', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(9), { minLength: 1, maxLength: 9 }), (values) => {
         const reachedBy = (value: number) => values.filter((v) => v >= value).length;
@@ -27,14 +27,14 @@ describe('the value of a quorum', () => {
     );
   });
 
-  it('is nothing without voters, and no election is won', () => {
+  it('with no voters, quorumValue is 0 and every election is lost', () => {
     expect(quorumValue([])).toBe(0);
     expect(voteResult([], new Map([[toMemberId('a'), true]]))).toBe('lost');
   });
 });
 
-describe('the result of a vote', () => {
-  it('is won, lost or pending as counting all possible futures says', () => {
+describe('voteResult', () => {
+  it('voteResult is won with a majority, pending while a majority is still possible, and lost otherwise', () => {
     const anyVote = fc.constantFrom(true, false, undefined);
     fc.assert(
       fc.property(fc.array(anyVote, { minLength: 1, maxLength: 9 }), (cast) => {
@@ -122,8 +122,8 @@ function build(steps: readonly Step[]): { log: RaftLog; slow: SlowLog } {
 
 const anySteps = fc.array(anyStep, { minLength: 1, maxLength: 25 });
 
-describe('the log of runs', () => {
-  it('holds what a plain list of entries holds', () => {
+describe('RaftLog', () => {
+  it('RaftLog holds the same entries as a plain array after random appends, truncations and trims', () => {
     fc.assert(
       fc.property(anySteps, fc.nat(60), fc.nat(20), (steps, from, length) => {
         const { log, slow } = build(steps);
@@ -142,7 +142,7 @@ describe('the log of runs', () => {
     );
   });
 
-  it('finds the last entry within a term as a search from behind does', () => {
+  it('lastIndexWithin matches a linear backward search for the last entry at or below a term', () => {
     fc.assert(
       fc.property(anySteps, fc.nat(60), fc.nat(20), (steps, index, term) => {
         const { log, slow } = build(steps);
@@ -154,7 +154,7 @@ describe('the log of runs', () => {
     );
   });
 
-  it('finds the first difference as a comparison entry by entry does', () => {
+  it('firstDifference matches an entry-by-entry comparison of two logs', () => {
     fc.assert(
       fc.property(anySteps, anySteps, (ours, theirs) => {
         const { log, slow } = build(ours);
@@ -169,7 +169,7 @@ describe('the log of runs', () => {
     );
   });
 
-  it('reads bounded pieces that are one log when put together', () => {
+  it('successive size-limited reads of the Raft log add up to the entire log', () => {
     fc.assert(
       fc.property(anySteps, fc.integer({ min: 1, max: 120 }), (steps, bytesMax) => {
         const { log, slow } = build(steps);
@@ -188,11 +188,11 @@ describe('the log of runs', () => {
   });
 });
 
-describe('slices of a run', () => {
+describe('slicing a log batch', () => {
   const texts = ['', 'b', 'cc', '', 'eeeee', 'f'];
   const run = createLogBatch(10, 1, texts);
 
-  it('hold exactly the entries asked for, and share the bytes', () => {
+  it("a slice of a log batch holds exactly the requested entries and shares the batch's buffer", () => {
     for (let from = 10; from <= 15; from++) {
       for (let to = from; to <= 15; to++) {
         const slice = sliceBatch(run, asIndex(from), asIndex(to));
@@ -204,7 +204,7 @@ describe('slices of a run', () => {
     }
   });
 
-  it('from the head fit into the bytes allowed, but for a first entry that does not', () => {
+  it('the head of a log batch is the longest prefix within the byte limit, but always includes the first entry', () => {
     for (let max = 0; max < 12; max++) {
       const head = takeBatchPrefix(run, max);
       const bytes = texts.slice(0, head.count).join('').length;

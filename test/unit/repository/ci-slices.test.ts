@@ -6,7 +6,7 @@ import { readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { NOT_SLICED, SLICES } from '../../../.ci/slices.mjs';
 
-test('every entry of test/e2e, test/compat and test/robustness is a slice or a listed exception', () => {
+test('every entry of test/e2e, test/compat and test/robustness is assigned to a CI slice or listed as an exception', () => {
   const entries = ['e2e', 'compat', 'robustness'].flatMap((tier) =>
     readdirSync(new URL(`../../${tier}`, import.meta.url)).map((name) => `${tier}/${name}`),
   );

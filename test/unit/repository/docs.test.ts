@@ -21,13 +21,13 @@ test('docs/internals/build-rules.md has the 28 rules, in order', () => {
   expect(rules.filter((code) => code !== 'Rule')).toEqual(wanted);
 });
 
-test('docs/internals/guarantees.md names every promise once', () => {
+test('docs/internals/guarantees.md lists every guarantee code only once', () => {
   const codes = rows(read('docs/internals/guarantees.md')).map(([, code]) => code);
   const promises = codes.filter((code) => code !== 'Code');
   expect(new Set(promises).size).toBe(promises.length);
 });
 
-test('every script of package.json runs a file that is there', () => {
+test('every .mjs file that a package.json script runs exists', () => {
   const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> };
   const files = Object.values(scripts).flatMap((line) => line.match(/\S+\.mjs/g) ?? []);
   const missing = files.filter((file) => !existsSync(new URL(`../../../${file}`, import.meta.url)));

@@ -34,7 +34,7 @@ test.each(TABLE)('every export of %s is documented', (entry, least) => {
   expect(silent.map(({ name, path }) => `${path}: ${name}`)).toEqual([]);
 });
 
-test('exports are followed, and a comment about the file is none about its first export', () => {
+test('publicNames follows re-exports, and does not count a file header as the doc comment of the first export', () => {
   const files: Readonly<Record<string, string>> = {
     'a/index.ts':
       "/** Entry. */\nexport { b, type C } from './b.js';\nexport type * from './d.js';\n",

@@ -85,52 +85,52 @@ const belowSrc =
     check(path.slice('src/'.length), source);
 
 describe('the repository', () => {
-  test('imports in one direction only', () => {
+  test('imports follow the layer order, in one direction only', () => {
     expect(over(src, belowSrc(checkImports))).toEqual([]);
   });
 
-  test('has no files that import each other, types included', () => {
+  test('the sources have no import cycles, including type-only imports', () => {
     expect(findImportCycles(src)).toEqual([]);
   });
 
-  test('keeps its pure layers pure', () => {
+  test('pure layers use no timers, clocks, randomness or async code', () => {
     expect(over(src, belowSrc(checkPurity))).toEqual([]);
   });
 
-  test('decides in one place which instances are UP', () => {
+  test('only the shared routing code checks whether an instance is UP', () => {
     expect(over(src, belowSrc(checkStateComparisons))).toEqual([]);
     expect(checkStateComparisons('protocols/dns/zone.ts', "state === 'UP'")).toHaveLength(1);
   });
 
-  test('does not use the system clock in protocol adapters', () => {
+  test('protocol adapters do not use the system clock', () => {
     expect(over(src, belowSrc(checkClockUsage))).toEqual([]);
   });
 
-  test('keeps files and functions short', () => {
+  test('files and functions stay within the size limits', () => {
     expect(over(new Map([...src, ...programs]), checkSizes)).toEqual([]);
     const long = over(tests, checkSizes).filter((problem) => problem.includes('allowed'));
     expect(long).toEqual([]);
   });
 
-  test('uses its own words', () => {
+  test('the code contains no banned words', () => {
     const spoken = new Map([...all].filter(([path]) => !path.startsWith('test/support/tidy/')));
     spoken.delete('test/unit/repository/tidy.test.ts');
     expect(over(spoken, checkBannedWords)).toEqual([]);
   });
 
-  test('names its files', () => {
+  test('all file names follow the naming rules', () => {
     expect([...all.keys()].flatMap(checkFileName)).toEqual([]);
   });
 
-  test('says at the top of each source what it owns', () => {
+  test('every source file starts with a header comment', () => {
     expect(over(new Map([...src, ...programs]), checkFileHeader)).toEqual([]);
   });
 
-  test('focuses and mutes no test', () => {
+  test('no test is focused with .only or disabled with .skip', () => {
     expect(over(tests, checkFocusedTests)).toEqual([]);
   });
 
-  test('keeps every test in a tier, and real time out of npm test', () => {
+  test('every test belongs to a tier, and the tiers in npm test use no real time', () => {
     const checked = new Map(
       [...read('test')].filter(([path]) => path !== 'test/unit/repository/tidy.test.ts'),
     );
@@ -141,11 +141,11 @@ describe('the repository', () => {
     expect(over(all, literalSpreadProblems)).toEqual([]);
   });
 
-  test('exports by name', () => {
+  test('the sources have no default exports', () => {
     expect(over(src, checkDefaultExports)).toEqual([]);
   });
 
-  test('has no forgotten files', () => {
+  test('every file is reachable from an entry point or a test', () => {
     const twins = [...src.keys()].filter((path) => TWIN.test(path));
     expect(findUnusedFiles(src, [...ENTRIES, ...twins])).toEqual([]);
     const runs = [...tests.keys()].filter((path) => path.endsWith('.test.ts'));
@@ -157,7 +157,7 @@ describe('the repository', () => {
     expect(twins.filter((path) => unusedByTests.has(`${path}: unused`))).toEqual([]);
   });
 
-  test('starts its own files from where they stand: a bundle has them beside each other', () => {
+  test('scripts started through import.meta.url are siblings of the caller, as they are in the bundle', () => {
     const started = [...src].flatMap(([path, text]) =>
       [...text.matchAll(/new URL\('([^']+\.js)', import\.meta\.url\)/g)].map(
         ([, name]) => `${path} starts ${name}`,
@@ -167,7 +167,7 @@ describe('the repository', () => {
     expect(started.filter((one) => !/ starts \.\/[\w-]+\.js$/.test(one))).toEqual([]);
   });
 
-  test('has documents with titles, and links that lead somewhere', () => {
+  test('every document has a title and no broken links', () => {
     const documents = [...TOP_DOCUMENTS, ...listFiles('docs')].filter((p) => p.endsWith('.md'));
     const problems = documents.flatMap((path) =>
       checkDocument(path, readFileSync(join(ROOT, path), 'utf8'), (target) =>
@@ -178,7 +178,7 @@ describe('the repository', () => {
   });
 });
 
-test('the map of the code and its comments name files that there are', () => {
+test('every file named in ARCHITECTURE.md or in a comment exists', () => {
   const paths = [...all.keys(), ...listFiles('src/gen')].map((path) => `/${path}`);
   const exists = (name: string): boolean => paths.some((path) => path.endsWith(`/${name}`));
   const map = readFileSync(join(ROOT, 'ARCHITECTURE.md'), 'utf8');
@@ -186,8 +186,8 @@ test('the map of the code and its comments name files that there are', () => {
   expect(over(texts, (path, text) => checkFileReferences(path, text, exists))).toEqual([]);
 });
 
-describe('the checks', () => {
-  test('code is told from comments, strings, templates and regular expressions', () => {
+describe('the convention checks', () => {
+  test('codeOnly blanks out comments, strings, templates and regular expressions', () => {
     const source = `a('Date'); // Date\n/* Date\n */ b(/[/]'Date/.test(\`\${\`Date\`} Date\`)); c`;
     const code = stripCommentsAndStrings(source);
     expect(code).not.toContain('Date');
@@ -198,13 +198,13 @@ describe('the checks', () => {
     );
   });
 
-  test('elements are code, and what follows them too', () => {
+  test('codeOnly treats JSX elements, and the text after them, as code', () => {
     const source = `<A b={c} /> ; <b>{Date}</b> ; d('Date') ; <A b={c} />`;
     const code = stripCommentsAndStrings(source);
     expect(code).toContain('<b>{Date}</b> ; d(      ) ; <A');
   });
 
-  test('imports are found in all their forms', () => {
+  test('the import scanner finds static, dynamic, type-only and re-export forms', () => {
     const source = [
       "import type { A } from './a.js';",
       "import './b.js';",
@@ -242,7 +242,7 @@ describe('the checks', () => {
     ['cli/commands/status.ts', "import { z } from '../../server/main.js';"],
     ['client/balancers/p2c.ts', "import { z } from '../core/session.js';"],
     ['loose.ts', "import { z } from './model/ids.js';"],
-  ])('%s may not: %s', (path, source) => {
+  ])('the layer check rejects, in %s: %s', (path, source) => {
     expect(checkImports(path, source)).not.toEqual([]);
   });
 
@@ -252,11 +252,11 @@ describe('the checks', () => {
     ['raft/node.ts', "import { z } from '../lib/collections/queue.js';"],
     ['storage/log.ts', "import { open } from 'node:fs/promises';"],
     ['client/balancers/p2c.ts', "import { z } from './balancer.js';"],
-  ])('%s may: %s', (path, source) => {
+  ])('the layer check allows, in %s: %s', (path, source) => {
     expect(checkImports(path, source)).toEqual([]);
   });
 
-  test('files that import each other are found, on a detour and for types alone', () => {
+  test('the cycle check finds indirect and type-only import cycles', () => {
     const files = new Map([
       ['src/a.ts', "import { b } from './b.js';"],
       ['src/b.ts', "import type { C } from './c/c.js';"],
@@ -269,7 +269,7 @@ describe('the checks', () => {
     expect(findImportCycles(files)).toEqual([]);
   });
 
-  test('every layer of the table has a folder', () => {
+  test('every layer in the layer table has a directory', () => {
     const missing = LAYERS.filter(({ folder }) => !existsSync(join(ROOT, 'src', folder)));
     expect(missing.map(({ folder }) => folder)).toEqual([]);
   });
@@ -280,7 +280,7 @@ describe('the checks', () => {
     'Date.now()',
     'Math.random()',
     'process.exit()',
-  ])('a pure layer may not hold %s', (source) => {
+  ])('the purity check rejects %s in a pure layer', (source) => {
     expect(checkPurity('state/apply.ts', source)).toHaveLength(1);
     expect(checkPurity('lib/collections/queue.ts', source)).toHaveLength(1);
     expect(checkPurity('lib/time/timeout.ts', source)).toEqual([]);
@@ -292,12 +292,12 @@ describe('the checks', () => {
     "import { systemTime } from '../lib/time/system-clock.js';",
     'Date.now()',
     'performance.now()',
-  ])('a protocol adapter may not contain %s', (source) => {
+  ])('the clock check rejects %s in a protocol adapter', (source) => {
     expect(checkClockUsage('protocols/environment.ts', source)).toHaveLength(1);
     expect(checkClockUsage('server/main.ts', source)).toEqual([]);
   });
 
-  test('functions are measured by their indentation', () => {
+  test('the size check measures function length by indentation', () => {
     const body = '    work();\n'.repeat(80);
     const method = `class A {\n  async run<T>(a: T): Promise<void> {\n${body}  }\n}\n`;
     expect(findFunctions(method).map(({ line, length }) => [line, length])).toEqual([[2, 82]]);
@@ -319,7 +319,7 @@ describe('the checks', () => {
     expect(checkSizes('a.ts', `a(\`\n${comments}\`);\n`)).toHaveLength(1);
   });
 
-  test('banned words name their replacement, and part of another word is free', () => {
+  test('the banned-word check suggests a replacement and ignores parts of other words', () => {
     expect(checkBannedWords('a.ts', 'const znodeId = 1;')[0]).toContain('use node');
     expect(checkBannedWords('a.ts', 'const mastery = 1; // a master')).toEqual([]);
     expect(checkBannedWords('a.ts', '// TODO: later')).toHaveLength(1);
@@ -334,7 +334,7 @@ describe('the checks', () => {
     expect(literalSpreadProblems('a.ts', 'f(...[a, b].map(g), ...(c ? [d] : []));')).toEqual([]);
   });
 
-  test('vague file names and missing headers are found', () => {
+  test('the checks detect vague file names and missing header comments', () => {
     expect(checkFileName('src/state/utils.ts')).toHaveLength(1);
     expect(checkFileName('src/state/Apply.ts')).toHaveLength(1);
     expect(checkFileName('src/state/apply.ts')).toEqual([]);
@@ -355,20 +355,20 @@ describe('the checks', () => {
     expect(checkTierRules('test/integration/a.test.ts', source)).toEqual([]);
   });
 
-  test('a test file outside of the tiers is rejected, and a helper is not', () => {
+  test('the tier check rejects a test file outside the tiers, but not a helper file', () => {
     expect(checkTierRules('test/support/a.test.ts', '')).toHaveLength(1);
     expect(checkTierRules('test/a.test.ts', '')).toHaveLength(1);
     expect(checkTierRules('test/support/a.ts', 'await sleep(10);')).toEqual([]);
   });
 
-  test('focused and muted tests are found, a reasoned skip is free', () => {
+  test('the focus check flags .only and .skip, but allows a run-time skip with a reason', () => {
     expect(checkFocusedTests('a.test.ts', "test.only('a')")).toHaveLength(1);
     expect(checkFocusedTests('a.test.ts', "describe.concurrent.skip('a')")).toHaveLength(1);
     expect(checkFocusedTests('a.test.ts', "context.skip('no python here')")).toEqual([]);
     expect(checkDefaultExports('a.ts', 'export default 1;')).toHaveLength(1);
   });
 
-  test('a file that nothing imports is dead, and so is a circle of such', () => {
+  test('the dead-file check finds unreachable files, even if they import each other', () => {
     const files = new Map([
       ['src/main.ts', "import { a } from './a.js';"],
       ['src/a.ts', ''],
@@ -381,14 +381,14 @@ describe('the checks', () => {
     ]);
   });
 
-  test('a file that a document names must be there', () => {
+  test('the file reference check reports a file that a document names but that does not exist', () => {
     const exists = (name: string) => 'src/catalog/service-view.ts'.endsWith(name);
     expect(
       checkFileReferences('a.md', '`catalog/service-view.ts` `view.ts` `gone.ts`', exists),
     ).toEqual(['a.md: names gone.ts, which is not there']);
   });
 
-  test('documents need a title, and their links a target', () => {
+  test('the document check reports a missing title and a broken link', () => {
     const exists = (path: string) => path === 'docs/b.md';
     expect(checkDocument('docs/a.md', 'text', exists)).toHaveLength(1);
     expect(checkDocument('docs/a.md', '# A\n[b](b.md#part) [c](https://c)', exists)).toEqual([]);

@@ -18,14 +18,14 @@ const plainRoot = () => {
 };
 
 describe('message codecs', () => {
-  it('give plain numbers for 64-bit fields, up to 2^53 − 1', () => {
+  it('64-bit protobuf fields decode to plain numbers up to 2^53 − 1', () => {
     for (const revision of [1, 127, 128, 2 ** 32, Number.MAX_SAFE_INTEGER]) {
       const bytes = codec('DeleteResponse').encode({ revision });
       expect(codec('DeleteResponse').decode(bytes).revision).toBe(revision);
     }
   });
 
-  it('refuse 64-bit numbers that a number cannot hold', () => {
+  it('decoding rejects a 64-bit value above 2^53 − 1 with a RangeError', () => {
     const type = plainRoot().lookupType('rollcall.v1.DeleteResponse');
     const above = Long.fromString('9007199254740992', true);
     const huge = Long.fromString('18446744073709551615', true);
@@ -35,7 +35,7 @@ describe('message codecs', () => {
     }
   });
 
-  it('give every absent field its default: 0, empty, undefined for messages and oneofs', () => {
+  it('absent protobuf fields decode to their defaults, and to undefined for messages and oneofs', () => {
     const stat = codec('Stat').decode(new Uint8Array());
     expect(stat.createRevision).toBe(0);
     expect(stat.version).toBe(0);
@@ -46,7 +46,7 @@ describe('message codecs', () => {
     expect(codec('Instance').decode(new Uint8Array()).tags).toEqual({});
   });
 
-  it('tell which member of a oneof is set, zero included', () => {
+  it('a decoded oneof reports which field is set, even when its value is zero', () => {
     const bytes = codec('StreamOperation').encode({ id: 3, unwatch: 0 });
     const operation = codec('StreamOperation').decode(bytes);
     expect(operation.operation).toBe('unwatch');
@@ -56,20 +56,20 @@ describe('message codecs', () => {
     expect(guard.version).toBeUndefined();
   });
 
-  it('pass a Buffer through unchanged, so that one encoding serves many streams', () => {
+  it('encode passes a Buffer through unchanged, so that one encoding serves many streams', () => {
     const bytes = Buffer.from([1, 2, 3]);
     expect(codec('StreamResponse').encode(bytes)).toBe(bytes);
     expect(services.Sessions.Stream.responseSerialize(bytes)).toBe(bytes);
   });
 
-  it('keep hostile keys of maps as plain data', () => {
+  it('map keys such as __proto__ are decoded as plain data', () => {
     const tags = JSON.parse('{"__proto__":"x","constructor":"y"}');
     const decoded = codec('Instance').decode(codec('Instance').encode({ tags }));
     expect(Object.keys(decoded.tags).sort()).toEqual(['__proto__', 'constructor']);
     expect(({} as Record<string, unknown>).x).toBeUndefined();
   });
 
-  it('leave the protobufjs of everybody else as it was', () => {
+  it('loading the schema does not change the behavior of protobufjs for other users', () => {
     schema();
     const type = plainRoot().lookupType('rollcall.v1.DeleteResponse');
     const decoded = type.decode(type.encode(type.create({ revision: 7 })).finish());
@@ -79,7 +79,7 @@ describe('message codecs', () => {
 });
 
 describe('service definitions', () => {
-  it('carry the paths and directions of the protos', () => {
+  it('gRPC service definitions have the paths and streaming flags of the proto files', () => {
     expect(services.Tree.Set.path).toBe('/rollcall.v1.Tree/Set');
     expect(services.Tree.Watch).toMatchObject({ requestStream: false, responseStream: true });
     expect(services.Sessions.Stream).toMatchObject({ requestStream: true, responseStream: true });
@@ -106,8 +106,8 @@ describe('service definitions', () => {
   });
 });
 
-describe('a received message made plain', () => {
-  it('has as its own what its sender left out, in the messages in it too', () => {
+describe('converting a decoded message to a plain object', () => {
+  it('a plain copy of a message has omitted fields as own properties, also in nested messages', () => {
     const { decode, encode } = codec('QuotasResponse');
     const received = decode(encode({ quotas: [{ path: '/a', nodes: 2 }] }));
     expect({ ...received }).not.toHaveProperty('revision');

@@ -46,20 +46,20 @@ const override = {
 
 const node: TreeNode = { path: '/a/é', data: Buffer.from('xy'), stat, override };
 
-describe('what goes over the wire', () => {
-  it('keeps every field of a node', () => {
+describe('conversion to and from protobuf messages', () => {
+  it('every field of a node survives a protobuf round trip', () => {
     const bytes = codec('Node').encode(toNodeMessage(node));
     const { override: _, ...plain } = node;
     expect(fromNodeMessage(codec('Node').decode(bytes))).toEqual(plain);
   });
 
-  it('keeps every field of a snapshot, overrides included', () => {
+  it('every field of a snapshot node, including its override, survives a protobuf round trip', () => {
     const bytes = codec('Snapshot').encode({ nodes: [toSnapshotNodeMessage(node)] });
     const [shown] = codec('Snapshot').decode(bytes).nodes;
     expect(fromNodeMessage(shown!.node!, shown!.override)).toEqual(node);
   });
 
-  it('keeps every field of events but the access list, which stays at the member', () => {
+  it('every field of an event except its ACL survives a protobuf round trip', () => {
     const revision = asRevision(9);
     const event = { type: 'deleted', cause: 'grace', revision, ordinal: 0, aclId: 0 } as const;
     const batch: EventBatch = { revision, events: [{ ...node, ...event }] };
@@ -67,7 +67,7 @@ describe('what goes over the wire', () => {
     expect(fromEventsMessage(codec('Events').decode(bytes))).toEqual(batch);
   });
 
-  it('keeps every field of an instance', () => {
+  it('every field of an instance survives a protobuf round trip', () => {
     const said = { ports: { metrics: 9100 }, protocol: 'https', basePath: '/api', zone: 'z' };
     const rest = { weight: 0, tags: { role: 'x' }, state: 'DRAINING', registeredAt: 5 } as const;
     const place = { sequence: 1, ordinal: 1, createRevision: asRevision(2), overridden: true };
@@ -76,7 +76,7 @@ describe('what goes over the wire', () => {
     expect(fromInstanceMessage(codec('Instance').decode(bytes))).toEqual(whole);
   });
 
-  it('keeps code, outcome, text and waiting time of every error', () => {
+  it('the code, outcome, message and retry delay of every error survive a protobuf round trip', () => {
     for (const code of ERROR_CODES) {
       const error = new RollcallError(code, 'because', { outcome: 'unknown', retryAfterMs: 250 });
       const bytes = codec('ErrorDetail').encode(toErrorDetail(error, -2));
@@ -89,7 +89,7 @@ describe('what goes over the wire', () => {
     }
   });
 
-  it('turns an error code of a later version into one that this version knows', () => {
+  it('an unknown error code maps to UNAVAILABLE if it is retryable, and to INTERNAL otherwise', () => {
     const plain = {
       code: 'LATER',
       message: '',
@@ -102,14 +102,14 @@ describe('what goes over the wire', () => {
     expect(fromErrorDetail({ ...plain, retryable: false })).toMatchObject({ code: 'INTERNAL' });
   });
 
-  it('reads an absent stat as zeros', () => {
+  it('an absent stat is read as all zeros', () => {
     expect(fromStatMessage(undefined)).toEqual(
       fromStatMessage(codec('Stat').decode(new Uint8Array())),
     );
   });
 });
 
-it('an instance has every field, those too that its message left out', () => {
+it('a decoded instance has default values for the fields that its message omitted', () => {
   const { decode, encode } = codec('Instance');
   const received = decode(encode({ service: 'web', id: 'a', address: '10.0.0.1', port: 80 }));
   const { weight, zone, basePath, sequence, ordinal, url, overridden } =

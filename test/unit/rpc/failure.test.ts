@@ -8,7 +8,7 @@ import { formatRejection } from '../../../src/rpc/failure.js';
 const notEmpty = (detail: string) =>
   formatRejection({ type: 'refused', code: 'NOT_EMPTY', position: 0, detail });
 
-test('a node with children and a namespace with clients are each told in their own words', () => {
+test('a NOT_EMPTY rejection has different messages for a node with children and a namespace with sessions', () => {
   expect(notEmpty('/a')).toMatchInlineSnapshot(`"/a has children: delete them first"`);
   const inUse = 'namespace staging has 2 sessions: stop its clients first';
   expect(notEmpty(inUse)).toBe(inUse);

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { generate } from '../../../scripts/proto.mjs';
 
-it('the generated types are what the protos say', () => {
+it('the generated types in src/gen are up to date with the proto files', () => {
   const files = generate() as Map<string, string>;
   expect(readdirSync('src/gen').sort()).toEqual([...files.keys()].sort());
   for (const [name, text] of files) {

@@ -7,8 +7,8 @@ import { propertyRuns } from '../../support/property-runs.js';
 
 const NAMES = listMessageTypes(schema().root).map((type) => type.name as keyof Messages);
 
-describe('decoding hostile bytes', () => {
-  it('gives a message or an error, and never reads outside its bytes', () => {
+describe('decoding malicious protobuf input', () => {
+  it('decoding random bytes gives a message or an error, and never reads beyond the input', () => {
     fc.assert(
       fc.property(
         fc.constantFrom(...NAMES),
@@ -23,7 +23,7 @@ describe('decoding hostile bytes', () => {
     );
   });
 
-  it('refuses every truncation of a message in the middle of a field', () => {
+  it('rejects a protobuf message that is truncated inside a field', () => {
     const bytes = codec('Node').encode({ path: '/abc', data: Buffer.from('xyz') });
     const boundaries = new Set([0, 6, bytes.length]);
     for (let length = 0; length <= bytes.length; length++) {
@@ -33,7 +33,7 @@ describe('decoding hostile bytes', () => {
     }
   });
 
-  it('refuses strings that are not UTF-8, but takes a real replacement character', () => {
+  it('rejects a protobuf string with invalid UTF-8, but accepts a real U+FFFD', () => {
     const lone = Buffer.from([0x0a, 0x03, 0xed, 0xa0, 0x80]);
     const overlong = Buffer.from([0x0a, 0x02, 0xc0, 0xaf]);
     expect(() => codec('GetRequest').decode(lone)).toThrow('UTF-8');
@@ -42,7 +42,7 @@ describe('decoding hostile bytes', () => {
     expect(codec('GetRequest').decode(real).path).toBe('/�');
   });
 
-  it('refuses a string that reaches past its message into the next one', () => {
+  it('rejects a protobuf string that extends past the end of its enclosing message', () => {
     const inner = Buffer.from([0x0a, 0x05, 0x61, 0x62]);
     const outer = Buffer.concat([Buffer.from([0x0a, inner.length]), inner, Buffer.from('cdefgh')]);
     expect(() => codec('GetResponse').decode(outer)).toThrowErrorMatchingInlineSnapshot(
@@ -50,7 +50,7 @@ describe('decoding hostile bytes', () => {
     );
   });
 
-  it('refuses a known field of another wire type instead of reading it as something else', () => {
+  it('rejects a known protobuf field that has the wrong wire type', () => {
     const decode = (name: keyof Messages, ...bytes: number[]) =>
       codec(name).decode(Uint8Array.from(bytes));
     // Plain protobufjs would read the number as a string length and decode the path "/ab".
@@ -70,7 +70,7 @@ describe('decoding hostile bytes', () => {
     expect(decode('InstanceFilter', 0x18, 1, 0x18, 2)).toMatchObject({ states: [1, 2] });
   });
 
-  it('takes fractions that come packed, and refuses half of one', () => {
+  it('decodes packed doubles, and rejects a truncated one', () => {
     const bytes = codec('DiagnoseResponse').encode({ writesMs: [0.5, 12.25] });
     expect(codec('DiagnoseResponse').decode(bytes).writesMs).toEqual([0.5, 12.25]);
     const half = Buffer.from(bytes.subarray(0, bytes.length - 4));
@@ -80,7 +80,7 @@ describe('decoding hostile bytes', () => {
     );
   });
 
-  it('refuses what does not fit 32 bits instead of cutting it', () => {
+  it('rejects a value that overflows a 32-bit field instead of truncating it', () => {
     const version = (...number: number[]) =>
       codec('SetRequest').decode(Buffer.from([0x18, ...number]));
     expect(version(0xff, 0xff, 0xff, 0xff, 0x0f).version).toBe(2 ** 32 - 1);
@@ -89,12 +89,12 @@ describe('decoding hostile bytes', () => {
     expect(() => version(...Array(20).fill(0x80), 0x01)).toThrow('2^32');
   });
 
-  it('passes over fields of a later version', () => {
+  it('skips unknown protobuf fields from a later version', () => {
     const later = Buffer.from([0x0a, 1, 0x2f, 0x78, 5, 0xfa, 6, 2, 1, 1, 0xfd, 6, 1, 2, 3, 4]);
     expect(codec('GetRequest').decode(later).path).toBe('/');
   });
 
-  it('refuses unknown groups nested without end', () => {
+  it('rejects unknown protobuf groups that are nested too deeply', () => {
     const groups = Buffer.alloc(100_000, (15 << 3) | 3);
     expect(() => codec('GetRequest').decode(groups)).toThrow();
   });

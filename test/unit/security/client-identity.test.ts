@@ -16,10 +16,10 @@ async function identitiesOf(subject: string): Promise<readonly string[]> {
   return identifyTlsClient(socket as unknown as TLSSocket, 'local').identities;
 }
 
-test('a subject names its bearer', async () => {
+test('the subject of a client certificate becomes its x509 identity', async () => {
   expect(await identitiesOf('web')).toEqual(['x509:CN=web']);
 });
 
-test('a subject with a line break names nobody: it could pass for two identities', async () => {
+test('a certificate subject with a line break yields no identity, because it could pass for two', async () => {
   expect(await identitiesOf('web\ncert:web')).toEqual([]);
 });

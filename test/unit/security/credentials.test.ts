@@ -7,7 +7,7 @@ import { errorWith } from '../../support/errors.js';
 
 const { certDir, ca, memberKeyPair, files, read, getRejectionMessage } = await setUpCredentials();
 
-it('good files are read, with who they are and until when', async () => {
+it('valid TLS files are read, with their identities and expiry time', async () => {
   const { cert, key, ca: trusted, identities, expiresAt } = await read({});
   expect({ cert, key: key.reveal(), trusted }).toEqual({
     cert: memberKeyPair.cert,
@@ -18,24 +18,24 @@ it('good files are read, with who they are and until when', async () => {
   expect(expiresAt - Date.now()).toBeGreaterThan(86_000_000);
 });
 
-it('files glued together without a newline are as good as others', async () => {
+it('CA certificates that are concatenated without a newline are accepted', async () => {
   const old = await mintAuthority('demo', 10);
   const glued = certDir.write('glued', old.cert.trimEnd() + ca.cert);
   const found = await read({ ca: glued });
   expect(found.ca.match(/^-----BEGIN/gm)).toHaveLength(2);
 });
 
-it('one file may hold both the certificate and its key', async () => {
+it('one PEM file may contain both the certificate and its key', async () => {
   const both = certDir.write('both', memberKeyPair.key + memberKeyPair.cert);
   await expect(read({ cert: both, key: both })).resolves.toMatchObject({
     cert: memberKeyPair.cert,
   });
 });
 
-describe('refused with the way out:', () => {
+describe('invalid TLS files are rejected with a hint', () => {
   const DAY_MS = 86_400_000;
 
-  it('files that are missing, empty, too large, or none', async () => {
+  it('rejects TLS files that are missing, empty, too large or of the wrong kind', async () => {
     expect(
       await getRejectionMessage(read({ cert: join(certDir.path, 'none') })),
     ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/none is not there"`);
@@ -61,7 +61,7 @@ describe('refused with the way out:', () => {
     );
   });
 
-  it('damaged certificates and keys', async () => {
+  it('rejects a corrupt certificate or key', async () => {
     const cut = (text: string) => text.replace(/\n.{30}/, '\n');
     expect(
       await getRejectionMessage(read({ cert: certDir.write('cut', cut(memberKeyPair.cert)) })),
@@ -71,7 +71,7 @@ describe('refused with the way out:', () => {
     ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/cut: the private key is corrupt"`);
   });
 
-  it('the key of another certificate, as in the middle of a renewal', async () => {
+  it('rejects a key that does not match the certificate, as happens in the middle of a renewal', async () => {
     const other = await issueMemberCertificate(ca, 'r1');
     const key = certDir.write('other.key', other.key);
     expect(await getRejectionMessage(read({ key }))).toMatchInlineSnapshot(
@@ -79,7 +79,7 @@ describe('refused with the way out:', () => {
     );
   });
 
-  it('the CA of another cluster: all members may get it at once, and none would be let in again', async () => {
+  it('rejects a CA file that did not sign the certificate, since it could lock out all members at once', async () => {
     const other = await mintAuthority('demo', 10);
     const trusted = certDir.write('other-ca.crt', other.cert);
     expect(await getRejectionMessage(read({ ca: trusted }))).toMatchInlineSnapshot(
@@ -87,14 +87,14 @@ describe('refused with the way out:', () => {
     );
   });
 
-  it('a chain in the wrong order', async () => {
+  it('rejects a certificate chain in the wrong order', async () => {
     const chain = certDir.write('chain', ca.cert + memberKeyPair.cert);
     expect(await getRejectionMessage(read({ cert: chain }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/chain: the private key matches certificate 2 of the chain: put that certificate first"`,
     );
   });
 
-  it('a key with a passphrase', async () => {
+  it('rejects a passphrase-protected key and suggests the openssl command to decrypt it', async () => {
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     const locked = { cipher: 'aes-256-cbc', passphrase: 'secret', format: 'pem' } as const;
     for (const type of ['pkcs8', 'sec1'] as const) {
@@ -105,7 +105,7 @@ describe('refused with the way out:', () => {
     }
   });
 
-  it('dates that are over or yet to come', async () => {
+  it('rejects a certificate that has expired or is not yet valid', async () => {
     const later = read({}, Date.now() + 2 * DAY_MS);
     expect(await getRejectionMessage(later)).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/own.crt: the certificate expired on <date>: create a new one"`,
@@ -116,7 +116,7 @@ describe('refused with the way out:', () => {
     );
   });
 
-  it('trusted certificates that are no CA, or have all ended', async () => {
+  it('rejects a CA file that contains a leaf certificate or only expired CAs', async () => {
     const leaf = certDir.write('leaf', ca.cert + memberKeyPair.cert);
     expect(await getRejectionMessage(read({ ca: leaf }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/leaf: O=demo, CN=r1 is not a CA: this file must contain only CA certificates"`,
@@ -131,7 +131,7 @@ describe('refused with the way out:', () => {
     await expect(read({ ca: both })).resolves.toBeDefined();
   });
 
-  it('the certificate of another member, or of another cluster', async () => {
+  it('rejects the certificate of another member or another cluster', async () => {
     const other = read({}, Date.now(), { cluster: 'demo', member: 'r2' });
     await expect(other).rejects.toThrow(
       errorWith(

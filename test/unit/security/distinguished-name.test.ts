@@ -44,7 +44,7 @@ ize8TPs63hsDEXuW0npjoqFRH691tGUaAiBlF4eOaCiOyVBHJBc5CWDtMfGpf8dk
 d+omTsJdqZqQ6A==
 -----END CERTIFICATE-----`;
 
-test('is written as Java writes it', () => {
+test('a certificate subject is formatted as the same distinguished name as in Java', () => {
   expect(distinguishedName(new X509Certificate(MANY).raw)).toBe(
     String.raw`CN=web+OU=second,2.5.4.17=#0c053132333435,2.5.4.12=#0c024472,2.5.4.5=#13023137,1.2.840.113549.1.9.1=#160b6140622e6578616d706c65,UID=u-1,DC=example,DC=org,STREET=Main Street 1,OU=Ümläut _ @,O=Some\, Company \+ Sons \<x\>\;\=,ST=Some State,C=DE`,
   );

@@ -51,7 +51,7 @@ async function open(): Promise<void> {
   watched.onChange((credentials) => told.push(credentials));
 }
 
-it('new files are taken by themselves, and told once', async () => {
+it('new certificate files are reloaded automatically, with one notification', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   watched.close();
   await open();
@@ -64,7 +64,7 @@ it('new files are taken by themselves, and told once', async () => {
   expect(watched.current.cert).toBe(second.cert);
 });
 
-it('half a renewal leaves the old ones in use, with one alarm, until the rest is there', async () => {
+it('a half-finished renewal keeps the old credentials and logs one error until it completes', async () => {
   writeFileSync(files.cert, second.cert);
   await watched.reload();
   await watched.reload();
@@ -77,7 +77,7 @@ it('half a renewal leaves the old ones in use, with one alarm, until the rest is
   expect(told).toHaveLength(1);
 });
 
-it('old files put back end the alarm', async () => {
+it('restoring the old certificate files clears the reload error', async () => {
   renameSync(files.ca, `${files.ca}.old`);
   await watched.reload();
   expect(watched.problem).toContain(files.ca);
@@ -87,14 +87,14 @@ it('old files put back end the alarm', async () => {
   expect(told).toEqual([]);
 });
 
-it('the certificate of another member is not taken', async () => {
+it('the reloader rejects the certificate of another member', async () => {
   folder.files(await issueMemberCertificate(ca, 'r2'), ca.cert);
   await watched.reload();
   expect(watched.problem).toContain('rollcall://demo/member/r1');
   expect(watched.current.cert).toBe(first.cert);
 });
 
-it('links that Kubernetes turns to a new folder are followed', async () => {
+it('the reloader follows symlinks that Kubernetes switches to a new directory', async () => {
   const { path } = folder;
   for (const [name, pair] of Object.entries({ old: first, new: second })) {
     mkdirSync(join(path, name));
@@ -112,7 +112,7 @@ it('links that Kubernetes turns to a new folder are followed', async () => {
   expect(watched.current.cert).toBe(second.cert);
 });
 
-it('a certificate that nobody renews is called to mind, once a day', async () => {
+it('the reloader warns once a day about a certificate that is about to expire', async () => {
   vi.useFakeTimers({ toFake: ['Date'] });
   const { expiresAt } = watched.current;
   const lookAt = async (now: number) => {
@@ -127,7 +127,7 @@ it('a certificate that nobody renews is called to mind, once a day', async () =>
   expect(watched.problem).toBeUndefined();
 });
 
-it('closed, it tells nothing any more', async () => {
+it('a closed reloader neither loads new files nor notifies listeners', async () => {
   folder.files(second, ca.cert);
   const looking = watched.reload();
   watched.close();
@@ -136,7 +136,7 @@ it('closed, it tells nothing any more', async () => {
   expect(watched.current.cert).toBe(first.cert);
 });
 
-it('does not begin with what cannot be used', async () => {
+it('the reloader fails to open when the initial files are invalid', async () => {
   folder.write('own.key', second.key);
   await expect(CredentialReloader.open(files, { member, log })).rejects.toThrow('INVALID_ARGUMENT');
 });

@@ -46,7 +46,7 @@ function setting() {
   return { bearers, waits, logged, failures: () => failures };
 }
 
-test('wrong tokens wait for their answer, and are counted', async () => {
+test('invalid tokens are rejected after a delay and counted in the login failure metric', async () => {
   const { bearers, waits, failures } = setting();
   for (let i = 0; i < 100; i++)
     expect(await bearers.identify(wrong, HOME)).toMatchObject({ code: 'UNAUTHENTICATED' });
@@ -54,7 +54,7 @@ test('wrong tokens wait for their answer, and are counted', async () => {
   expect(failures()).toBe(100);
 });
 
-test('the token of a data directory is that member, on its own machine alone', async () => {
+test('the owner token of a data directory authenticates as that member, only from its own machine', async () => {
   const { bearers } = setting();
   expect(bearers.identify(owner, { ...HOME, isLocal: true })).toEqual({
     identity: 'member:r1',
@@ -63,19 +63,19 @@ test('the token of a data directory is that member, on its own machine alone', a
   expect(await bearers.identify(owner, HOME)).not.toHaveProperty('identity');
 });
 
-test('whoever shows a wrong token hears so before his client takes the member for dead', async () => {
+test('the delay for an invalid token stays below the time after which a client considers the member dead', async () => {
   const { bearers, waits } = setting();
   for (let i = 0; i < 100; i++) await bearers.identify(wrong, HOME);
   expect(Math.max(...waits)).toBeLessThan(SILENCE_MS_MAX);
 });
 
-test('a right token is good at once, while others try its name from its own address', async () => {
+test('a valid token is accepted immediately while others fail with its name from the same address', async () => {
   const { bearers } = setting();
   for (let i = 0; i < 100; i++) await bearers.identify(wrong, HOME);
   expect(bearers.identify(right, HOME)).toEqual({ identity: 'token:web', expiresAt: 0 });
 });
 
-test('a token that is unknown is refused in the same words and time as one whose secret is wrong', async () => {
+test('an unknown token gets the same error and delay as a token with a wrong secret', async () => {
   const texts = await Promise.all(
     ['web', 'nobody'].map(async (name) => {
       const { bearers, waits } = setting();
@@ -88,7 +88,7 @@ test('a token that is unknown is refused in the same words and time as one whose
   expect(texts[0]).toEqual(texts[1]);
 });
 
-test('the log names the token and never what it holds, however long it is', async () => {
+test('the log shows a truncated token name and never the token secret', async () => {
   const { bearers, logged } = setting();
   const secret = 'y'.repeat(43);
   await bearers.identify(`Bearer ${formatToken('n'.repeat(10_000), secret)}`, HOME);
@@ -97,7 +97,7 @@ test('the log names the token and never what it holds, however long it is', asyn
   expect(logged.join().length).toBeLessThan(500);
 });
 
-test('a JWT that nobody has signed says nothing of whom the cluster trusts', async () => {
+test('the error for a forged JWT does not reveal which issuers the cluster trusts', async () => {
   const { bearers, logged } = setting();
   const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
   const said = async (issuer: string) => {
@@ -112,7 +112,7 @@ test('a JWT that nobody has signed says nothing of whom the cluster trusts', asy
   expect(logged.join()).toContain('login.corp');
 });
 
-test('the log does not repeat all that a forged JWT says of itself', async () => {
+test('the log truncates the claims of a forged JWT', async () => {
   const { bearers, logged } = setting();
   const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
   const claims = { iss: 'https://login.corp', aud: 'x'.repeat(10_000) };

@@ -15,8 +15,8 @@ import { errorWith } from '../../support/errors.js';
 
 const r1 = { cluster: 'demo', member: 'r1' };
 
-describe('names', () => {
-  it('make a URI, and come out of it', () => {
+describe('member URIs', () => {
+  it('a member identity round-trips through its certificate URI', () => {
     expect(memberUri(r1)).toBe('rollcall://demo/member/r1');
     expect(
       parseMemberIdentities(`DNS:r1.example, IP Address:10.0.0.1, URI:${memberUri(r1)}`),
@@ -38,7 +38,7 @@ describe('names', () => {
     ['demo', 'r%31'],
     ['demo', ''],
     ['demo', 'r1\n'],
-  ])('cluster "%s" and member "%s" are refused, made or read', (cluster, member) => {
+  ])('cluster "%s" with member "%s" is rejected both when building and when parsing a URI', (cluster, member) => {
     expect(() => memberUri({ cluster, member })).toThrow(
       errorWith('INVALID_ARGUMENT', cluster === 'demo' ? member : cluster),
     );
@@ -46,17 +46,17 @@ describe('names', () => {
   });
 });
 
-describe('a client', () => {
+describe('client URIs', () => {
   const web = { cluster: 'demo', client: 'web' };
 
-  it('has a URI of its own kind, which names no member', () => {
+  it('a client URI is distinct from a member URI and never authenticates a member', () => {
     const names = `URI:${clientUri(web)}, DNS:localhost`;
     expect(parseClientIdentities(names)).toEqual([web]);
     expect(parseMemberIdentities(names)).toEqual([]);
     expect(parseClientIdentities(`URI:${memberUri(r1)}`)).toEqual([]);
   });
 
-  it('follows the same rules', () => {
+  it('an invalid client name is rejected both when building and when parsing a URI', () => {
     expect(() => clientUri({ cluster: 'demo', client: 'a b' })).toThrow(
       errorWith('INVALID_ARGUMENT', 'client', 'a b'),
     );
@@ -65,7 +65,7 @@ describe('a client', () => {
 });
 
 describe('a certificate', () => {
-  it('proves one member, or any of its cluster', () => {
+  it('a certificate authenticates one member, or any member of its cluster if it has the wildcard name', () => {
     expect(matchesMember([r1], r1)).toBe(true);
     expect(matchesMember([r1], { cluster: 'demo', member: 'r2' })).toBe(false);
     expect(matchesMember([r1], { cluster: 'other', member: 'r1' })).toBe(false);
@@ -74,7 +74,7 @@ describe('a certificate', () => {
     expect(matchesMember([], r1)).toBe(false);
   });
 
-  it('without names proves nobody', () => {
+  it('a certificate without subject alternative names has no identity', () => {
     expect(parseMemberIdentities(undefined)).toEqual([]);
     expect(parseMemberIdentities('')).toEqual([]);
   });

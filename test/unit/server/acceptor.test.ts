@@ -47,15 +47,15 @@ class Setting {
   }
 }
 
-describe('requests of one member', () => {
-  it('are taken in order', () => {
+describe('forwarded requests of one member', () => {
+  it('the leader accepts forwarded requests in order', () => {
     const setting = Setting.open();
     expect(setting.accept(forward(1, 3))).toBeUndefined();
     expect(setting.accept(forward(4, 2))).toBeUndefined();
     expect(setting.taken).toEqual([1, 2, 3, 4, 5]);
   });
 
-  it('that come again are taken once, and of an overlap only the rest', () => {
+  it('resent requests are accepted once, and only the new part of an overlapping batch is accepted', () => {
     const setting = Setting.open();
     setting.accept(forward(1, 3));
     expect(setting.accept(forward(1, 3))).toBeUndefined();
@@ -63,7 +63,7 @@ describe('requests of one member', () => {
     expect(setting.taken).toEqual([1, 2, 3, 4, 5]);
   });
 
-  it('are asked for again once, not for each that comes behind one that was turned away', () => {
+  it('the leader asks for a resend once, not for every batch that follows a rejected one', () => {
     const setting = Setting.open();
     setting.isFull = true;
     const reply = setting.accept(forward(1, 2));
@@ -76,7 +76,7 @@ describe('requests of one member', () => {
     expect(setting.accept(forward(6, 1))).toMatchObject({ next: 5, accepting: true });
   });
 
-  it('behind a gap are not taken, and the sender is told where to go on', () => {
+  it('requests after a gap are not accepted, and the sender is told which number is next', () => {
     const setting = Setting.open();
     setting.accept(forward(1, 2));
     const reply = setting.accept(forward(4, 2));
@@ -85,7 +85,7 @@ describe('requests of one member', () => {
     expect(setting.taken).toEqual([1, 2, 3, 4, 5]);
   });
 
-  it('are asked for again from the same place when the log takes nothing', () => {
+  it('when the log is full, the leader asks for a resend from the same request number', () => {
     const setting = Setting.open();
     setting.isFull = true;
     const reply = setting.accept(forward(1, 2));
@@ -95,14 +95,14 @@ describe('requests of one member', () => {
     expect(setting.taken).toEqual([1, 2]);
   });
 
-  it('go on behind what the state says is applied', () => {
+  it('the leader continues after the last request number that the state has applied', () => {
     const setting = Setting.open();
     setting.applied = { boot: 1, number: 7 };
     expect(setting.accept(forward(6, 4))).toBeUndefined();
     expect(setting.taken).toEqual([8, 9]);
   });
 
-  it('begin at one with a newer boot, after which an older one is not heard', () => {
+  it('request numbers restart at 1 with a newer boot, and requests of an older boot are then ignored', () => {
     const setting = Setting.open();
     setting.accept(forward(1, 2, 1));
     setting.accept(forward(1, 1, 2));
@@ -111,7 +111,7 @@ describe('requests of one member', () => {
     expect(setting.taken).toEqual([1, 2, 1, 2]);
   });
 
-  it('do not depend on those of another', () => {
+  it('request numbers are tracked separately for each member', () => {
     const setting = Setting.open();
     setting.accept(forward(1, 2));
     const other = 'b'.repeat(16) as typeof OTHER;
@@ -120,7 +120,7 @@ describe('requests of one member', () => {
 });
 
 describe('before the leader is ready', () => {
-  it('requests wait, and are taken once it is', () => {
+  it('requests forwarded before the leader is ready are buffered and accepted once it is', () => {
     const setting = new Setting();
     setting.accept(forward(1, 2));
     setting.accept(forward(3, 1));
@@ -130,7 +130,7 @@ describe('before the leader is ready', () => {
     expect(setting.taken).toEqual([2, 3]);
   });
 
-  it('what is sent again and again waits once, and in its last form', () => {
+  it('a request that is resent many times before the leader is ready is buffered only once', () => {
     const setting = new Setting();
     for (let round = 0; round < 1_000; round++) {
       setting.accept(forward(1, 2));
@@ -142,7 +142,7 @@ describe('before the leader is ready', () => {
     expect(setting.taken).toEqual([1, 2, 3, 4, 5]);
   });
 
-  it('what is beyond the bound is asked for once it is ready, and an older boot is over', () => {
+  it('early requests beyond the buffer limit are requested again, and those of an older boot are dropped', () => {
     const setting = new Setting();
     const large = (first: number): Forward => {
       const bytes = new Uint8Array(EARLY_FORWARDS_BYTES_MAX / 2);
@@ -156,14 +156,14 @@ describe('before the leader is ready', () => {
     expect(setting.accept(forward(4, 1, 2))).toMatchObject({ next: 3, accepting: true });
   });
 
-  it('a gap in what waited is told when it is ready', () => {
+  it('a gap in the buffered requests is reported when the leader becomes ready', () => {
     const setting = new Setting();
     setting.accept(forward(5, 2));
     const reply = { type: 'forwardReply', boot: 1, next: 1, accepting: true };
     expect(setting.acceptor.open()).toEqual([[OTHER, reply]]);
   });
 
-  it('what waited for a leadership that ended is gone with it', () => {
+  it('buffered requests are discarded when the leadership ends', () => {
     const setting = new Setting();
     setting.accept(forward(1, 2));
     setting.acceptor.close();
@@ -171,7 +171,7 @@ describe('before the leader is ready', () => {
     expect(setting.taken).toEqual([]);
   });
 
-  it('counting starts over from the state with each leadership', () => {
+  it('each new leadership resumes counting from the applied state', () => {
     const setting = Setting.open();
     setting.accept(forward(1, 5));
     setting.acceptor.close();

@@ -24,7 +24,7 @@ function watch(
 describe('a watch', () => {
   const scopes = ['node', 'children', 'subtree'] as const;
 
-  it.each(scopes)('of a node that may not be read is refused (%s)', (scope) => {
+  it.each(scopes)('a watch on a node that the client may not read is rejected with DENIED (%s)', (scope) => {
     const { solo } = begin();
     const stranger = join(solo, []);
     watch(stranger, '/a/closed', scope, 'snapshot');
@@ -32,7 +32,7 @@ describe('a watch', () => {
     expect(stranger.take()).toEqual(['900 DENIED']);
   });
 
-  it.each(scopes)('tells nothing of what may not be read, live (%s)', (scope) => {
+  it.each(scopes)('a live watch delivers no events for nodes that the client may not read (%s)', (scope) => {
     const { solo, admin } = begin();
     const [stranger, ann] = [join(solo, []), join(solo, ANN)];
     for (const client of [stranger, ann]) watch(client, '/a', scope, 'snapshot');
@@ -49,7 +49,7 @@ describe('a watch', () => {
     expect(ann.take()).toContain('deleted /a/closed');
   });
 
-  it('of names is for whoever may list them: it tells who comes and goes, and nothing else', () => {
+  it('a names watch needs only permission to list, and reports creates and deletes without data', () => {
     const { solo, admin } = begin();
     const start = solo.core.tree.revision;
     const live = join(solo, []);
@@ -74,7 +74,7 @@ describe('a watch', () => {
     expect(live.take()).toEqual([]);
   });
 
-  it('that catches up from the history is told nothing of it either', () => {
+  it('a watch that catches up from the event history omits nodes that the client may not read', () => {
     const { solo, admin } = begin();
     const start = solo.core.tree.revision;
     admin.write(set('/a/closed', 'more secret'));
@@ -89,7 +89,7 @@ describe('a watch', () => {
     expect(ann.take()).toContain('deleted /a/closed');
   });
 
-  it('that was full meanwhile is told nothing of it either', () => {
+  it('a watch that resumes after backpressure omits nodes that the client may not read', () => {
     const { solo, admin } = begin();
     const stranger = join(solo, []);
     watch(stranger, '/a', 'children');
@@ -107,7 +107,7 @@ describe('a watch', () => {
     expect(stranger.take().filter((text) => text === 'changed /a/open')).toHaveLength(5);
   });
 
-  it('follows a list that changes while it is open', () => {
+  it('a watch applies ACL changes that are made while it is open', () => {
     const { solo, admin } = begin();
     const stranger = join(solo, []);
     watch(stranger, '/a', 'children');
@@ -122,7 +122,7 @@ describe('a watch', () => {
     expect(everything(stranger)).toContain('plain again');
   });
 
-  it('of a place whose list is closed meanwhile learns no more names there', () => {
+  it('a watch reveals no new child names after the ACL of the parent is restricted', () => {
     const { solo, admin } = begin();
     const [children, subtree] = [join(solo, []), join(solo, [])];
     watch(children, '/a', 'children');
@@ -134,7 +134,7 @@ describe('a watch', () => {
     expect(everything(children) + everything(subtree)).not.toContain('later');
   });
 
-  it('of a subtree learns no names below a place that it may not list', () => {
+  it('a subtree watch reveals no names below a node that the client may not list', () => {
     const { solo, admin } = begin();
     const start = solo.core.tree.revision;
     const [live, ann] = [join(solo, []), join(solo, ANN)];
@@ -155,7 +155,7 @@ describe('a watch', () => {
     expect(everything(ann)).toContain('/a/closed/below/deep');
   });
 
-  it.each(['deleteTree', 'one by one'])('nor when all of it goes (%s)', (way) => {
+  it.each(['deleteTree', 'one by one'])('a subtree watch reveals no restricted names when the whole subtree is deleted (%s)', (way) => {
     const { solo, admin } = begin();
     const start = solo.core.tree.revision;
     const [live, late] = [join(solo, []), join(solo, [])];
@@ -176,7 +176,7 @@ describe('a watch', () => {
     }
   });
 
-  it('is told that an open node went, whatever list an earlier one of its name had', () => {
+  it('a watch reports the deletion of a readable node, even if an earlier node at that path was restricted', () => {
     const { solo, admin } = begin();
     const start = solo.core.tree.revision;
     const [live, late] = [join(solo, []), join(solo, [])];
@@ -193,7 +193,7 @@ describe('a watch', () => {
     }
   });
 
-  it('that catches up is told that what it saw went, whatever came and went there since', () => {
+  it('a resumed watch reports the deletion of a node it saw, but not a restricted node later created at that path', () => {
     const { solo, admin } = begin();
     const start = solo.core.tree.revision;
     admin.write(remove('/a/open'));
@@ -206,7 +206,7 @@ describe('a watch', () => {
     expect(late.take().filter((text) => text.includes('/a/open'))).toEqual(['deleted /a/open']);
   });
 
-  it('is told that what it saw went, when a closed node of its name comes at once', () => {
+  it('a watch reports the deletion of nodes it saw when the same transaction recreates them as restricted', () => {
     const { solo, admin } = begin();
     admin.write(create('/a/open/below'));
     solo.turn();
@@ -227,7 +227,7 @@ describe('a watch', () => {
     }
   });
 
-  it('that catches up is not told what a node held before it was closed: it may hold it still', () => {
+  it('a resumed watch omits data written before a node was restricted, since the node may still hold it', () => {
     const { solo, admin } = begin();
     const start = solo.core.tree.revision;
     admin.write(set('/a/open', 'not for all'));
@@ -239,7 +239,7 @@ describe('a watch', () => {
     expect(everything(stranger)).not.toContain('not for all');
   });
 
-  it('is not told what another was told before the list was closed', () => {
+  it('a resumed watch does not get a batch that another watch received before the ACL was restricted', () => {
     const { solo, admin } = begin();
     const start = solo.core.tree.revision;
     const operations = [set('/a/open', 'not for all'), set('/a/closed', 'x')];
@@ -256,7 +256,7 @@ describe('a watch', () => {
     expect(everything(late)).not.toContain('not for all');
   });
 
-  it('shows no row of a large snapshot that may not be read', () => {
+  it('a large watch snapshot omits every node that the client may not read', () => {
     const { solo, admin } = begin();
     for (let i = 0; i < 2_500; i++)
       admin.write(create(`/a/${i}`, i % 2 === 0 ? { acl: onlyAnn } : {}));
@@ -272,13 +272,13 @@ describe('a watch', () => {
   });
 });
 
-describe('a batch', () => {
+describe('sharing of filtered event batches', () => {
   const batchOf = (client: TestClient) => {
     const events = client.deliveries.find((one) => one.type === 'events');
     return events?.type === 'events' ? events.batch : undefined;
   };
 
-  it('without access lists is one object for everyone, whoever they are', () => {
+  it('an event batch without ACLs is shared by all watchers, whatever their identities', () => {
     const { solo, admin } = begin();
     const clients = [join(solo, []), join(solo, ANN), join(solo, ['user:bob'])];
     for (const client of clients) watch(client, '/a', 'children');
@@ -288,7 +288,7 @@ describe('a batch', () => {
     expect(new Set(clients.map(batchOf)).size).toBe(1);
   });
 
-  it('is not shared by those whose identities only look the same, written in a row', () => {
+  it('an event batch is not shared between identity lists that are equal only when joined into a string', () => {
     const { solo, admin } = begin();
     const both = ['user:bob', ...ANN];
     const clients = [join(solo, both), join(solo, [both.join('\n')])];
@@ -299,7 +299,7 @@ describe('a batch', () => {
     expect(clients.map((client) => client.take().slice(1))).toEqual([['changed /a/closed'], []]);
   });
 
-  it('with some is one object for all with the same identities', () => {
+  it('an event batch with ACLs is shared by all watchers that have the same identities', () => {
     const { solo, admin } = begin();
     const anns = [join(solo, ANN), join(solo, ANN)];
     const strangers = [join(solo, []), join(solo, [])];

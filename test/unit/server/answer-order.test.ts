@@ -16,7 +16,7 @@ import { openGate } from './open-gate.js';
 import { loneConnection, rev, Solo, shortly, type TestClient } from './support.js';
 import { Setting } from './watch-setting.js';
 
-describe('an answer', () => {
+describe('the order of responses and events', () => {
   const begin = () => {
     const solo = Solo.led();
     const writer = solo.connect();
@@ -32,7 +32,7 @@ describe('an answer', () => {
   const kinds = (reader: TestClient) =>
     reader.deliveries.filter(({ type }) => type !== 'bookmark').map(shortly);
 
-  it('comes behind the events that a watch still has to catch up with', () => {
+  it('a response is delivered after the older events that a watch is still catching up on', () => {
     const { solo, writer, reader } = begin();
     fill(solo, writer, 3_000, (i) => `/a/${i}`);
     const start = solo.core.tree.revision - 3_000;
@@ -44,7 +44,7 @@ describe('an answer', () => {
     expect(told.at(-1)).toBe('2 there');
   });
 
-  it('comes behind a large snapshot that was asked for first', () => {
+  it('a response is delivered after a large snapshot that was requested before it', () => {
     const { solo, writer, reader } = begin();
     fill(solo, writer, 3_000, (i) => `/a/${i}`);
     reader.watch('/a', 'snapshot');
@@ -57,7 +57,7 @@ describe('an answer', () => {
     expect(answer).toBeGreaterThan(last);
   });
 
-  it('that was asked for while the connection was full follows once it is caught up', () => {
+  it('a read sent under backpressure is answered after the connection has caught up', () => {
     const { solo, writer, reader } = begin();
     reader.watch('/a');
     solo.turn();
@@ -75,7 +75,7 @@ describe('an answer', () => {
     expect(told.length).toBeGreaterThan(1);
   });
 
-  it('comes before the events that are newer than it, when a watch was behind them all', () => {
+  it('a response is delivered before newer events when a watch was lagging behind both', () => {
     const { solo, writer, reader } = begin();
     reader.watch('/a');
     solo.turn();
@@ -92,7 +92,7 @@ describe('an answer', () => {
     expect(told.slice(-3)).toEqual(['created /a/own', '2 created', 'created /a/after']);
   });
 
-  it('comes before newer events also when a watch begins in front of it', () => {
+  it('a response is delivered before newer events even when a new watch starts ahead of it', () => {
     const { solo, writer, reader } = begin();
     reader.watch('/a');
     solo.turn();
@@ -112,7 +112,7 @@ describe('an answer', () => {
     expect(kinds(reader).slice(-7)).toEqual(['created /a/own', ...answers, 'created /a/after']);
   });
 
-  it('that is there before a watch asked for earlier can begin comes behind its events', () => {
+  it('a response that is ready before an earlier watch has started is delivered after the events of that watch', () => {
     const setting = new Setting();
     setting.do(create('/a'));
     const { connection, client } = loneConnection();
@@ -150,7 +150,7 @@ describe('an answer', () => {
     expect(client.take()).toEqual(['1 done', 'created /a/2', '2 done']);
   });
 
-  it('leaves room for others: a pipeline of large ones is handed over piece by piece', () => {
+  it('pipelined large responses are delivered a few at a time, so that other clients are not starved', () => {
     const { solo, writer, reader } = begin();
     writer.write(create('/big', { data: new Uint8Array(200 * 1024) }));
     solo.turn();

@@ -4,7 +4,7 @@ import { asIndex, asTerm } from '../../../src/model/ids.js';
 import { Applier, type ApplierDeps } from '../../../src/server/replica/applier.js';
 import { Tree } from '../../../src/state/state-machine.js';
 
-test('time does not go back when the first run behind a fetched state has no time of its own', () => {
+test('the applied time does not go backwards when the first batch after a fetched snapshot has no timestamp', () => {
   const tree = new Tree();
   const ports = { state: { tree } } as ApplierDeps;
   const configuration = { voters: [], learners: [] };

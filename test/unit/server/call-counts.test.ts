@@ -26,7 +26,7 @@ function countsWith(services: string[], callCounts: CallCount[], isReachable = t
 
 const FAILING = [{ service: 'web', requests: 50, failures: 20 }];
 
-test('the counts of another member are added only while it is reachable', () => {
+test('the call counts of another member are added only while it is reachable', () => {
   expect(countsWith(['web'], FAILING).getWindow('web')).toMatchObject({
     requests: 150,
     failures: 20,

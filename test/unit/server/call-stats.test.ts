@@ -66,7 +66,7 @@ class Setting {
   }
 }
 
-test('what callers report is added up by service, instance and minute, with how many report', () => {
+test('reported calls are aggregated by service, instance and minute, with the number of reporting callers', () => {
   const setting = new Setting('web/a', 'web/b', 'api/x');
   const [ann, bob] = [setting.caller(), setting.caller()];
   ann(report('web/a', 1, 2, 3), report('api/x', 1));
@@ -82,7 +82,7 @@ test('what callers report is added up by service, instance and minute, with how 
   expect(setting.rows('web', 1).services).toEqual(['web 1/1 of 1']);
 });
 
-test('of a split service a member has who reported what of both versions, under the present share alone', () => {
+test('for a service with a traffic split, a member keeps per-caller stats of both versions, for the current split weight only', () => {
   const setting = new Setting('web/a', 'web/b');
   const setSplit = (weight: number) => {
     const fields = { 'split.tag': 'v=8', 'split.weight': `${weight}`, 'split.seed': 'x' };
@@ -128,7 +128,7 @@ test('of a split service a member has who reported what of both versions, under 
   expect(read()).toEqual(['x/25', '1/3 0/1']);
 });
 
-test('an hour is kept by service, a quarter of it by instance, and a clock set back loses nothing', () => {
+test('call stats are retained for an hour per service and for 15 minutes per instance, and totals keep accumulating', () => {
   const setting = new Setting('web/a');
   const ann = setting.caller();
   ann(report('web/a', 1));
@@ -146,7 +146,7 @@ test('an hour is kept by service, a quarter of it by instance, and a clock set b
   expect(setting.rows('web', 60).services).toEqual([]);
 });
 
-test('an instance that has just left the roll is told apart, one that never was there is not', () => {
+test('calls to a recently deregistered instance are listed under its ID, and calls to an unknown instance under an empty ID', () => {
   const setting = new Setting('web/a');
   const deregister = {
     kind: 'deregister',
@@ -174,7 +174,7 @@ test.each<[string, readonly ServiceReport[]]>([
     ],
   ],
   ['too many rows', Array.from({ length: CALL_REPORT_ROWS_MAX + 1 }, () => report('web/a', 1))],
-])('%s is passed over', (_, services) => {
+])('a call stats report with %s is rejected', (_, services) => {
   const setting = new Setting('web/a');
   setting.caller()(...services);
   expect(setting.rows().services).toEqual([]);
@@ -191,7 +191,7 @@ test('an identity without grants for a service can neither report on it nor read
   expect(setting.rows('pay', 15, 'ip:2').services).toEqual([]);
 });
 
-test('who reports all the time is heard every five seconds', () => {
+test('a caller that reports call stats continuously is rate-limited to one report every five seconds', () => {
   const setting = new Setting('web/a');
   const ann = setting.caller();
   for (let i = 0; i < 1_000; i++) {
@@ -204,7 +204,7 @@ test('who reports all the time is heard every five seconds', () => {
   expect(setting.calls.totals.get('web')?.count).toBeGreaterThanOrEqual(14);
 });
 
-test('who tells soon of a new version that fails is heard eight times more, and then half as often again', () => {
+test('early reports of a failing new version get an extra burst of eight, then a 50 % higher rate limit', () => {
   const setting = new Setting('web/a');
   const ann = setting.caller();
   const failed = { service: 'web', instances: [{ id: 'a', times: timesOf(1_000), isNew: true }] };
@@ -214,7 +214,7 @@ test('who tells soon of a new version that fails is heard eight times more, and 
   expect(setting.calls.totals.get('web')?.count).toBeLessThanOrEqual(4 + 8 + (3 * 610) / 10);
 });
 
-test('one caller cannot fill the memory, and others are counted all the same', () => {
+test('one caller cannot exhaust the call stats memory limit, and other callers are still counted', () => {
   const names = Array.from({ length: 6_000 }, (_, i) => `instance-${i}`);
   const setting = new Setting(...names.map((id) => `web/${id}`), 'api/x');
   const times = timesOf(...Array.from({ length: 79 }, (_, i) => 0.099 * 2 ** (i / 4)));

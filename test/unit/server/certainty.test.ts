@@ -47,7 +47,7 @@ function bearersAt({ parts }: Core, trio: Trio): TokenAuthenticator {
   return new TokenAuthenticator({ member: 'r1', access, logger: SILENT, metrics, deps });
 }
 
-test('whoever was given a role at another member a moment ago is let in, once this one knows', () => {
+test('a lagging member catches up and then admits a client that was just granted a role on another member', () => {
   const { trio, behind, access } = begin();
   const heard: boolean[] = [];
   const context = { service: { access }, tokenAuthenticator: bearersAt(behind, trio) };
@@ -66,7 +66,7 @@ test('whoever was given a role at another member a moment ago is let in, once th
   expect(heard).toEqual([false]);
 });
 
-test('so is whoever shows a token that was made there', async () => {
+test('a lagging member catches up and then accepts a token that was just created on another member', async () => {
   const { trio, behind } = begin();
   const found = bearersAt(behind, trio).identify(`Bearer ${formatToken('web', SECRET)}`, {
     address: '10.0.0.8',
@@ -76,7 +76,7 @@ test('so is whoever shows a token that was made there', async () => {
   expect(await found).toEqual({ identity: 'token:web', expiresAt: 0 });
 });
 
-test('however many strangers come, they cost the members ten reads a second', () => {
+test('any number of unauthorized clients costs the cluster at most about ten ReadIndex rounds per second', () => {
   const { trio, behind, access } = begin();
   const asked = vi.spyOn(behind.raft, 'readIndex');
   let judged = 0;

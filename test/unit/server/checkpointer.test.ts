@@ -17,7 +17,7 @@ import { Solo } from './support.js';
 
 const SLOW_MS = 40_000;
 
-test('checkpoints come as often, however much of the log was dropped after the last', async () => {
+test('checkpoints are taken every checkpointBytes written, regardless of how much of the log was trimmed', async () => {
   const { write, consider, taken, log } = await setting({ checkpointBytes: 1_000 });
   for (let i = 0; i < 12; i++) {
     write(`/n${i}`);
@@ -27,7 +27,7 @@ test('checkpoints come as often, however much of the log was dropped after the l
   expect(taken()).toBe(6);
 });
 
-test('a slow transfer is served to its end, while checkpoints go on', async () => {
+test('a slow checkpoint transfer completes while newer checkpoints are taken', async () => {
   const { write, checkpoint, fetch, pass } = await setting();
   for (const path of ['/a', '/b', '/c', '/d']) write(path);
   await checkpoint();
@@ -44,7 +44,7 @@ test('a slow transfer is served to its end, while checkpoints go on', async () =
   expect(count).toBeGreaterThan(3);
 });
 
-test('a transfer that fell silent long ago has to start over', async () => {
+test('a checkpoint transfer that has been idle for too long fails and must restart', async () => {
   const { write, checkpoint, fetch, pass } = await setting();
   for (const path of ['/a', '/b', '/c', '/d']) write(path);
   await checkpoint();

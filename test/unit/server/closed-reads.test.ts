@@ -7,7 +7,7 @@ import type { Query } from '../../../src/server/query.js';
 import { create, register } from '../../support/state/driver.js';
 import { ANN, ask, begin, everything, join, onlyAnn, setAcl } from './closed-nodes.js';
 
-describe('a read', () => {
+describe('ACLs on reads', () => {
   const page = { after: '', limit: 0, withData: true } as const;
   const place = { service: 'web', after: undefined, limit: 0 } as const;
   const refused: readonly Query[] = [
@@ -25,7 +25,7 @@ describe('a read', () => {
     { type: 'overrides', service: 'web', after: '', limit: 0 },
   ];
 
-  it.each(refused)('of what may not be read is denied: $type', (query) => {
+  it.each(refused)('a $type query is denied when the client lacks READ permission', (query) => {
     const { solo, admin } = begin();
     admin.write(register('web', 'x', { isStatic: true }));
     admin.write(setAcl('/services/web', onlyAnn));
@@ -37,7 +37,7 @@ describe('a read', () => {
     expect(ask(solo, join(solo, ANN), query)).not.toMatchObject({ answer: { type: 'denied' } });
   });
 
-  it.each(['list', 'subtree'] as const)('of many hides the data of those closed: %s', (type) => {
+  it.each(['list', 'subtree'] as const)('a %s query omits the data of nodes that the client may not read', (type) => {
     const { solo } = begin();
     const stranger = join(solo, []);
     ask(solo, stranger, { type, path: '/a', ...page });
@@ -48,7 +48,7 @@ describe('a read', () => {
     expect(everything(ann)).toContain('secret');
   });
 
-  it('of a stat needs READ on the node or on its parent, whose listing shows it too', () => {
+  it("a stat query needs READ on the node or on its parent, because the parent's listing also exposes the stat", () => {
     const { solo, admin } = begin();
     admin.write(create('/a/closed/open'));
     admin.write(create('/a/closed/shut', { acl: onlyAnn }));
@@ -65,7 +65,7 @@ describe('a read', () => {
     expect(everything(stranger)).not.toContain('secret');
   });
 
-  it('of several places denies only those that may not be read', () => {
+  it('a multi-read denies only the paths that the client may not read', () => {
     const { solo } = begin();
     const queries = ['/a/closed', '/a/open'].map((path) => ({ type: 'get', path }) as const);
     const found = ask(solo, join(solo, []), { type: 'several', queries });
@@ -76,7 +76,7 @@ describe('a read', () => {
     expect(found).toMatchObject({ answer: { answers } });
   });
 
-  it('tells nothing of an instance that is gone to whoever may not read its service', () => {
+  it('details of a departed instance are hidden from a client that may not read its service', () => {
     const { solo, admin } = begin();
     admin.write(register('web', 'x', { isStatic: true }));
     admin.write(register('web', 'gone', { isStatic: true }));
@@ -101,7 +101,7 @@ describe('a read', () => {
     }
   });
 
-  it('of a session names no node in a place that may not be listed', () => {
+  it('a session query omits ephemeral nodes whose parent the client may not list', () => {
     const { solo, admin } = begin();
     const owner = solo.connectSession(1);
     admin.write(create('/a/shut'));
@@ -117,7 +117,7 @@ describe('a read', () => {
     expect(ask(solo, join(solo, ANN), query)).toMatchObject(all);
   });
 
-  it('of a session names only the nodes that may be read', () => {
+  it('a session query returns only the ephemeral nodes that the client may read', () => {
     const { solo } = begin();
     const owner = solo.connectSession(1);
     owner.write(create('/a/mine', { nodeKind: 'ephemeral' }), 1);

@@ -43,32 +43,32 @@ class Setting {
   }
 }
 
-describe('with three voters', () => {
-  it('one that differs from the two others is odd, whichever was heard first', () => {
+describe('digest comparison with three voters', () => {
+  it('a member whose digest differs from the other two detects a mismatch, in any order of reports', () => {
     const odd = { revision: 5, own: 'x', majority: 'y' };
     expect(new Setting().at(5, 'a=x b=y c=y').oddity).toEqual(odd);
     expect(new Setting().at(5, 'c=y b=y a=x').oddity).toEqual(odd);
   });
 
-  it('two that agree are right without the third, and against it', () => {
+  it('two matching digests out of three form a majority, whether the third is missing or different', () => {
     const setting = new Setting().at(5, 'a=x b=x');
     expect(setting.isSplit).toBe(false);
     expect(setting.at(5, 'c=y').isSplit).toBe(false);
   });
 
-  it('compares at equal revisions only', () => {
+  it('digests are compared only at equal revisions', () => {
     expect(new Setting().at(5, 'a=x').at(6, 'b=y c=y').oddity).toBe(undefined);
     expect(new Setting().at(5, 'a=x b=x').at(4, 'b=y c=y').oddity).toBe(undefined);
   });
 
-  it('hears of an earlier mark too, as long as it is remembered', () => {
+  it('digests reported for an earlier marker are compared as long as that marker is retained', () => {
     const setting = new Setting();
     for (let i = 1; i <= DIGESTS_RETAINED + 1; i++) setting.at(i, `a=${i}`);
     expect(setting.at(1, 'b=y c=y').oddity).toBe(undefined);
     expect(setting.at(2, 'b=y c=y').oddity).toMatchObject({ revision: 2 });
   });
 
-  it('two that differ wait a while for a third that lives, and are split then', () => {
+  it('two voters with different digests wait DIGEST_SPLIT_MS for a live third voter before reporting divergence', () => {
     const setting = new Setting().at(5, 'a=x b=y');
     expect(setting.isSplit).toBe(false);
     setting.nowMs = DIGEST_MISMATCH_WAIT_MS - 1;
@@ -77,14 +77,14 @@ describe('with three voters', () => {
     expect(setting.isSplit).toBe(true);
   });
 
-  it('two that differ are split at once when there is nobody to wait for', () => {
+  it('two voters with different digests report divergence immediately when the third voter is down', () => {
     const setting = new Setting().at(5, 'a=x b=y');
     setting.awaited.delete(C!);
     expect(setting.isSplit).toBe(true);
     expect([...setting.comparison.findDivergence(0)!.digests.values()]).toEqual(['x', 'y']);
   });
 
-  it('a split lasts over marks that decide nothing, and ends when a majority agrees', () => {
+  it('divergence persists across inconclusive digest markers and clears when a majority agrees', () => {
     const setting = new Setting().at(5, 'a=x b=y');
     setting.awaited.delete(C!);
     expect(setting.isSplit).toBe(true);
@@ -93,11 +93,11 @@ describe('with three voters', () => {
     expect(setting.at(7, 'a=x c=x').isSplit).toBe(false);
   });
 
-  it('three that differ from each other are split, with everybody heard', () => {
+  it('three voters with three different digests report divergence immediately', () => {
     expect(new Setting().at(5, 'a=x b=y c=z').isSplit).toBe(true);
   });
 
-  it('what it held before its state was replaced does not count', () => {
+  it("digests recorded before a member's state was replaced are discarded", () => {
     const setting = new Setting().at(5, 'a=x');
     setting.comparison.restart();
     expect(setting.comparison.latest).toBe(undefined);
@@ -105,20 +105,20 @@ describe('with three voters', () => {
     expect(setting.at(6, 'a=y b=y').oddity).toBe(undefined);
   });
 
-  it('a learner has no vote, and can be odd', () => {
+  it("a learner's digest does not count toward the majority, but a learner can detect its own mismatch", () => {
     const learner = () => new Setting(D!);
     expect(learner().at(5, 'd=x b=y c=y').oddity).toMatchObject({ own: 'x', majority: 'y' });
     expect(learner().at(5, 'd=x b=y').oddity).toBe(undefined);
     expect(new Setting().at(5, 'a=x b=y d=y e=y').oddity).toBe(undefined);
   });
 
-  it('says what it holds at its newest mark', () => {
+  it("latest returns the member's own digest at the newest marker", () => {
     const setting = new Setting().at(5, 'a=x').at(6, 'a=y b=y');
     expect(setting.comparison.latest).toEqual({ revision: 6, digest: 'y' });
   });
 });
 
-it('with five voters three decide, and two against two do not', () => {
+it('with five voters, three matching digests form a majority, and two against two do not', () => {
   const five = () => new Setting(A!, [A!, B!, C!, D!, E!]);
   expect(five().at(5, 'a=x b=y c=y d=y').oddity).toMatchObject({ majority: 'y' });
   const split = five().at(5, 'a=x b=x c=y d=y');
@@ -128,12 +128,12 @@ it('with five voters three decide, and two against two do not', () => {
   expect(split.at(5, 'e=y').oddity).toMatchObject({ own: 'x', majority: 'y' });
 });
 
-it('a voter that is alone agrees with itself', () => {
+it('a single voter never reports digest divergence', () => {
   expect(new Setting(A!, [A!]).at(5, 'a=x').isSplit).toBe(false);
 });
 
-describe('what is counted', () => {
-  it('of a member in the majority: where it agreed, and where another differed, early or late', () => {
+describe('digest comparison counters', () => {
+  it('a member in the majority counts digest agreements, and mismatches of peers even when reported late', () => {
     const setting = new Setting().at(5, 'a=x b=x c=x');
     expect(setting.oddity).toBe(undefined);
     expect(setting.comparison).toMatchObject({ agreements: 1, mismatches: 0 });

@@ -54,7 +54,7 @@ const STATES: Readonly<Record<string, () => Driver>> = {
 };
 
 test.each(Object.entries(STATES))(
-  'a state %s is restored as by reading all of it',
+  'a partial restore of a state %s gives the same result as a full restore',
   async (_, drive) => {
     const { tree: original, time } = drive();
     const rows = rowsOf(original);

@@ -10,7 +10,7 @@ import {
 
 const traffic = () => ({ received: 3, sent: 5 });
 
-test('a member that is full lets a client in for the oldest stranger, and for nobody who is known', () => {
+test('a member at its connection limit evicts the oldest unauthorized connection for a new one, and never an authorized one', () => {
   const connections = new ConnectionLimiter(3);
   const gone: string[] = [];
   const come = (name: string, host: string): AdmittedConnection => {
@@ -32,7 +32,7 @@ test('a member that is full lets a client in for the oldest stranger, and for no
   expect(connections.traffic()).toEqual({ received: 15, sent: 25 });
 });
 
-test('one token gets four fifths of the places, others get theirs, and the last are for operators', () => {
+test('one token may use 80 % of the connection slots, other clients share the rest, and the last slots are reserved for operators', () => {
   const connections = new ConnectionLimiter(100);
   const keep = (token: string, isOperator = false): boolean => {
     const connection = { host: 'a', traffic, evict: () => {} };

@@ -31,8 +31,8 @@ function read(connection: ClientConnection, id: number): Slot {
   return connection.open(id, 0, work);
 }
 
-describe('answers on an ordered connection', () => {
-  it('leave in the order of the requests, whenever they are there', () => {
+describe('responses on an ordered connection', () => {
+  it('an ordered connection sends responses in request order, regardless of completion order', () => {
     const { connection, client } = loneConnection();
     const [one, two, three] = [1, 2, 3].map((id) => connection.open(id, 0));
     connection.complete(three!, done(3));
@@ -44,7 +44,7 @@ describe('answers on an ordered connection', () => {
     expect(client.take()).toEqual(['1 done', '2 done', '3 done']);
   });
 
-  it('keep that order when a request was refused at once', () => {
+  it('an ordered connection keeps request order when a later request is rejected immediately', () => {
     const { connection, client } = loneConnection();
     const one = connection.open(1, 0);
     connection.reject(2, notApplied('OVERLOADED', ''));
@@ -55,7 +55,7 @@ describe('answers on an ordered connection', () => {
     expect(client.take()).toEqual(['1 done', '2 OVERLOADED']);
   });
 
-  it('are given once: the first counts', () => {
+  it('a request gets exactly one response: the first result wins', () => {
     const { connection, client } = loneConnection();
     const one = connection.open(1, 0);
     connection.fail(one, notApplied('TIMEOUT', ''));
@@ -65,7 +65,7 @@ describe('answers on an ordered connection', () => {
     expect(connection.openCount).toBe(0);
   });
 
-  it('come behind the events that were pushed before them in the turn', () => {
+  it('a response is sent after the events that were pushed before the same flush', () => {
     const { connection, client } = loneConnection();
     const one = connection.open(1, 0);
     connection.complete(one, done(1));
@@ -74,7 +74,7 @@ describe('answers on an ordered connection', () => {
     expect(client.take()).toEqual(['bookmark', '1 done']);
   });
 
-  it('tell a client that is turned away when to come again', () => {
+  it('an OVERLOADED rejection carries a retry delay, and an UNAVAILABLE rejection does not', () => {
     const { connection, client } = loneConnection();
     connection.reject(1, notApplied('OVERLOADED', ''));
     connection.reject(2, notApplied('UNAVAILABLE', ''));
@@ -83,8 +83,8 @@ describe('answers on an ordered connection', () => {
   });
 });
 
-describe('answers on an unordered connection', () => {
-  it('leave as they come', () => {
+describe('responses on an unordered connection', () => {
+  it('an unordered connection sends responses in completion order', () => {
     const { connection, client } = loneConnection(false);
     const one = connection.open(1, 0);
     const two = connection.open(2, 0);
@@ -96,8 +96,8 @@ describe('answers on an unordered connection', () => {
   });
 });
 
-describe('the work of a read', () => {
-  it('is due when everything before it is answered and its index is applied', () => {
+describe('scheduling of reads', () => {
+  it('a read runs once all earlier requests have completed and its read index is applied', () => {
     const { connection } = loneConnection();
     const write = connection.open(1, 0);
     const slot = read(connection, 2);
@@ -108,7 +108,7 @@ describe('the work of a read', () => {
     expect(connection.nextWork(5)).toBe(slot);
   });
 
-  it('is not due while the sink is full or a watch lags', () => {
+  it('a read does not run while the send buffer is full or a watch is lagging', () => {
     const { connection, client } = loneConnection();
     const slot = read(connection, 1);
     slot.index = 0;
@@ -125,8 +125,8 @@ describe('the work of a read', () => {
   });
 });
 
-describe('a full sink', () => {
-  it('gets nothing but touch answers until it drains', () => {
+describe('a connection with a full send buffer', () => {
+  it('a connection with a full send buffer sends only touch responses until it drains', () => {
     const { connection, client } = loneConnection();
     client.unsent = FULL;
     const one = connection.open(1, 0);
@@ -143,7 +143,7 @@ describe('a full sink', () => {
     expect(client.take()).toEqual(['sessionEnded moved', '1 done']);
   });
 
-  it('is not told afterwards that all was well before', () => {
+  it('bookmarks and LIVE notices queued while the send buffer is full are dropped, not delivered late', () => {
     const { connection, client } = loneConnection();
     client.unsent = FULL;
     connection.push(bookmark);
@@ -156,7 +156,7 @@ describe('a full sink', () => {
     expect(connection.isStale).toBe(true);
   });
 
-  it('is full only past its bound', () => {
+  it('the send buffer counts as full only above its limit, not at it', () => {
     const { connection, client } = loneConnection();
     client.unsent = ATTACHMENT_UNSENT_BYTES_MAX;
     connection.push(bookmark);
@@ -164,7 +164,7 @@ describe('a full sink', () => {
     expect(client.take()).toEqual(['bookmark']);
   });
 
-  it('that drains is looked at again in the next turn', () => {
+  it('a full connection is marked dirty again when its send buffer drains', () => {
     const { connection, client, dirtyCount } = loneConnection();
     connection.drained();
     expect(dirtyCount()).toBe(0);
@@ -177,8 +177,8 @@ describe('a full sink', () => {
   });
 });
 
-describe('a watch that lags', () => {
-  it('holds answers back, as they may be newer than what it has not been told', () => {
+describe('a lagging watch', () => {
+  it('a lagging watch holds back responses, because they may be newer than its undelivered events', () => {
     const { connection, client } = loneConnection();
     connection.onWatchLagging();
     const one = connection.open(1, 0);
@@ -193,7 +193,7 @@ describe('a watch that lags', () => {
 });
 
 describe('a closed connection', () => {
-  it('hands out nothing and takes nothing', () => {
+  it('a closed connection delivers nothing and accepts no requests', () => {
     const { connection, client, handled } = loneConnection();
     const one = connection.open(1, 0);
     connection.push(bookmark);
@@ -206,14 +206,14 @@ describe('a closed connection', () => {
     expect([client.take(), handled]).toEqual([[], []]);
   });
 
-  it('keeps the reason of its first close', () => {
+  it('a connection that is closed twice keeps the first close reason', () => {
     const { connection } = loneConnection();
     connection.close('local');
     connection.close('peerClosed');
     expect(connection.wasPeerClosed).toBe(false);
   });
 
-  it('takes no more of a batch after its host closed it', () => {
+  it('a connection ignores submitted requests after the member has closed it', () => {
     const { connection, handled } = loneConnection();
     connection.close('local');
     connection.submit([{ type: 'unwatch', watch: 1 }]);
@@ -221,7 +221,7 @@ describe('a closed connection', () => {
   });
 });
 
-it('acknowledged seqs only rise, and only by whole numbers', () => {
+it('the acknowledged sequence number only increases, and non-integer values are ignored', () => {
   const { connection } = loneConnection();
   for (const acked of [5, 3, Number.NaN, 7.5, Number.POSITIVE_INFINITY])
     connection.acknowledge(acked);

@@ -26,7 +26,7 @@ function laterState(revision: number, number: number) {
 }
 
 describe('pipelined requests of a session', () => {
-  it('are answered in order, and a read sees the writes before it and none behind it', () => {
+  it('pipelined requests get responses in order, and a read sees earlier writes but not later ones', () => {
     for (const linearizable of [false, true]) {
       const solo = Solo.led();
       const client = solo.connectSession(1);
@@ -41,7 +41,7 @@ describe('pipelined requests of a session', () => {
     }
   });
 
-  it('that are turned away turn away all later ones, until they are sent again', () => {
+  it('writes with out-of-order sequence numbers are rejected with OVERLOADED until they are resent in order', () => {
     const solo = Solo.led();
     const client = solo.connectSession(1);
     client.write(create('/b'), 2);
@@ -57,7 +57,7 @@ describe('pipelined requests of a session', () => {
     ]);
   });
 
-  it('get the first result again when they are repeated', () => {
+  it('a repeated session write returns its first result, and a different write with the same seq fails with SEQ_REUSED', () => {
     const solo = Solo.led();
     const client = solo.connectSession(1);
     client.write(create('/a'), 1);
@@ -73,7 +73,7 @@ describe('pipelined requests of a session', () => {
     ]);
   });
 
-  it('need a session', () => {
+  it('a sequenced write without a session fails with NO_SESSION', () => {
     const solo = Solo.led();
     const client = solo.connect();
     client.write(create('/a'), 1);
@@ -82,8 +82,8 @@ describe('pipelined requests of a session', () => {
   });
 });
 
-describe('a state that is fetched', () => {
-  it('leaves what it settled unknown, and answers no read as if it came before that', () => {
+describe('installing a snapshot', () => {
+  it('installing a snapshot fails the pending writes it covers, and the reads queued around them, with UNAVAILABLE', () => {
     const solo = new Solo({}, [VOTER, OTHER_VOTER]);
     const client = solo.connect();
     const before = client.read('/a', { floor: 1_000 });
@@ -100,8 +100,8 @@ describe('a state that is fetched', () => {
   });
 });
 
-describe('an event', () => {
-  it('comes before the answer to the change that made it, and before every newer read', () => {
+describe('ordering of watch events', () => {
+  it('a watch event is delivered before the response to the write that caused it, and before any newer read', () => {
     const solo = Solo.led();
     const client = solo.connectSession(1);
     client.watch('/');
@@ -113,7 +113,7 @@ describe('an event', () => {
     expect(client.take()).toEqual(['created /a', `${write} created`, `${read} there`]);
   });
 
-  it('comes before newer answers also to a connection that was full meanwhile', () => {
+  it("watch events precede newer responses even after the connection's send buffer was full", () => {
     const solo = Solo.led();
     const [client, other] = [solo.connectSession(1), solo.connect()];
     client.watch('/');
@@ -140,7 +140,7 @@ describe('an event', () => {
 });
 
 describe('limits', () => {
-  it('of open requests on a connection turn away the next, and let it in when one is answered', () => {
+  it('a connection at its in-flight request limit gets OVERLOADED, and is accepted again after requests complete', () => {
     const solo = Solo.led();
     solo.isPersisting = false;
     const client = solo.connect({ ordered: false });
@@ -156,7 +156,7 @@ describe('limits', () => {
     expect(client.take()).toEqual([`${accepted} set`]);
   });
 
-  it('of bytes under way hold for all connections together', () => {
+  it('the limit on pending write bytes applies across all connections', () => {
     const solo = Solo.led();
     solo.isPersisting = false;
     const big = create('/a', { data: new Uint8Array(1024 * 1024) });
@@ -167,7 +167,7 @@ describe('limits', () => {
     expect(other.take()).toEqual([`${refused} OVERLOADED`]);
   });
 
-  it('of time: every request is answered by its deadline', () => {
+  it('a write that cannot be persisted fails with TIMEOUT at its deadline', () => {
     const solo = Solo.led();
     solo.isPersisting = false;
     const client = solo.connect();
@@ -179,7 +179,7 @@ describe('limits', () => {
     expect(client.take()).toContain(`${write} TIMEOUT`);
   });
 
-  it('of what was committed: what is ahead of it is of another history, by the word of a leader', () => {
+  it('a revision beyond the commit index counts as another cluster epoch only if a leader confirms it; otherwise NO_QUORUM', () => {
     const solo = Solo.led();
     const client = solo.connect();
     const read = client.read('/', { floor: 1_000 });
@@ -195,7 +195,7 @@ describe('limits', () => {
     expect(failures).toEqual([`${unknown} NO_QUORUM`]);
   });
 
-  it('on paths: what is none is refused', () => {
+  it('a watch with an invalid path or start revision fails with INVALID_ARGUMENT', () => {
     const solo = Solo.led();
     const client = solo.connect();
     const watch = client.watch('a//b');
@@ -204,7 +204,7 @@ describe('limits', () => {
     expect(client.take()).toEqual([`${watch} INVALID_ARGUMENT`, `${future} INVALID_ARGUMENT`]);
   });
 
-  it('a member on its way out takes nothing new', () => {
+  it('a member that is shutting down rejects new writes with UNAVAILABLE', () => {
     const solo = Solo.led();
     const client = solo.connect();
     solo.core.leave();
@@ -214,8 +214,8 @@ describe('limits', () => {
   });
 });
 
-describe('a touch', () => {
-  it('is answered when the quorum has confirmed it', () => {
+describe('session touches', () => {
+  it('a touch is acknowledged only after a quorum has confirmed it', () => {
     const solo = Solo.led();
     const client = solo.connectSession(1);
     client.submit({ type: 'touch', number: 7 });
@@ -225,7 +225,7 @@ describe('a touch', () => {
     expect(client.take()).toEqual(['touched 7']);
   });
 
-  it('overtakes everything on a connection that is full', () => {
+  it('a touch response bypasses queued responses on a connection with a full send buffer', () => {
     const solo = Solo.led();
     const client = solo.connectSession(1);
     client.unsent = ATTACHMENT_UNSENT_BYTES_MAX + 1;
@@ -235,7 +235,7 @@ describe('a touch', () => {
     expect(client.take()).toEqual(['touched 7']);
   });
 
-  it('without a session is no touch', () => {
+  it('a touch on a connection without a session is ignored', () => {
     const solo = Solo.led();
     const client = solo.connect();
     client.submit({ type: 'touch', number: 7 });
@@ -243,7 +243,7 @@ describe('a touch', () => {
     expect(client.take()).toEqual([]);
   });
 
-  it('keeps its session, however long', () => {
+  it('regular touches keep a session alive indefinitely, and it expires when they stop', () => {
     const solo = Solo.led();
     const client = solo.connectSession(1);
     for (let i = 0; i < 10; i++) {
@@ -256,7 +256,7 @@ describe('a touch', () => {
     expect(solo.ended).toEqual(['expiry']);
   });
 
-  it('just after a tick counts in full: the tick before it is not charged', () => {
+  it('a session touched between two ticks still gets its full timeout', () => {
     const solo = Solo.led();
     const client = solo.connectSession(1);
     solo.pass(1_000, 100);
@@ -269,8 +269,8 @@ describe('a touch', () => {
   });
 });
 
-describe('a session', () => {
-  it('whose client closed the connection ends after its grace', () => {
+describe('session expiry', () => {
+  it('a session expires after its grace period when the client closes the connection', () => {
     const solo = Solo.led();
     const client = solo.connectSession(1, 500);
     client.write(create('/e', { nodeKind: 'ephemeral' }), 1);
@@ -283,7 +283,7 @@ describe('a session', () => {
     expect(solo.ended).toEqual(['grace']);
   });
 
-  it('whose connection this member closed does not', () => {
+  it('a session gets its full timeout, not the grace period, when the member closes the connection', () => {
     const solo = Solo.led();
     const client = solo.connectSession(1, 500);
     client.attachment.close('local');
@@ -293,7 +293,7 @@ describe('a session', () => {
     expect(solo.ended).toEqual(['expiry']);
   });
 
-  it('whose client left a member that heard no leader does not: nobody else could take it', () => {
+  it('a session gets its full timeout when the client disconnects from a member that has had no leader contact', () => {
     const solo = Solo.led();
     const client = solo.connectSession(1, 500);
     // The member was paused, and the first thing it notices afterwards is that its client
@@ -306,7 +306,7 @@ describe('a session', () => {
     expect(solo.ended).toEqual(['expiry']);
   });
 
-  it('that attached again keeps living, whatever is told of the old connection', () => {
+  it('a session that reattached on a new connection is unaffected when the old connection closes', () => {
     const solo = Solo.led();
     const old = solo.connectSession(1, 500);
     const fresh = solo.connect();
@@ -318,7 +318,7 @@ describe('a session', () => {
     expect(solo.core.tree.session(old.session)).toMatchObject({ detached: false, epoch: 2 });
   });
 
-  it('whose client left while it was attaching ends after its grace', () => {
+  it('a session expires after its grace period when the client disconnects while attaching', () => {
     const solo = Solo.led();
     const client = solo.connect();
     client.open(1, 500);
@@ -331,7 +331,7 @@ describe('a session', () => {
 });
 
 describe('a member without a quorum', () => {
-  it('says STALE to everyone, and LIVE once it has one again, also to who was full then', () => {
+  it('a member sends STALE to all clients on losing quorum and LIVE on regaining it, also to clients with a full send buffer', () => {
     const solo = Solo.led();
     const [client, full] = [solo.connect(), solo.connect()];
     expect(client.take()).toEqual([]);
@@ -351,7 +351,7 @@ describe('a member without a quorum', () => {
     expect(full.take().filter((text) => text === 'live')).toEqual(['live']);
   });
 
-  it('is what a new connection learns at once', () => {
+  it('a new connection to a member without quorum receives STALE immediately', () => {
     const solo = new Solo();
     const client = solo.connect();
     solo.turn();

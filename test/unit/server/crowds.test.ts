@@ -87,7 +87,7 @@ test.for([
   ['a thousand connections', 1_000, 1],
   ['a few connections with many watches', 10, WATCHES_NOTIFIED_AT_ONCE_MAX / 2],
 ] as const)(
-  'changes that %s hear of are told in short turns, in order',
+  'watch events for %s are delivered in order, in short event-loop iterations',
   ([, connections, each]) => {
     const crowd = new Crowd(connections, each);
     const turnsMs: number[] = [];
@@ -104,7 +104,7 @@ test.for([
   },
 );
 
-test('who has one watch is told of a change in the first turn, whoever else has a thousand', () => {
+test('a client with one watch is notified in the first iteration, even if another identity has a thousand watches', () => {
   const crowd = new Crowd(1_000, 1);
   crowd.connect(1, ['token:ann']);
   crowd.do(set('/seen', 'x'));
@@ -113,7 +113,7 @@ test('who has one watch is told of a change in the first turn, whoever else has 
   expect(crowd.told.filter(({ length }) => length > 0).length).toBeLessThan(100);
 });
 
-test('on a starved machine, where time passes between any two looks, all are told nevertheless', () => {
+test('all watchers are notified even on a CPU-starved machine where every clock read exceeds the time slice', () => {
   const crowd = new Crowd(3, 1, SLICE_MS_MAX);
   crowd.do(set('/seen', 'x'));
   for (let i = 0; i < 3; i++) crowd.turn();

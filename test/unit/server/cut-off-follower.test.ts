@@ -26,8 +26,8 @@ function touch(client: TestClient, number: number): void {
   client.submit({ type: 'touch', number });
 }
 
-describe('a follower without its leader', () => {
-  it('says STALE within two seconds, not before its confirmation is old, and nothing calm after', () => {
+describe('a follower partitioned from its leader', () => {
+  it('a partitioned follower sends STALE after one to two seconds, and no bookmark or LIVE afterwards', () => {
     const { trio, follower, client, isLive } = begin();
     expect(isLive).toBe(true);
     trio.cut.add(trio.idOf(follower));
@@ -42,7 +42,7 @@ describe('a follower without its leader', () => {
     expect(later).not.toContain('live');
   });
 
-  it('says LIVE again, with what was missed before it, when it is back', () => {
+  it('a follower that reconnects to its leader delivers the missed events and then LIVE', () => {
     const { trio, follower, client } = begin();
     trio.cut.add(trio.idOf(follower));
     trio.pass(3_000);
@@ -57,7 +57,7 @@ describe('a follower without its leader', () => {
     expect(told.indexOf('live')).toBeGreaterThan(told.indexOf('created /a/missed'));
   });
 
-  it('confirms no touch, and the session lives on until its timeout, then ends by it', () => {
+  it('a partitioned follower acknowledges no touches, and the session expires only after its full timeout', () => {
     const { trio, follower, client } = begin();
     touch(client, 1);
     trio.pass(300);
@@ -76,7 +76,7 @@ describe('a follower without its leader', () => {
     expect(trio.ended).toEqual(['expiry', 'expiry']);
   });
 
-  it('answers session reads at once, and linearizable ones NO_QUORUM before their deadline', () => {
+  it('a partitioned follower serves session reads immediately, and fails linearizable reads with NO_QUORUM before the deadline', () => {
     const { trio, follower, client } = begin();
     trio.cut.add(trio.idOf(follower));
     trio.pass(3_000);
@@ -98,7 +98,7 @@ describe('a follower without its leader', () => {
     expect(client.take()).toContain('800 NO_QUORUM');
   });
 
-  it('answers a session read ahead of it BEHIND before its deadline', () => {
+  it('a lagging follower fails a session read with BEHIND before its deadline, and serves it if it catches up in time', () => {
     const { trio, follower } = begin();
     trio.cut.add(trio.idOf(follower));
     const writer = trio.connect(trio.leader);
@@ -117,7 +117,7 @@ describe('a follower without its leader', () => {
     expect(client.take()).toContain('2 there');
   });
 
-  it('ends a change as unknown before its deadline, and another member goes on with the session', () => {
+  it('a write on a partitioned follower times out with an unknown outcome, and the session can retry it on another member', () => {
     const { trio, follower, client } = begin();
     const { session } = sessionOf(trio);
     trio.cut.add(trio.idOf(follower));
@@ -142,8 +142,8 @@ function sessionOf(trio: Trio) {
   return { session: session!.id };
 }
 
-describe('a session that moves to a member behind it (contract W10)', () => {
-  it('sees the events of its watches before an answer at or past their revision', () => {
+describe('a session that moves to a lagging member (contract W10)', () => {
+  it('a client that moves to a lagging member receives watch events before any response at or after their revision', () => {
     const { trio, follower } = begin();
     const { session } = sessionOf(trio);
     trio.cut.add(trio.idOf(follower));
@@ -169,7 +169,7 @@ describe('a session that moves to a member behind it (contract W10)', () => {
     expect(told.at(-1)).toBe('2 there');
   });
 
-  it('begins a watch of a revision that the member has yet to reach there, and not before (W6)', () => {
+  it('a watch from a revision that the member has not reached yet delivers only events after that revision (W6)', () => {
     const { trio, follower } = begin();
     trio.cut.add(trio.idOf(follower));
     const writer = trio.connect(trio.leader);

@@ -25,7 +25,7 @@ function ignored(changed: string): string | undefined {
   return describeIgnoredInitialMembers(identity, { initialMembers });
 }
 
-test('a member that came later is not ignored where it joins by itself', () => {
+test('an extra entry in initial-members causes a warning, unless the member is configured to join a cluster', () => {
   const voters = [{ ...MEMBERS[0]!, id: asMemberId('r1') }];
   const identity = {
     memberId: asMemberId('r1'),
@@ -42,6 +42,6 @@ test('a member that came later is not ignored where it joins by itself', () => {
   ).toBeUndefined();
 });
 
-test('addresses count, whatever they were at the founding: members may have moved', () => {
+test('a changed peer address in initial-members causes no warning, because members may have moved', () => {
   for (const name of ['r2', 'nobody', 'r1']) expect(ignored(name)).toBeUndefined();
 });

@@ -37,14 +37,14 @@ function at(nowMs: number, revision: number, isDiverged = false): number {
   return proposed.length;
 }
 
-it('proposes a command of its own that every member can read', () => {
+it('a digest marker is proposed as a decodable markDigest command that originates from the leader', () => {
   expect(at(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
   const { envelope, body } = decodeCommand(proposed[0]!.bytes)!;
   expect(body).toEqual({ kind: 'markDigest' });
   expect(envelope.origin).toEqual({ member: SELF, boot: 3, number: 0 });
 });
 
-it('marks after so many revisions, one at a time', () => {
+it('a digest marker is proposed every DIGEST_MARK_REVISIONS revisions, with at most one in flight', () => {
   expect(at(1, 99 + DIGEST_INTERVAL_REVISIONS)).toBe(0);
   expect(at(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
   expect(at(2, 100 + 3 * DIGEST_INTERVAL_REVISIONS)).toBe(1);
@@ -53,19 +53,19 @@ it('marks after so many revisions, one at a time', () => {
   expect(at(4, 101 + 2 * DIGEST_INTERVAL_REVISIONS)).toBe(2);
 });
 
-it('marks a while after any change, and never when nothing changed', () => {
+it('a digest marker is proposed after DIGEST_MARK_MS if anything changed, and never if nothing changed', () => {
   expect(at(DIGEST_INTERVAL_MS * 10, 100)).toBe(0);
   expect(at(DIGEST_INTERVAL_MS - 1, 101)).toBe(0);
   expect(at(DIGEST_INTERVAL_MS, 101)).toBe(1);
 });
 
-it('marks again and again while something is undecided', () => {
+it('digest markers are proposed periodically while a comparison is undecided', () => {
   expect(at(DIGEST_INTERVAL_MS, 100, true)).toBe(1);
   marks.applied(101, DIGEST_INTERVAL_MS);
   expect(at(2 * DIGEST_INTERVAL_MS, 101, true)).toBe(2);
 });
 
-it('marks soon after somebody came, once, however often links are made', () => {
+it('a digest marker is proposed soon after a peer connects, rate-limited however often peers reconnect', () => {
   marks.requestSoon();
   expect(at(DIGEST_MIN_INTERVAL_MS - 1, 100)).toBe(0);
   expect(at(DIGEST_MIN_INTERVAL_MS, 100)).toBe(1);
@@ -77,7 +77,7 @@ it('marks soon after somebody came, once, however often links are made', () => {
   expect(at(100 * DIGEST_MIN_INTERVAL_MS, 102)).toBe(2);
 });
 
-it('tries again when the log took none, or leadership was lost with it', () => {
+it('a digest marker is proposed again after the log rejected it or leadership was lost', () => {
   isTaken = false;
   expect(at(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(0);
   isTaken = true;

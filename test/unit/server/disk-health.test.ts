@@ -45,7 +45,7 @@ class Disk {
   }
 }
 
-it('is well while writes end within the bound, however many', () => {
+it('the disk stays healthy, with no probes, while all writes complete within the limit', () => {
   const disk = new Disk();
   for (let i = 0; i < 20; i++) {
     disk.health.onWriteStarted();
@@ -55,7 +55,7 @@ it('is well while writes end within the bound, however many', () => {
   expect([disk.health.isStalled, disk.probes]).toEqual([false, 0]);
 });
 
-it('is sick as soon as the oldest write under way exceeds the bound', () => {
+it('the disk becomes unhealthy as soon as the oldest pending write exceeds the limit', () => {
   const disk = new Disk().pass(TICK_MS);
   disk.probeMs = undefined;
   disk.health.onWriteStarted();
@@ -67,7 +67,7 @@ it('is sick as soon as the oldest write under way exceeds the bound', () => {
   expect(disk.health.waitingMs).toBeGreaterThan(LIMIT_MS);
 });
 
-it('does not blame the disk for a process that stood still', () => {
+it('a process pause does not make the disk unhealthy', () => {
   const disk = new Disk().pass(TICK_MS);
   disk.health.onWriteStarted();
   disk.nowMs += 60_000;
@@ -76,7 +76,7 @@ it('does not blame the disk for a process that stood still', () => {
   expect(disk.health.waitingMs).toBeLessThanOrEqual(2 * TICK_MS);
 });
 
-it('is well again after some quick writes of its own, and two seconds', () => {
+it('the disk becomes healthy again after two seconds of fast probe writes, and probing stops', () => {
   const disk = Disk.recovering();
   const probes = disk.probes;
   disk.pass(1_900);
@@ -88,7 +88,7 @@ it('is well again after some quick writes of its own, and two seconds', () => {
   expect(disk.pass(5_000).probes).toBe(last);
 });
 
-it('stays sick while writes are slow, a client’s or its own', () => {
+it('the disk stays unhealthy while client writes or probe writes are slow', () => {
   const disk = Disk.recovering();
   for (let i = 0; i < 10; i++) {
     disk.pass(1_000);

@@ -21,7 +21,7 @@ function revisionsOf({ deliveries }: TestClient): readonly number[] {
   return deliveries.flatMap((each) => (each.type === 'outcome' ? [each.revision] : []));
 }
 
-it('a change passes those of somebody who has many under way', () => {
+it('a write overtakes the queued writes of a client that has many pending', () => {
   const solo = begin();
   const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
   const ann = solo.connect({ identities: ['token:ann'], ordered: false });
@@ -33,7 +33,7 @@ it('a change passes those of somebody who has many under way', () => {
   expect(earlier.length).toBeLessThan(6);
 });
 
-it('a change waits for one large value of somebody else, not for all that he has under way', () => {
+it("a write waits for only one large write of another client, not for that client's whole backlog", () => {
   const solo = begin();
   const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
   const ann = solo.connect({ identities: ['token:ann'], ordered: false });
@@ -45,7 +45,7 @@ it('a change waits for one large value of somebody else, not for all that he has
   expect(earlier).toHaveLength(1);
 });
 
-it('who fills the room for changes that wait is turned away, and others are not', () => {
+it('a client that fills the pending-write buffer gets OVERLOADED, while other clients are still served', () => {
   const solo = begin();
   const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
   const ann = solo.connect({ identities: ['token:ann'], ordered: false });
@@ -56,7 +56,7 @@ it('who fills the room for changes that wait is turned away, and others are not'
   expect(ann.take()).toEqual([`${asked} set`]);
 });
 
-it('what one connection sends keeps its order, though its client says meanwhile who it is', () => {
+it('writes on one connection keep their order even if the client authenticates in between', () => {
   const solo = begin();
   const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
   const client = solo.connect({ identities: ['ip:10.0.0.1'] });

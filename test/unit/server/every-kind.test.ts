@@ -199,8 +199,8 @@ function enforce(solo: Solo): void {
   solo.turn();
 }
 
-describe('whoever has no role', () => {
-  it.each(Object.values(COMMANDS))('changes nothing by $kind', (body) => {
+describe('a client without a role', () => {
+  it.each(Object.values(COMMANDS))('a client without a role cannot change anything with the command $kind', (body) => {
     const solo = furnished();
     enforce(solo);
     const before = allOf(solo);
@@ -212,7 +212,7 @@ describe('whoever has no role', () => {
     expect(allOf(solo)).toBe(before);
   });
 
-  it.each(Object.values(QUERIES))('learns nothing by $type', (query) => {
+  it.each(Object.values(QUERIES))('a client without a role learns nothing from the query $type', (query) => {
     const solo = furnished();
     enforce(solo);
     const eve = solo.connect({ identities: ['cert:eve'] });
@@ -223,15 +223,15 @@ describe('whoever has no role', () => {
   });
 });
 
-describe('whoever is in a namespace', () => {
-  it.each(Object.values(COMMANDS))('changes nothing outside of it by $kind', (body) => {
+describe('a client in a namespace', () => {
+  it.each(Object.values(COMMANDS))('a client in a namespace changes nothing outside of it with the command $kind', (body) => {
     const solo = furnished();
     const before = allOf(solo);
     told(solo, solo.connect({ namespace: 'mine' }), (client) => client.write(body));
     expect(allOf(solo)).toBe(before);
   });
 
-  it.each(Object.values(QUERIES))('learns nothing of others by $type', (query) => {
+  it.each(Object.values(QUERIES))('a client in a namespace learns nothing about other namespaces from the query $type', (query) => {
     const solo = furnished();
     const answer = told(solo, solo.connect({ namespace: 'mine' }), (client) => client.ask(query));
     expect(answer).not.toContain(SECRET);

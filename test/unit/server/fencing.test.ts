@@ -9,7 +9,7 @@ import type { MemberStatus } from '../../../src/model/peer-messages.js';
 import { FencingLimit } from '../../../src/server/integrity/integrity.js';
 import { Peers } from '../../../src/server/peers.js';
 
-it('allows some fencings within the window, and counts only those', () => {
+it('the fencing limit allows a fixed number of fencings per time window', () => {
   const limit = new FencingLimit();
   for (let i = 0; i < FENCINGS_MAX; i++) expect(limit.allows(i)).toBe(true);
   expect(limit.allows(FENCINGS_MAX)).toBe(false);
@@ -50,7 +50,7 @@ function peersOf(...followers: readonly ReturnType<typeof follower>[]): Peers {
   );
 }
 
-it('hands the lead to a follower that is awake rather than to one that has more of the log', () => {
+it('leadership transfer prefers a recently active follower to one with a longer log', () => {
   const peers = peersOf(follower(B, 20), follower(C, 18), follower(D, 19));
   peers.recordContact(B!, 100);
   peers.recordContact(C!, 900);
@@ -58,7 +58,7 @@ it('hands the lead to a follower that is awake rather than to one that has more 
   expect(peers.transferCandidates(600)).toEqual([D, C, B]);
 });
 
-it('never hands it to one in quarantine, or with a disk that has stalled', () => {
+it('leadership is never transferred to a quarantined member or one with a stalled disk', () => {
   const peers = peersOf(follower(B, 9), follower(C, 9), follower(D, 1));
   peers.recordStatus(B!, statusOf(B, { role: 'quarantined' }), 1);
   peers.recordStatus(C!, statusOf(C, { disk: 'stalled' }), 1);
@@ -66,7 +66,7 @@ it('never hands it to one in quarantine, or with a disk that has stalled', () =>
   expect(peers.transferCandidates(0)).toEqual([D]);
 });
 
-it('believes nobody who speaks for another', () => {
+it('a status message that claims the ID of another member is ignored', () => {
   const peers = peersOf();
   peers.recordStatus(B!, statusOf(C, {}), 1);
   expect(peers.statuses.size).toBe(0);

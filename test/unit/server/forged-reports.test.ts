@@ -67,7 +67,7 @@ function outcome(isFailureForged: boolean, mayReport: boolean, honest: number): 
   return next.state === 'returned' ? 'rolled back' : 'promoted';
 }
 
-test('the document has a row for both forgeries, with and without `report`', () => {
+test('the rollout guide has a row for forged failures and successes, with and without the `report` permission', () => {
   expect(ROWS.map((cells) => cells.slice(0, 2).join()).sort()).toEqual([
     'failure,no',
     'failure,yes',
@@ -77,7 +77,7 @@ test('the document has a row for both forgeries, with and without `report`', () 
 });
 
 test.each(ROWS)(
-  'a forged %s (`report`: %s) beside 0, 1 and 3 honest identities: %s, %s, %s',
+  'a forged %s (`report` permission: %s) alongside 0, 1 and 3 honest identities gives: %s, %s, %s',
   (forged, mayReport, ...expected) => {
     const outcomes = HONEST.map((honest) =>
       outcome(forged === 'failure', mayReport === 'yes', honest),

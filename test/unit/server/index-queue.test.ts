@@ -9,7 +9,7 @@ import { ReadIndexHeap } from '../../../src/server/clients/reads.js';
 
 const slot = (index: number) => ({ index }) as Slot;
 
-test('it gives what a sorted list gives, whatever is done to it', () => {
+test('the index queue matches a sorted-list model under random operations', () => {
   const step = fc.oneof(
     fc.record({ type: fc.constant('push' as const), index: fc.nat(50) }),
     fc.record({ type: fc.constant('take' as const), index: fc.nat(50) }),

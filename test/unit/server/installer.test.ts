@@ -18,7 +18,7 @@ const SNAPSHOT = {
 };
 const META = { snapshot: SNAPSHOT, digest: '', time: 0, formatVersion: 1 };
 
-test('tells how many bytes of the state have come', async () => {
+test('the snapshot installer reports how many bytes it has received so far', async () => {
   const rows = encodeRows([[Uint8Array.of(1), new Uint8Array(1_000)]]);
   const seen: number[] = [];
   async function* fetchCheckpoint(): AsyncGenerator<CheckpointChunk> {

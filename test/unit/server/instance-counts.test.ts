@@ -10,7 +10,7 @@ import { bytes, Driver, register } from '../../support/state/driver.js';
 const OTHERS = 20;
 const MANY = 2 * INSTANCES_COUNTED_AT_ONCE_MAX + 7;
 
-test('instances are counted by service and state, a piece at a time', async () => {
+test('instances are counted by service and state in chunks, with pauses in between', async () => {
   const driver = new Driver();
   driver.checksInvariants = false;
   for (let i = 0; i < MANY; i++) driver.apply(register('web', `${i}`, { isStatic: true }));
@@ -23,7 +23,7 @@ test('instances are counted by service and state, a piece at a time', async () =
   expect(pauses).toBeGreaterThanOrEqual(2);
 });
 
-test('a service that is to have instances is counted wherever its name stands, also with none', async () => {
+test('every service with an expected instance count is reported, even one with no instances', async () => {
   const driver = new Driver();
   driver.checksInvariants = false;
   for (let i = 0; i < 300; i++) driver.apply(register(`s${i}`, 'a', { isStatic: true }));

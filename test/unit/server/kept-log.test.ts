@@ -18,7 +18,7 @@ function setting() {
   return { log, kept, take, point, metaAt };
 }
 
-test('the log reaches back as far as was asked for, however often checkpoints are taken', () => {
+test('the log retains the configured number of bytes, however often checkpoints are taken', () => {
   const { take, point } = setting();
   for (let i = 1; i <= 9; i++) take(i, 100);
   expect(point()).toBe(undefined);
@@ -28,7 +28,7 @@ test('the log reaches back as far as was asked for, however often checkpoints ar
   expect(point()).toBe(10);
 });
 
-test('a quiet member with a checkpoint every moment remembers few of them', () => {
+test('a mostly idle member with frequent checkpoints tracks only a few of them as trim points', () => {
   const { take, point } = setting();
   for (let i = 1; i <= 1_000; i++) take(i, 1);
   expect(point()).toBe(0);
@@ -37,7 +37,7 @@ test('a quiet member with a checkpoint every moment remembers few of them', () =
   expect(point()).toBe(375);
 });
 
-test('what is being fetched holds the log', () => {
+test('the log is not trimmed past a checkpoint that another member is still fetching', () => {
   const { take, point } = setting();
   for (const index of [1, 2, 3, 4]) take(index, KEPT_BYTES);
   expect(point(2)).toBe(2);
@@ -45,7 +45,7 @@ test('what is being fetched holds the log', () => {
   expect(point()).toBe(3);
 });
 
-test('another state begins a log of its own', () => {
+test('installing a snapshot resets the log retention accounting', () => {
   const { kept, log, take, point, metaAt } = setting();
   take(1, KEPT_BYTES);
   log.writtenBytes += 300;

@@ -9,8 +9,8 @@ import { mentioning } from '../../support/errors.js';
 import { set } from '../../support/state/driver.js';
 import { ANN, begin, everything, join } from './closed-nodes.js';
 
-describe('whoever says who they are', () => {
-  it('is judged by it from the next request on, not before', () => {
+describe('changing the identities of a connection', () => {
+  it('new identities apply from the next request on, not to earlier requests', () => {
     const { solo } = begin();
     const client = join(solo, []);
     const early = [client.read('/a/closed'), client.write(set('/a/closed', 'early'))];
@@ -29,7 +29,7 @@ describe('whoever says who they are', () => {
     ]);
   });
 
-  it('sees by open watches what they may see now', () => {
+  it('open watches are filtered by the current identities of the connection', () => {
     const { solo, admin } = begin();
     const client = join(solo, []);
     client.watch('/a');
@@ -48,7 +48,7 @@ describe('whoever says who they are', () => {
 });
 
 describe('identities', () => {
-  it('have as many and as long names as the log has room for', () => {
+  it('identities are limited in number and length to what a log entry can hold', () => {
     const all = Array.from({ length: IDENTITIES_MAX }, () => `x:${'y'.repeat(TEXT_BYTES_MAX - 2)}`);
     expect(validateIdentities(all)).toBeUndefined();
     expect(validateIdentities([...all, 'x:y'])).toEqual(

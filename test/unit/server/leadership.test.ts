@@ -7,7 +7,7 @@ import { Trio } from './trio.js';
 
 const OFFER_MS = DEFAULT_TUNING.electionTicksMin * DEFAULT_TUNING.raftTickMs;
 
-test('a leader whose disk stalls offers the lead once, even if it is well for a moment meanwhile', () => {
+test('a leader with a stalled disk tries one leadership transfer and then steps down, even if the disk briefly recovers', () => {
   const trio = new Trio();
   const { leader, followers } = trio;
   for (const follower of followers) trio.deaf.add(trio.idOf(follower));

@@ -75,8 +75,8 @@ class Setting {
 
 const open = (setting: Setting, graceMs = 0) => setting.driver.open({ timeoutMs: 2_000, graceMs });
 
-describe('an end', () => {
-  it('is proposed once, with what its session was when it was decided', () => {
+describe('session expiry', () => {
+  it('the leader proposes a session expiry once, with the epoch and revision that the session had at the decision', () => {
     const setting = new Setting();
     const session = open(setting);
     setting.leading.open();
@@ -87,7 +87,7 @@ describe('an end', () => {
     expect(setting.proposed).toEqual([{ kind: 'expireSession', session, ...decided }]);
   });
 
-  it('is not proposed without a quorum, however long', () => {
+  it('the leader never proposes a session expiry without a quorum', () => {
     const setting = new Setting();
     open(setting);
     setting.leading.open();
@@ -96,7 +96,7 @@ describe('an end', () => {
     expect(setting.proposed).toEqual([]);
   });
 
-  it('is proposed again when the log took nothing at the time', () => {
+  it('the leader retries a session expiry that the log did not accept', () => {
     const setting = new Setting();
     open(setting);
     setting.leading.open();
@@ -109,7 +109,7 @@ describe('an end', () => {
     expect(setting.proposed).toHaveLength(1);
   });
 
-  it('dies with the leadership that decided it', () => {
+  it('a pending session expiry is dropped when the leadership ends', () => {
     const setting = new Setting();
     open(setting);
     setting.leading.open();
@@ -122,7 +122,7 @@ describe('an end', () => {
     expect(setting.proposed).toEqual([]);
   });
 
-  it('that came to nothing gives its session a full timeout', () => {
+  it('a session whose expiry had no effect gets a full timeout again', () => {
     const setting = new Setting();
     const session = open(setting);
     setting.leading.open();
@@ -135,8 +135,8 @@ describe('an end', () => {
   });
 });
 
-describe('a reap', () => {
-  it('is proposed by who leads only, and counted anew when it leads again', () => {
+describe('reaping a TTL node', () => {
+  it('only the leader proposes reaping a TTL node, and its timer restarts with each leadership', () => {
     const setting = new Setting();
     setting.driver.apply(create('/t', { nodeKind: 'ttl', ttlMs: 3_000 }));
     setting.pass(10_000);
@@ -153,8 +153,8 @@ describe('a reap', () => {
   });
 });
 
-describe('a report', () => {
-  it('is answered after a quorum round, and names the touches that came too late', () => {
+describe('session reports', () => {
+  it('the leader answers a session report after a quorum round, and lists the touches that came too late', () => {
     const setting = new Setting();
     const [late, alive] = [open(setting), open(setting)];
     setting.leading.open();
@@ -172,7 +172,7 @@ describe('a report', () => {
     expect(setting.sent.at(-1)).toEqual([OTHER, { ...reply, number: 2, refused: [late] }]);
   });
 
-  it('is not answered when the leadership ended during the round', () => {
+  it('a session report is not answered if the leadership ends during the quorum round', () => {
     const setting = new Setting();
     open(setting);
     setting.leading.open();
@@ -185,7 +185,7 @@ describe('a report', () => {
     expect(setting.sent).toEqual([]);
   });
 
-  it('shares its round with all others of the same tick', () => {
+  it('all session reports of one tick share one quorum round', () => {
     const setting = new Setting();
     setting.leading.open();
     const before = setting.rounds.startedCount;
@@ -198,7 +198,7 @@ describe('a report', () => {
     expect(setting.rounds.startedCount).toBe(before + 1);
   });
 
-  it('of a closed connection has its loss proposed once, however often it is repeated', () => {
+  it('a closed connection that is reported repeatedly causes only one detach proposal', () => {
     const setting = new Setting();
     const session = open(setting, 500);
     setting.leading.open();
@@ -207,7 +207,7 @@ describe('a report', () => {
     expect(setting.proposed).toEqual([{ kind: 'detachSession', session, epoch: 1, term: 1 }]);
   });
 
-  it('means nothing to a member that does not lead', () => {
+  it('a member that is not the leader ignores session reports', () => {
     const setting = new Setting();
     setting.report(1, []);
     setting.turn();

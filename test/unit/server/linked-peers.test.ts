@@ -18,12 +18,12 @@ function linkedAt(self: typeof r1, learners: readonly (typeof r1)[]): string[] {
   return peers.takeLinkTargets()!.map(({ name }) => name);
 }
 
-test('a newcomer does not look for its predecessor at its own address, where it would meet itself', () => {
+test('a replacement member does not dial its predecessor, whose address is now its own', () => {
   expect(linkedAt(newcomer, [])).toEqual(['r1', 'r3']);
   expect(linkedAt(newcomer, [newcomer])).toEqual(['r1', 'r3']);
 });
 
-test('others look for the newcomer there, not for the dead one as well', () => {
+test('other members dial only the replacement, not the dead member at the same address', () => {
   expect(linkedAt(r1, [])).toEqual(['dead', 'r3']);
   expect(linkedAt(r1, [newcomer])).toEqual(['r3', 'newcomer']);
 });

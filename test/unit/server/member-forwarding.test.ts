@@ -7,7 +7,7 @@ import type { MemberView } from '../../../src/server/service.js';
 const QUESTION = { request: new Uint8Array(), client: '10.0.0.1:1', identities: [], namespace: '' };
 const OPERATOR = 'token:ann';
 
-test('one caller leaves others some of the questions under way, and operators the last', async () => {
+test('one client cannot use all forwarding slots, and the last slots are reserved for operators', async () => {
   const answers: (() => void)[] = [];
   const member = { status: { id: 'b', name: 'r2' }, reachable: true } as unknown as MemberView;
   const questions = new MemberForwarder({

@@ -69,7 +69,7 @@ function create() {
   return { proposed, clock, role, pass, ask };
 }
 
-test('a voter that is silent for long enough makes room for its successor', () => {
+test('a voter that is unreachable for long enough is removed in favor of its replacement', () => {
   const { proposed, pass } = create();
   pass(SILENT_MS - TICK_MS, ['r3', 'successor']);
   expect(proposed).toEqual([]);
@@ -78,7 +78,7 @@ test('a voter that is silent for long enough makes room for its successor', () =
   expect(proposed[0]?.act).toMatchObject({ action: 'memberRemove', actor: 'as member:r1' });
 });
 
-test('one that lives does not, though this process stood still and hears the others first', () => {
+test('a live voter is not removed when the leader itself stalled and then hears from the others first', () => {
   const { proposed, clock, pass } = create();
   pass(SILENT_MS, ['r2', 'r3', 'successor']);
   clock.nowMs += 2 * SILENT_MS;
@@ -87,7 +87,7 @@ test('one that lives does not, though this process stood still and hears the oth
   expect(proposed).toEqual([]);
 });
 
-test('nor one that the leader before could hear, and this one could not', () => {
+test('a voter is not removed for being unreachable before this member became leader', () => {
   const { proposed, role, pass } = create();
   role.isLeader = false;
   pass(2 * SILENT_MS, ['r3', 'successor']);
@@ -97,7 +97,7 @@ test('nor one that the leader before could hear, and this one could not', () => 
   expect(proposed).toEqual([]);
 });
 
-test('a removed name is let in again while its newcomer also asks members that are dead', () => {
+test('a removed name can be readmitted for as long as its joining member may be retrying through dead members', () => {
   const { pass, ask } = create();
   const by = { actor: 'ada', reason: '' };
   const add = { action: 'add', name: 'r4', isDryRun: true, by } as const;

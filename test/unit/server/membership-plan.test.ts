@@ -47,7 +47,7 @@ function nextVoters(given: Given): string[] | undefined {
 
 const textOf = (plan: { readonly text: string }) => plan.text;
 
-test('a single voter waits for two newcomers, who then vote one after the other', () => {
+test('a single voter waits until two learners have caught up, then promotes them one at a time', () => {
   const voters = members('r1');
   expect(nextVoters({ voters, learners: members('r2') })).toBeUndefined();
   const learners = members('r2', 'r3');
@@ -57,13 +57,13 @@ test('a single voter waits for two newcomers, who then vote one after the other'
   expect(nextVoters(half)).toEqual(['r1-1', 'r2-1', 'r3-1']);
 });
 
-test('in a whole cluster a newcomer stays a learner, and is settled', () => {
+test('a member that joins a cluster with enough voters stays a learner, and its join is complete', () => {
   const given = { voters: members('r1', 'r2', 'r3'), learners: members('r4') };
   expect(nextVoters(given)).toBeUndefined();
   expect(planJoin(cluster(given), member('r4'))).toMatchObject({ isSettled: true });
 });
 
-test('a dead voter goes when its successor has caught up, and only then', () => {
+test('a dead voter is removed only after its replacement has caught up', () => {
   const given = { voters: members('r1', 'r2', 'r3'), learners: [member('r2', 2)] };
   expect(nextVoters(given)).toBeUndefined();
   expect(nextVoters({ ...given, dead: ['r2-1'], behind: ['r2-2'] })).toBeUndefined();
@@ -78,7 +78,7 @@ test('a dead voter goes when its successor has caught up, and only then', () => 
   expect(nextVoters(removed)).toEqual(['r1-1', 'r3-1', 'r2-2']);
 });
 
-test('a name or an address that somebody has is refused, and so is who was removed', () => {
+test('a join is rejected for a name or address in use, a removed ID or a barred name', () => {
   const given = { voters: members('r1', 'r2', 'r3'), removed: [member('r9').id], barred: ['r8'] };
   const join = (newcomer: ConfiguredMember) => planJoin(cluster(given), newcomer);
   expect(join(member('r2', 2))).toMatchObject({ type: 'refused', code: 'ID_IN_USE' });
@@ -88,7 +88,7 @@ test('a name or an address that somebody has is refused, and so is who was remov
   expect(join(member('r8'))).toMatchObject({ type: 'refused', code: 'DENIED' });
 });
 
-test('nobody is told to remove a member that works, for the sake of an address where it no longer is', () => {
+test('the error for an address in use suggests removing its owner only if that member is unreachable', () => {
   const given = { voters: members('r1', 'r2', 'r3') };
   const there = { ...member('r4'), peerAddress: 'r2:1' };
   const join = (dead: readonly string[]) => planJoin(cluster({ ...given, dead }), there);
@@ -100,13 +100,13 @@ test('nobody is told to remove a member that works, for the sake of an address w
   );
 });
 
-test('a removal that may not come to hold is told to nobody', () => {
+test('a joining member is not told that it was removed until the removal is committed', () => {
   const given = { voters: members('r1', 'r2', 'r3'), removed: [member('r9').id] };
   const open = { ...cluster(given), isCommitted: false };
   expect(planJoin(open, member('r9'))).toMatchObject({ type: 'refused', code: 'BEHIND' });
 });
 
-test('newcomers without end, as of a process that loses its disk at each start, find a bound', () => {
+test('the number of learners is bounded, and a dead learner is evicted to admit a new one', () => {
   const names = Array.from({ length: LEARNERS_MAX }, (_, i) => `pod-${i}`);
   const given = { voters: members('r1', 'r2', 'r3'), learners: members(...names) };
   expect(planJoin(cluster(given), member('late'))).toMatchObject({ code: 'OVERLOADED' });
@@ -118,7 +118,7 @@ test('newcomers without end, as of a process that loses its disk at each start, 
   });
 });
 
-test('who adds a member that is there is told how a lost disk is replaced', () => {
+test('adding a member that already exists is rejected with a hint on how to replace a lost disk', () => {
   const given = cluster({ voters: members('r1', 'r2', 'r3'), dead: ['r2-1'] });
   expect(planMemberAction(given, 'add', 'r2')).toMatchObject({
     code: 'ID_IN_USE',
@@ -126,7 +126,7 @@ test('who adds a member that is there is told how a lost disk is replaced', () =
   });
 });
 
-test('a newcomer that the log does not reach back to hears of the state, not of a number', () => {
+test('a joining member that needs a snapshot is told that it is fetching the state, not an entry count', () => {
   const learning = { voters: members('r1', 'r2', 'r3'), learners: members('r4'), behind: ['r4-1'] };
   const far = { ...cluster(learning), getLag: () => undefined };
   expect(textOf(planJoin(far, member('r4')))).toMatchInlineSnapshot(
@@ -137,7 +137,7 @@ test('a newcomer that the log does not reach back to hears of the state, not of 
   );
 });
 
-test('a learner that lags does not vote, nor lead; an unknown name is told with those there are', () => {
+test('rejects promoting a lagging learner, making it leader, removing an unknown member or removing the last voter', () => {
   const given = { voters: members('r1', 'r2', 'r3'), learners: members('r4') };
   const lagging = cluster({ ...given, behind: ['r4-1'] });
   expect(planMemberAction(lagging, 'promote', 'r4')).toMatchObject({ code: 'BEHIND' });
@@ -152,7 +152,7 @@ test('a learner that lags does not vote, nor lead; an unknown name is told with 
   });
 });
 
-test('a replacement that never comes does not keep a member from being removed', () => {
+test('a dead replacement is removed first, so that it does not block the removal of the voter', () => {
   const given = { voters: members('r1', 'r2', 'r3'), learners: [member('r2', 2)] };
   const remove = (dead: string[]) => planMemberAction(cluster({ ...given, dead }), 'remove', 'r2');
   expect(remove(['r2-1'])).toMatchObject({ type: 'refused', code: 'BEHIND' });
@@ -165,7 +165,7 @@ test('a replacement that never comes does not keep a member from being removed',
   });
 });
 
-test('growth goes on to the target two at a time, and who comes beyond it learns', () => {
+test('the cluster grows to its voter target two voters at a time, and further members stay learners', () => {
   const voters = members('r1', 'r2', 'r3');
   const learners = members('r4', 'r5', 'r6', 'r7');
   expect(nextVoters({ voters, learners: members('r4'), target: 5 })).toBeUndefined();
@@ -177,7 +177,7 @@ test('growth goes on to the target two at a time, and who comes beyond it learns
   expect(nextVoters({ ...whole, target: 5 })).toBeUndefined();
 });
 
-test('with fewer to vote the silent learn first, then the latest, and never the leader', () => {
+test('shrinking the voter target demotes unreachable voters first, then the newest, and never the leader', () => {
   const given = { voters: members('r2', 'r3', 'r4', 'r5', 'r1'), target: 3 };
   expect(nextVoters(given)).toEqual(['r2-1', 'r3-1', 'r4-1', 'r1-1']);
   expect(nextVoters({ ...given, dead: ['r3-1'] })).toEqual(['r2-1', 'r4-1', 'r5-1', 'r1-1']);
@@ -185,7 +185,7 @@ test('with fewer to vote the silent learn first, then the latest, and never the 
   expect(nextVoters(three)).toBeUndefined();
 });
 
-test('a number of voters that gains nothing is refused, and a promotion beyond it raises it', () => {
+test('an even or out-of-range voter target is rejected, and promoting beyond the target raises it', () => {
   const given = { voters: members('r1', 'r2', 'r3'), learners: members('r4'), target: 3 };
   for (const count of [0, 4, 9])
     expect(planVoters(cluster(given), count)).toMatchObject({ code: 'INVALID_ARGUMENT' });
@@ -199,7 +199,7 @@ test('a number of voters that gains nothing is refused, and a promotion beyond i
   expect(planMemberAction(cluster(given), 'promote', 'r4')).toMatchObject({ next: { target: 5 } });
 });
 
-test('an eighth voter is refused, however it is asked for', () => {
+test('an eighth voter is neither promoted automatically nor on request', () => {
   const names = ['r1', 'r2', 'r3', 'r4', 'r5', 'r6', 'r7'];
   const given = { voters: members(...names), learners: members('r8', 'r9') };
   expect(nextVoters(given)).toBeUndefined();
@@ -208,7 +208,7 @@ test('an eighth voter is refused, however it is asked for', () => {
   });
 });
 
-test('who says another address is looked for there, unless somebody else has it', () => {
+test('the leader updates the address of a member that reports a new one, unless another member has it', () => {
   const given = cluster({ voters: members('r1', 'r2', 'r3') });
   const saying = (address: string): ClusterView => ({
     ...given,

@@ -31,7 +31,7 @@ test.each<[string, MembershipRequest, boolean]>([
   ['a join with an overlong address', join({ peerAddress: `${long}:1` }), false],
   ['a valid removal', { action: 'remove', name: 'r4', isDryRun: false, by }, true],
   ['a removal with an overlong name', { action: 'remove', name: long, isDryRun: false, by }, false],
-])('%s reaches the leader: only if it can read it', (_what, request, isSent) => {
+])('%s is forwarded to the leader only if the leader can decode it', (_what, request, isSent) => {
   const sent: unknown[] = [];
   const codes: (string | undefined)[] = [];
   const ports = {
@@ -44,7 +44,7 @@ test.each<[string, MembershipRequest, boolean]>([
   expect([sent.length, codes]).toEqual(isSent ? [1, []] : [0, ['INVALID_ARGUMENT']]);
 });
 
-test('a leader that has just been found is not taken for one of an older build', () => {
+test('a request to a leader whose status is not yet known fails with BEHIND, not as if it ran an older build', () => {
   const raft = { leader: asMemberId('r1'), configuration: { voters: [], learners: [] } };
   const peers = new Peers(asMemberId('r2'), raft as never, () => 'r2:1');
   const ports = { raft, peers, clock: { nowMs: () => 0 } } as unknown as MembershipRequestsDeps;
@@ -57,7 +57,7 @@ test('a leader that has just been found is not taken for one of an older build',
  * Regression test: a joining member asked a member that had just restarted, received the stale
  * response "r3 leads", and assumed that it was a voter.
  */
-test('an answer to the questions of an earlier life is none to those of this one', () => {
+test('a response to a request from an earlier boot is not matched to a request of the current boot', () => {
   const numbers: number[] = [];
   const ports = {
     raft: { leader: asMemberId('r1') },

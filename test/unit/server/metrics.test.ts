@@ -6,7 +6,7 @@ import { createMetrics } from '../../../src/server/metrics/metrics.js';
 import { SAMPLE_SCRAPE } from '../../support/server/metrics-reading.js';
 import { useVirtualTimers } from '../../support/virtual-timers.js';
 
-test('a scrape shows what the member is at that moment', async () => {
+test('a metrics scrape reflects the current state of the member', async () => {
   const metrics = createMetrics('0.1.0');
   let term = 7;
   metrics.setSource(() => ({ ...SAMPLE_SCRAPE, term }));
@@ -23,7 +23,7 @@ test('a scrape shows what the member is at that moment', async () => {
   expect(await metrics.registry.metrics()).toContain('rollcall_raft_term 8\n');
 });
 
-test('a service with one survivor of ten is short, and who left is counted by reason', async () => {
+test('a scrape reports a service below its expected count as degraded, and counts departures by reason', async () => {
   const metrics = createMetrics();
   metrics.setSource(() => SAMPLE_SCRAPE);
   const text = await metrics.registry.metrics();
@@ -42,7 +42,7 @@ test('a service with one survivor of ten is short, and who left is counted by re
   expect(text).toContain('rollcall_caller_behind_max_seconds 1.5\n');
 });
 
-test('the longest request, write and push of late stand beside the histograms', async () => {
+test('a scrape reports the recent maximum request, fsync and push latencies alongside the histograms', async () => {
   const metrics = createMetrics();
   for (const seconds of [0.001, 3.2, 0.002]) {
     metrics.request('Tree.Get', 'OK', seconds);
@@ -55,7 +55,7 @@ test('the longest request, write and push of late stand beside the histograms', 
   expect(text).toContain('rollcall_push_lag_max_seconds 3.2\n');
 });
 
-test('a scrape asks the source once', async () => {
+test('a scrape reads the metrics source only once', async () => {
   const metrics = createMetrics();
   let asked = 0;
   metrics.setSource(() => {
@@ -66,7 +66,7 @@ test('a scrape asks the source once', async () => {
   expect(asked).toBe(1);
 });
 
-test('a member that is gone from the leader keeps no series', async () => {
+test('the lag series of a follower disappears when the follower is removed', async () => {
   const metrics = createMetrics();
   const series = 'raft_follower_lag_entries{member="r2"}';
   let followers = SAMPLE_SCRAPE.followers;
@@ -76,7 +76,7 @@ test('a member that is gone from the leader keeps no series', async () => {
   expect(await metrics.registry.metrics()).not.toContain(series);
 });
 
-test('what is not known is left out', async () => {
+test('a metric whose value is unknown is omitted from the scrape', async () => {
   const metrics = createMetrics();
   metrics.setSource(() => ({ ...SAMPLE_SCRAPE, disk: undefined }));
   expect(await metrics.registry.metrics()).not.toContain('rollcall_disk_free_bytes 1000');
@@ -84,11 +84,11 @@ test('what is not known is left out', async () => {
   expect(await metrics.registry.metrics()).toContain('rollcall_disk_free_bytes 1000');
 });
 
-test('a scrape works before the member runs', async () => {
+test('a scrape works before the member has started', async () => {
   expect(await createMetrics().registry.metrics()).toContain('rollcall_build_info');
 });
 
-test('requests are counted by method and code, latencies in cumulative buckets', async () => {
+test('requests are counted by method and code, with latencies in cumulative buckets', async () => {
   const metrics = createMetrics();
   metrics.request('Tree.Get', 'OK', 0.0004);
   metrics.request('Tree.Get', 'OK', 0.02);
@@ -105,7 +105,7 @@ test('requests are counted by method and code, latencies in cumulative buckets',
   expect(text).toContain('# TYPE rollcall_request_seconds histogram');
 });
 
-test('methods and codes past the bound are summed under "other"', async () => {
+test('methods and codes beyond the cardinality limit are summed under "other"', async () => {
   const metrics = createMetrics();
   for (let i = 0; i < 300; i++) metrics.request(`m${i}`, 'OK', 0);
   for (let i = 0; i < 100; i++) metrics.request('m0', `code${i}`, 0);
@@ -115,7 +115,7 @@ test('methods and codes past the bound are summed under "other"', async () => {
   expect(text).not.toContain('"code99"');
 });
 
-test('the hundred services that come first by name keep series of their own', () => {
+test('only the first 100 services by name get their own metric series', () => {
   const counts = Array.from({ length: 150 }, (_, i) => ({
     service: `s${String(i).padStart(3, '0')}`,
     state: 'UP',
@@ -128,7 +128,7 @@ test('the hundred services that come first by name keep series of their own', ()
   expect(names).toContain('(other)');
 });
 
-test('expiries are there with 0 before the first', async () => {
+test('the session expiry counters are exported as 0 before the first expiry', async () => {
   const metrics = createMetrics();
   metrics.sessionExpired('grace');
   const text = await metrics.registry.metrics();
@@ -136,7 +136,7 @@ test('expiries are there with 0 before the first', async () => {
   expect(text).toContain('rollcall_sessions_expired_total{reason="grace"} 1\n');
 });
 
-test('the certificate in use is watched: how long it is good for, and whether newer ones are refused', async () => {
+test('a scrape reports when the current certificate expires and whether a newer one was rejected', async () => {
   useVirtualTimers();
   const metrics = createMetrics();
   const values = async () => {
@@ -153,7 +153,7 @@ test('the certificate in use is watched: how long it is good for, and whether ne
   expect(refused).toMatch(/_refused 1$/);
 });
 
-test('backups that a member takes by itself are as old, and as frequent, as their schedule says', async () => {
+test('a scrape reports the age and interval of scheduled backups', async () => {
   const metrics = createMetrics();
   const values = async () =>
     (await metrics.registry.metrics()).match(/^rollcall_backup_\w+ .*$/gm) ?? [];
@@ -185,7 +185,7 @@ async function listed(): Promise<string[]> {
   });
 }
 
-test('the document lists every metric, with what it says, and no other', async () => {
+test('docs/reference/metrics.md lists exactly the exported metrics, with their help texts', async () => {
   const text = readFileSync(new URL('../../../docs/reference/metrics.md', import.meta.url), 'utf8');
   const rows = text.split('\n').filter((line) => line.startsWith('| `rollcall_'));
   expect(rows.sort()).toEqual((await listed()).sort());

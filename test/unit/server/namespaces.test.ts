@@ -102,8 +102,8 @@ function alone(steps: readonly Step[], who: number): unknown {
   return seenBy(client, since);
 }
 
-describe('a client of a namespace', () => {
-  it('sees exactly what it would see alone, whatever others do in theirs', () => {
+describe('a client in a namespace', () => {
+  it('a client sees exactly what it would see alone, whatever clients in other namespaces do', () => {
     const step = fc.record({ who: fc.nat(2), act });
     fc.assert(
       fc.property(fc.array(step, { minLength: 50, maxLength: 150 }), (steps) => {
@@ -113,7 +113,7 @@ describe('a client of a namespace', () => {
     );
   });
 
-  it('cannot leave it by a path that is none', () => {
+  it('a client cannot escape its namespace with a malformed path', () => {
     const shared = new Shared(['a', 'ab']);
     shared.do(create('/secret', { data: bytes('x') }), 'ab');
     for (const [namespace, path] of [
@@ -129,7 +129,7 @@ describe('a client of a namespace', () => {
     }
   });
 
-  it('is told the same of one that does not exist and of one that is not for it', () => {
+  it('a nonexistent namespace and a forbidden one produce the same error', () => {
     const shared = new Shared();
     shared.do(setRule('cert:root', holder('admin')));
     shared.do(setRule('cert:ann', holder('service')), 'a');
@@ -149,7 +149,7 @@ describe('a client of a namespace', () => {
     expect(said('a')).not.toContain(denial.replace(/\bb\b/, 'a'));
   });
 
-  it('with a token of one is in that one, and in no other, however open the cluster is', () => {
+  it("a namespace's token is confined to that namespace, even when access rules are not enforced", () => {
     const shared = new Shared();
     shared.do(create('/x'), 'a');
     const identities = ['token:a/ci'];
@@ -175,7 +175,7 @@ describe('a client of a namespace', () => {
     expect(shared.answer(home, (one) => one.write(create('/y')))).toBe('DENIED');
   });
 
-  it('gives roles to its own tokens by how they begin, not to those of others', () => {
+  it("a token wildcard in a namespace's role binding matches only that namespace's tokens", () => {
     const shared = new Shared();
     shared.do(setRule('cert:root', holder('admin')));
     shared.do(setRule('token:*', holder('operator')), 'a');
@@ -194,8 +194,8 @@ describe('a client of a namespace', () => {
   });
 });
 
-describe('rules of a namespace', () => {
-  it('say nothing of another, and an admin of the cluster is one everywhere', () => {
+describe('access rules of a namespace', () => {
+  it("a namespace's rules grant nothing in other namespaces, while a cluster admin has access to all", () => {
     const shared = new Shared();
     shared.do(setRule('cert:root', holder('admin')));
     shared.do(setRule('cert:ann', holder('operator')), 'a');
@@ -211,7 +211,7 @@ describe('rules of a namespace', () => {
     ]);
   });
 
-  it('are all that its admins are told of what others may', () => {
+  it("explaining access to a namespace admin reveals only that namespace's rules", () => {
     const shared = new Shared();
     shared.do(setRule('cert:root', holder('admin')));
     shared.do(setRule('cert:ann', holder('admin')), 'a');
@@ -234,7 +234,7 @@ describe('rules of a namespace', () => {
     );
   });
 
-  it('are for its own admins, who cannot write those of the cluster', () => {
+  it("a namespace admin can change that namespace's rules but not cluster-wide settings", () => {
     const shared = new Shared();
     shared.do(setRule('cert:root', holder('admin')));
     shared.do(setRule('cert:ann', holder('admin')), 'a');
@@ -252,8 +252,8 @@ describe('rules of a namespace', () => {
   });
 });
 
-describe('a namespace', () => {
-  it('has a quota of its own', () => {
+describe('namespace lifecycle', () => {
+  it('each namespace has its own quota', () => {
     const shared = new Shared();
     shared.do(setQuota('/', { nodes: 2 }), 'a');
     expect(shared.do(create('/x'), 'a')).toBe('created');
@@ -261,7 +261,7 @@ describe('a namespace', () => {
     expect(shared.do(create('/y'), 'b')).toBe('created');
   });
 
-  it('is removed when nobody is in it, and the next of its name remembers nothing', () => {
+  it('a namespace can be removed only without sessions, and a new one with the same name starts empty', () => {
     const shared = new Shared();
     const removed = (recursive = false) =>
       shared.do({ kind: 'removeNamespace', name: 'a', recursive, ...BY });
@@ -293,7 +293,7 @@ describe('a namespace', () => {
     ]);
   });
 
-  it('is rid of what ends by itself, as the leader sees to it in every one', () => {
+  it('the leader expires TTL nodes and overrides in every namespace', () => {
     const shared = new Shared();
     const { solo } = shared;
     for (const name of NAMES) shared.do(create('/t', { nodeKind: 'ttl', ttlMs: 3_000 }), name);
@@ -323,7 +323,7 @@ describe('a namespace', () => {
     solo.core.tree.checkTree();
   });
 
-  it('is made and listed from the default one only', () => {
+  it('namespaces are created and listed from the default namespace only', () => {
     const shared = new Shared();
     expect(shared.do(created('c'), 'a')).toBe('DENIED');
     expect(shared.do(created('a'))).toBe('NODE_EXISTS');

@@ -17,7 +17,7 @@ const create = (path: string) =>
     acl: [],
   }) as const;
 
-test('a connection that opens a second session is not told of the end of the first', () => {
+test('a connection that opened a second session is unaffected when its first session moves to another connection', () => {
   const solo = Solo.led();
   const client = solo.connectSession(1);
   const first = client.session;
@@ -32,7 +32,7 @@ test('a connection that opens a second session is not told of the end of the fir
   expect(client.take()).toEqual([`${id} created`]);
 });
 
-test('a watch that ends before it began never begins', () => {
+test('a watch that is cancelled before it starts is aborted and never delivers events', () => {
   const solo = Solo.led();
   const client = solo.connect();
   const id = client.watch('/', solo.core.tree.revision + 2, 7);
@@ -45,7 +45,7 @@ test('a watch that ends before it began never begins', () => {
   expect(solo.core.parts.clients.watches.count).toBe(0);
 });
 
-test('of many touches between two reports the last is answered', () => {
+test('only the last of many touches between two reports to the leader is acknowledged', () => {
   const solo = Solo.led();
   const client = solo.connectSession(1);
   for (let number = 1; number <= 1000; number++) client.submit({ type: 'touch', number });

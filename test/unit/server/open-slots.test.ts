@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { PendingSlotList } from '../../../src/server/clients/reads.js';
 import { loneConnection } from './support.js';
 
-it('holds what was added and not deleted, in order, also while somebody goes through it', () => {
+it('the open request list keeps added slots in order, even when slots are deleted during iteration', () => {
   const acts = fc.array(
     fc.record({ act: fc.constantFrom('add', 'add', 'delete', 'sweep'), at: fc.nat() }),
   );

@@ -44,8 +44,8 @@ function numbersOf({ first, batch }: NumberedBatch): number[] {
   return numbers;
 }
 
-describe('what waits for the leader', () => {
-  it('is handed out once, in order', () => {
+describe('OriginQueue', () => {
+  it('the origin queue hands out each queued write once, in order', () => {
     const setting = new Setting();
     setting.add(2);
     expect(setting.take()).toEqual([1, 2]);
@@ -56,7 +56,7 @@ describe('what waits for the leader', () => {
     expect(setting.queue.hasUnsent).toBe(false);
   });
 
-  it('is handed out again from where the leader asks', () => {
+  it('the origin queue resends writes from the number that the leader requests', () => {
     const setting = new Setting();
     setting.add(3);
     setting.take();
@@ -66,7 +66,7 @@ describe('what waits for the leader', () => {
     expect(setting.take()).toEqual([2, 3, 4, 5]);
   });
 
-  it('is handed out again, but for what is applied, after any doubt', () => {
+  it('a rewind of the origin queue resends every write that is not yet applied', () => {
     const setting = new Setting();
     setting.add(3);
     setting.take();
@@ -77,14 +77,14 @@ describe('what waits for the leader', () => {
     expect(setting.take()).toEqual([3]);
   });
 
-  it('is not marked as sent by a rewind that points ahead', () => {
+  it('a rewind past the end of the origin queue does not mark unsent writes as sent', () => {
     const setting = new Setting();
     setting.add(2);
     setting.queue.rewind(99);
     expect(setting.take()).toEqual([1, 2]);
   });
 
-  it('stays within the window of what is sent and not applied, but for one batch', () => {
+  it('the origin queue keeps the bytes that are sent but not applied within the window', () => {
     const setting = new Setting();
     for (let i = 0; i < 3; i++) {
       setting.add(1, 1_000);
@@ -96,7 +96,7 @@ describe('what waits for the leader', () => {
     expect(setting.take(1_500)).toEqual([3]);
   });
 
-  it('goes as one batch when there is room again, however many turns it waited for', () => {
+  it('writes that accumulate while the send window is full go out as one batch', () => {
     const setting = new Setting();
     for (let turn = 1; turn <= 9; turn++) {
       setting.add(1, 1_000);
@@ -108,13 +108,13 @@ describe('what waits for the leader', () => {
     expect(setting.take(1_500)).toEqual([3, 4, 5, 6, 7, 8, 9]);
   });
 
-  it('may be one batch larger than the whole window', () => {
+  it('the origin queue sends a single batch that is larger than the whole window', () => {
     const setting = new Setting();
     setting.add(1, 5_000);
     expect(setting.take(10)).toEqual([1]);
   });
 
-  it('is counted until it is applied', () => {
+  it('the origin queue counts a write and its bytes until the write is applied', () => {
     const setting = new Setting();
     setting.add(2, 100);
     expect(setting.queue.count).toBe(2);
@@ -125,7 +125,7 @@ describe('what waits for the leader', () => {
     expect([setting.queue.count, setting.queue.bytes]).toEqual([0, 0]);
   });
 
-  it('can only be applied in order', () => {
+  it('the origin queue throws when writes are applied out of order', () => {
     const setting = new Setting();
     setting.add(2);
     setting.take();
@@ -135,7 +135,7 @@ describe('what waits for the leader', () => {
   });
 });
 
-describe('whatever is added, sent, applied and rewound in whatever order', () => {
+describe('OriginQueue under random sequences of add, send, apply and rewind', () => {
   const step = fc.oneof(
     fc.record({ type: fc.constant('add' as const), n: fc.integer({ min: 1, max: 4 }) }),
     fc.record({ type: fc.constant('take' as const), n: fc.constantFrom(1, 300, ALL) }),
@@ -143,7 +143,7 @@ describe('whatever is added, sent, applied and rewound in whatever order', () =>
     fc.record({ type: fc.constant('rewind' as const), n: fc.integer({ min: 0, max: 12 }) }),
   );
 
-  it('a leader that wants exactly the next number gets them all', () => {
+  it('a leader that accepts only the next request number eventually receives every write', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const setting = new Setting();

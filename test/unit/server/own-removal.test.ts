@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import type { MembershipResponse } from '../../../src/model/membership.js';
 import { Trio } from './trio.js';
 
-test.each([0, 1])('follower %i hears that the leader was removed, as it had asked', (i) => {
+test.each([0, 1])('follower %i receives a success response to its request to remove the leader', (i) => {
   const trio = new Trio();
   const { leader } = trio;
   const { name } = leader.status();

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { writeOwnerToken } from '../../../src/server/data-dir.js';
 
-test('a member serves without the token of its directory where that cannot be written', async () => {
+test('writeOwnerToken logs a warning and returns undefined when the data directory is not writable', async () => {
   const logged: object[] = [];
   const logger = { warn: (fields: object) => void logged.push(fields) };
   expect(await writeOwnerToken(join('/proc', 'nowhere'), logger)).toBeUndefined();

@@ -9,7 +9,7 @@ import { Solo, shortly } from './support.js';
 it.each([
   ['immediately', 0],
   ['once backpressure ends', ATTACHMENT_UNSENT_BYTES_MAX + 1],
-])('a watch between two changes is told of the second, %s', (_, unsent) => {
+])("a watch pipelined between two writes receives only the second write's event, %s", (_, unsent) => {
   const solo = Solo.led();
   const client = solo.connect();
   client.write(create('/a'));
@@ -38,7 +38,7 @@ function begin() {
   return { solo, client };
 }
 
-it('answers leave before the events of what happened after them', () => {
+it('responses are delivered before the events of later writes', () => {
   const { solo, client } = begin();
   client.watch('/a');
   client.write(create('/b/1'));
@@ -57,7 +57,7 @@ it('answers leave before the events of what happened after them', () => {
   ]);
 });
 
-it('watches that go on from earlier are told together, in one order', () => {
+it('watches that resume from an earlier revision receive their events merged in revision order', () => {
   const { solo, client } = begin();
   const start = solo.core.tree.revision;
   for (const path of ['/a/1', '/b/1', '/a/2', '/b/2']) client.write(create(path));
@@ -79,7 +79,7 @@ it('watches that go on from earlier are told together, in one order', () => {
   ]);
 });
 
-it('a watch behind a read that still waits tells nothing before it has begun', () => {
+it('a watch pipelined behind a pending read delivers no event before the watch is confirmed', () => {
   const solo = Solo.led();
   const client = solo.connect();
   client.write(create('/a'));
@@ -98,7 +98,7 @@ it('a watch behind a read that still waits tells nothing before it has begun', (
   expect(told.filter((one) => one.startsWith('created'))).toEqual(events);
 });
 
-it('large reads before a change are handed over piece by piece, and the change behind them', () => {
+it('responses to large reads are delivered in small batches, followed by the response to a later write', () => {
   const { solo, client } = begin();
   client.write({ ...create('/big'), data: new Uint8Array(200 * 1024) });
   solo.turn();

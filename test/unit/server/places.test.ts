@@ -20,7 +20,7 @@ function crowded(kind: 'open' | 'watch', greedy: readonly string[]): { solo: Sol
   return { solo, got };
 }
 
-describe.each(['open', 'watch'] as const)('of what all share (%s)', (kind) => {
+describe.each(['open', 'watch'] as const)('fair share of a member-wide limit (%s)', (kind) => {
   let secret = 1_000_000;
   const ask = (solo: Solo, identities: readonly string[]) => {
     const client = solo.connect({ identities });
@@ -29,7 +29,7 @@ describe.each(['open', 'watch'] as const)('of what all share (%s)', (kind) => {
     return client.take().find((each) => each.startsWith(`${id} `));
   };
 
-  it('one token gets four fifths, and others still get theirs', () => {
+  it('one token gets at most four fifths of the limit, and other tokens are still admitted', () => {
     const { solo, got } = crowded(kind, ['ip:10.0.0.1', 'token:greedy']);
     expect(got).toBe(0.8 * LIMIT);
     expect(ask(solo, ['ip:10.0.0.2', 'token:greedy'])).toContain('OVERLOADED');
@@ -37,7 +37,7 @@ describe.each(['open', 'watch'] as const)('of what all share (%s)', (kind) => {
   });
 });
 
-it('a session that is open already is given to its client, who had not heard of it', () => {
+it('a client at its session share can still retry opening a session that already exists', () => {
   const { solo } = crowded('open', ['token:greedy']);
   const again = solo.connect({ identities: ['token:greedy'] });
   const id = again.open(7);
@@ -45,7 +45,7 @@ it('a session that is open already is given to its client, who had not heard of 
   expect(again.take()).toContain(`${id} attached`);
 });
 
-it('the last sessions are for operators', () => {
+it('the last 5 % of the session limit are reserved for operators', () => {
   const solo = Solo.led({ sessionsMax: LIMIT });
   const admin = solo.connect({ identities: ['cert:root'] });
   const rule: Rule = { kind: 'holder', roles: ['admin'] };

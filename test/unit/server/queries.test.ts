@@ -55,8 +55,8 @@ function begin() {
   return { driver, ask };
 }
 
-describe('a list of nodes', () => {
-  it('of a place that is not there says so; of one without children is empty', () => {
+describe('node listing queries', () => {
+  it('listing a missing node returns undefined, and listing a childless node returns an empty list', () => {
     const { driver, ask } = begin();
     driver.apply(create('/a'));
     const page = { after: '', limit: 0, withData: false } as const;
@@ -66,7 +66,7 @@ describe('a list of nodes', () => {
     expect(ask({ type: 'acl', path: '/none' })).toEqual({ type: 'acl', found: undefined });
   });
 
-  it('of a subtree comes in pages, parents first, without data unless it is wanted', () => {
+  it('a subtree listing is paginated, returns parents first, and omits data unless requested', () => {
     const { driver, ask } = begin();
     for (const path of ['/a', '/a/b', '/a/b/c', '/a/d'])
       driver.apply(create(path, { data: new Uint8Array(3) }));
@@ -84,7 +84,7 @@ describe('a list of nodes', () => {
     expect(seen).toEqual(['/a', '/a/b', '/a/b/c', '/a/d']);
   });
 
-  it('of instances comes in the order of joining, behind a place in it', () => {
+  it('an instance listing is paginated in join order', () => {
     const { driver, ask } = begin();
     const ids = ['c', 'a', 'b', 'e', 'd'];
     for (const id of ids) driver.apply(register('web', id, { isStatic: true }));
@@ -101,7 +101,7 @@ describe('a list of nodes', () => {
     expect(ask({ ...query, service: 'none', after: undefined })).toMatchObject({ nodes: [] });
   });
 
-  it('never has more than a page, whatever is asked for', () => {
+  it('a listing never exceeds the maximum page size, whatever limit is requested', () => {
     const { driver, ask } = begin();
     for (let i = 0; i <= PAGE_NODES_MAX; i++) driver.apply(create(`/${i}`));
     for (const limit of [0, -1, 1e9]) {
@@ -112,8 +112,8 @@ describe('a list of nodes', () => {
   });
 });
 
-describe('what is asked of several places at once', () => {
-  it('is answered at one revision, each as if alone', () => {
+describe('batched reads', () => {
+  it('a batched read returns the same results as the individual queries, at one revision', () => {
     const { driver, ask } = begin();
     driver.apply(create('/a', { data: new Uint8Array(3) }));
     driver.apply(create('/a/y'));
@@ -136,7 +136,7 @@ describe('what is asked of several places at once', () => {
     expect(isTooLarge).toBe(false);
   });
 
-  it('is left out when it is more than one answer holds', () => {
+  it('a batched read whose results exceed the response size limit returns no results and isTooLarge', () => {
     const { driver, ask } = begin();
     driver.apply(create('/a', { data: new Uint8Array(NODE_DATA_BYTES_MAX / 2) }));
     const get = { type: 'get', path: '/a' } as const;
@@ -148,7 +148,7 @@ describe('what is asked of several places at once', () => {
     expect(ask<'several'>({ type: 'several', queries: stats }).answers).toHaveLength(100);
   });
 
-  it('is refused when it is too many', () => {
+  it('a batched read with too many queries is rejected with TOO_LARGE', () => {
     const solo = Solo.led();
     const client = solo.connect();
     const request = {
@@ -172,8 +172,8 @@ describe('what is asked of several places at once', () => {
   });
 });
 
-describe('the own nodes of a session', () => {
-  it('are told by the beginnings of their paths, and no others', () => {
+describe("the query for a session's ephemeral nodes", () => {
+  it("the owned query returns only the session's own nodes whose paths start with the prefix", () => {
     const { driver } = begin();
     const [own, other] = [driver.open(), driver.open()];
     driver.apply(create('/a'));
@@ -197,8 +197,8 @@ describe('the own nodes of a session', () => {
   });
 });
 
-describe('a service', () => {
-  it('is shown with its settings, its instances and its subscribers', () => {
+describe('the service query', () => {
+  it('the service query returns the settings, the instance count and the subscriber count', () => {
     const { driver } = begin();
     driver.apply(register('web', 'a', { isStatic: true }));
     const data = new TextEncoder().encode('{"policy":"p2c","minimumHealthy":50}');
@@ -224,13 +224,13 @@ describe('a service', () => {
     });
   });
 
-  it('that is not there has no settings and nobody in it', () => {
+  it('the service query for an unknown service returns no settings, instances or subscribers', () => {
     expect(begin().ask({ type: 'service', service: 'none' })).toMatchObject({
       service: { exists: false, version: 0, settingsRevision: 0, instances: 0, subscribers: 0 },
     });
   });
 
-  it('counts as subscribers all watches that see its instances, without a look at each', () => {
+  it('the subscriber count of a service includes exactly the watches that cover its instances', () => {
     const setting = new Setting();
     const { hub } = setting;
     const readers = [
@@ -252,8 +252,8 @@ describe('a service', () => {
   });
 });
 
-describe('a list for operators', () => {
-  it('of sessions comes in pages, in the order of their opening', () => {
+describe('admin queries', () => {
+  it('the session list is paginated in the order in which the sessions were opened', () => {
     const { driver, ask } = begin();
     const opened = [1, 2, 3].map((n) => driver.open({ label: `l${n}` }));
     const first = ask<'sessions'>({ type: 'sessions', after: sid(0), limit: 2 });
@@ -262,7 +262,7 @@ describe('a list for operators', () => {
     expect([next.sessions.map(({ id }) => id), next.more]).toEqual([[opened[2]], false]);
   });
 
-  it('of one session has the paths of its nodes, in pages; of none says so', () => {
+  it("the session query paginates a session's node paths, and returns nothing for an unknown session", () => {
     const { driver, ask } = begin();
     const session = driver.open();
     const asking = { session, epoch: 1 };
@@ -276,7 +276,7 @@ describe('a list for operators', () => {
     expect(ask(none)).toMatchObject({ session: undefined, paths: [], more: false });
   });
 
-  it('of acts, overrides, departures and quotas shows what was done', () => {
+  it('the audit, overrides, departures and quotas queries reflect what operators did', () => {
     const { driver, ask } = begin();
     driver.apply(register('web', 'a', { isStatic: true }));
     const drain = { kind: 'setOverride', service: 'web', id: 'a', action: 'drain' } as const;
@@ -306,7 +306,7 @@ describe('a list for operators', () => {
     expect(ask<'departures'>({ ...departures, id: 'b' }).departures).toEqual([]);
     expect(ask<'quotas'>({ type: 'quotas' }).quotas.map(({ path }) => path)).toEqual(['/services']);
   });
-  it('shows changes of values beside what operators did, in pages of any size', () => {
+  it('the audit query interleaves value changes with operator actions, for any page size', () => {
     const { driver, ask } = begin();
     for (let i = 0; i < 4; i++) {
       driver.apply(create(`/v${i}`, { data: bytes('one') }));
@@ -361,7 +361,7 @@ describe('the suspects query', () => {
     return `${answer.suspects.map(({ instance }) => instance.id)}${answer.more ? ' more' : ''}`;
   }
 
-  it('returns pages sorted by id, with the times of each suspect', () => {
+  it("the suspects query returns pages sorted by ID, with each suspect's timeout and expiry times", () => {
     const { driver, ask } = begin();
     timeOut(
       driver,
@@ -379,7 +379,7 @@ describe('the suspects query', () => {
     });
   });
 
-  it('ends a page at the byte limit', () => {
+  it('the suspects query ends a page at the byte limit', () => {
     const { driver, ask } = begin();
     const tags = { large: 'x'.repeat(NODE_DATA_BYTES_MAX / 2) };
     const count = Math.ceil(PAGE_BYTES_MAX / tags.large.length) + 1;
@@ -392,7 +392,7 @@ describe('the suspects query', () => {
     expect(ask<'suspects'>(query).more).toBe(true);
   });
 
-  it('hides an unlisted suspect from a caller that its access list excluded', () => {
+  it("the suspects query hides an unlisted suspect from a caller that the instance's ACL excluded", () => {
     const { driver } = begin();
     const closed = setAcl('/services/web/b', [{ scheme: 'user', id: 'ann', permissions: 31 }]);
     timeOut(driver, [register('web', 'a', { port: 1 }), register('web', 'b', { port: 2 }), closed]);
@@ -400,7 +400,7 @@ describe('the suspects query', () => {
     expect(ids(driver, { identities: ['user:ann'] })).toBe('a,b');
   });
 
-  it('returns only the suspects of the namespace of the caller', () => {
+  it("the suspects query returns only the suspects in the caller's namespace", () => {
     const { driver } = begin();
     driver.apply({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
     timeOut(driver, [register('web', 'a')], { namespace: 'staging' });

@@ -55,7 +55,7 @@ class Setting {
   }
 }
 
-test('all that come before a round begins share it', () => {
+test('linearizable reads that arrive before a read index round starts share that round', () => {
   const setting = new Setting();
   for (let id = 1; id <= 3; id++) {
     setting.read(id, 1_000);
@@ -69,7 +69,7 @@ test('all that come before a round begins share it', () => {
   expect(setting.lone.client.take()).toEqual(['2 there', '3 there']);
 });
 
-test('those whose time is over are forgotten, however long no quorum answers', () => {
+test('timed-out reads are dropped, however long the quorum is unavailable', () => {
   const setting = new Setting();
   for (let id = 1; id <= 500; id++) {
     setting.read(id, id * 10 + 100);
@@ -84,7 +84,7 @@ test('those whose time is over are forgotten, however long no quorum answers', (
   expect(setting.reads.awaitingLeaderCount).toBe(0);
 });
 
-test('those ahead of this member are forgotten too, and cost nothing while they wait', () => {
+test('reads that wait for a future revision are dropped when they time out, so their number stays bounded', () => {
   const setting = new Setting();
   for (let id = 1; id <= 20_000; id++) {
     setting.read(id, id + 100, 1_000_000 - id);
@@ -97,7 +97,7 @@ test('those ahead of this member are forgotten too, and cost nothing while they 
   expect(setting.lone.connection.openCount).toBe(0);
 });
 
-test('a change that its client was told of before it is applied answers no read that came after it', () => {
+test('applying a write that already timed out does not release a later read without quorum confirmation', () => {
   const setting = new Setting(true);
   const { connection, client } = setting.lone;
   const change = connection.open(1, 10);

@@ -65,8 +65,8 @@ const ttl = (path: string, ttlMs: number) => create(path, { nodeKind: 'ttl', ttl
 /** Time between two full scans by the reaper. */
 const LOOK_MS = 1_100;
 
-describe('a container', () => {
-  it('goes a while after its last child went, and not before', () => {
+describe('reaping of containers', () => {
+  it('a container is deleted only after it has been empty for the idle period', () => {
     const setting = new Setting();
     setting.do(container('/c'), create('/c/x'));
     setting.pass(2 * IDLE_MS);
@@ -77,14 +77,14 @@ describe('a container', () => {
     expect(setting.has('/c')).toBe(false);
   });
 
-  it('that never had a child stays', () => {
+  it('a container that never had a child is not deleted', () => {
     const setting = new Setting();
     setting.do(container('/c'));
     setting.pass(3 * IDLE_MS);
     expect(setting.has('/c')).toBe(true);
   });
 
-  it('that had a child again in between counts from the beginning', () => {
+  it("a container's idle period restarts when it gets a child again", () => {
     const setting = new Setting();
     setting.do(container('/c'), create('/c/x'), remove('/c/x'));
     for (let i = 0; i < 5; i++) {
@@ -94,7 +94,7 @@ describe('a container', () => {
     expect(setting.has('/c')).toBe(true);
   });
 
-  it('of a service goes after its last instance, but not while it has settings', () => {
+  it("a service's container is deleted after its last instance, unless the service has settings", () => {
     const setting = new Setting();
     const data = new TextEncoder().encode('{"policy":"p2c"}');
     const settings = { kind: 'setSettings', version: -1, actor: '', reason: '' } as const;
@@ -110,8 +110,8 @@ describe('a container', () => {
   });
 });
 
-describe('a ttl node', () => {
-  it('goes when it was not changed and had no children for its time', () => {
+describe('reaping of TTL nodes', () => {
+  it('a TTL node is deleted once it has been unmodified and childless for its TTL', () => {
     const setting = new Setting();
     setting.do(ttl('/t', 2_000));
     setting.pass(1_500);
@@ -127,7 +127,7 @@ describe('a ttl node', () => {
     expect(setting.has('/t')).toBe(false);
   });
 
-  it('does not age while the leader stands still, whatever its clock says', () => {
+  it("a TTL node does not age while the leader is stalled, whatever the leader's clock reports", () => {
     const setting = new Setting();
     setting.do(ttl('/t', 2_000));
     setting.tick();
@@ -137,7 +137,7 @@ describe('a ttl node', () => {
     expect(setting.has('/t')).toBe(true);
   });
 
-  it('begins anew under a new leader', () => {
+  it("a TTL node's expiry timer restarts under a new leader", () => {
     const setting = new Setting();
     setting.do(ttl('/t', 2_000));
     for (let i = 0; i < 5; i++) {
@@ -147,7 +147,7 @@ describe('a ttl node', () => {
     expect(setting.has('/t')).toBe(true);
   });
 
-  it('is proposed once while that is under way, and again when something had kept it', () => {
+  it("a TTL node's deletion is proposed once while pending, and again if a write prevented it", () => {
     const setting = new Setting();
     setting.do(ttl('/t', 1_000));
     setting.isHeld = true;
@@ -161,8 +161,8 @@ describe('a ttl node', () => {
   });
 });
 
-describe('many at once', () => {
-  it('go a bounded number a tick, and all of them in the end', () => {
+describe('reaping of many nodes', () => {
+  it('the reaper deletes a bounded number of nodes per tick, and eventually all that are due', () => {
     const setting = new Setting();
     setting.driver.checksInvariants = false;
     const count = 3 * REAPS_PER_TICK_MAX + 1;
@@ -179,7 +179,7 @@ describe('many at once', () => {
     expect(setting.driver.tree.nodeCount).toBe(1);
   });
 
-  it('of which none is due cost a tick a bounded piece of looking, and are all looked at', () => {
+  it('the reaper scans a bounded number of nodes per tick, and eventually all of them', () => {
     let looks = 0;
     const reapables = function* () {
       const idle = { kind: 'ttl', modifyRevision: rev(1), childrenRevision: rev(1) } as const;
@@ -201,7 +201,7 @@ describe('many at once', () => {
   });
 });
 
-describe('an override', () => {
+describe('expiry of overrides', () => {
   const drain = (id: string, until: number): SetOverride => ({
     kind: 'setOverride',
     service: 'web',
@@ -214,7 +214,7 @@ describe('an override', () => {
   const standing = ({ driver }: Setting) =>
     driver.tree.overridesPage({ service: 'web', after: '', limit: 10 }).overrides.map((o) => o.id);
 
-  it('ends when the stamp of the log has come to its time, and no other does', () => {
+  it("an override expires when the log's timestamp reaches its expiry time, and other overrides remain", () => {
     const setting = new Setting();
     setting.do(drain('a', 5_000), drain('b', 0), drain('c', 9_000));
     setting.stampMs = 4_999;
@@ -225,7 +225,7 @@ describe('an override', () => {
     expect(standing(setting)).toEqual(['b', 'c']);
   });
 
-  it('is proposed to end once; one set anew meanwhile stays', () => {
+  it("an override's expiry is proposed once, and does not remove an override that was set again meanwhile", () => {
     const setting = new Setting();
     setting.do(drain('a', 5_000));
     setting.stampMs = 5_000;

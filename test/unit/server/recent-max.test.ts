@@ -7,7 +7,7 @@ import { RecentMax } from '../../../src/server/metrics/custom-collector.js';
 
 const MINUTE = 60_000;
 
-test('the highest value stays for a minute at least, and for two at most', () => {
+test('RecentMax keeps the highest value for at least one minute and at most two', () => {
   const max = new RecentMax(0);
   max.observe(3);
   max.observe(7);
@@ -20,7 +20,7 @@ test('the highest value stays for a minute at least, and for two at most', () =>
   expect(max.read(2 * MINUTE + 10)).toBe(1);
 });
 
-test('what nobody has read yet is not forgotten', () => {
+test('RecentMax keeps a value until it has been read at least once', () => {
   const max = new RecentMax(0);
   max.observe(7);
   expect(max.read(60 * MINUTE)).toBe(7);

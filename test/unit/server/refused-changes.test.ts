@@ -44,7 +44,7 @@ function logged(solo: Solo): () => number {
   return () => bytes;
 }
 
-it('go into the log without their bodies, and keep their place among the others', () => {
+it('a large denied write is logged without its body and keeps its order among other requests', () => {
   const { solo, ann } = begin();
   const bytes = logged(solo);
   const asked = [ann.write(set('/b', LARGE), 1), ann.write(set('/a', 'y'), 2), ann.read('/a')];
@@ -55,7 +55,7 @@ it('go into the log without their bodies, and keep their place among the others'
   expect(solo.lacks).toEqual([{ identities: ['cert:ann'], why, isRefused: true }]);
 });
 
-it('are taken when they were allowed a moment before, though this member has not applied that yet', () => {
+it('a large write is accepted if it was just permitted, even on a member that has not applied that rule yet', () => {
   const trio = new Trio();
   const [behind] = trio.followers;
   const admin = trio.connect(trio.leader, ['cert:root']);
@@ -80,7 +80,7 @@ it('are taken when they were allowed a moment before, though this member has not
   expect(ann.take()).toContain(`${asked} set`);
 });
 
-it('are answered the same when they are sent again, whatever was allowed since', () => {
+it('a resent large write that was denied is denied again, even if it has been permitted since', () => {
   const { solo, rule, ann } = begin();
   ann.write(set('/b', LARGE), 1);
   solo.turn();
@@ -92,7 +92,7 @@ it('are answered the same when they are sent again, whatever was allowed since',
   expect(ann.take()).toEqual([`${asked[0]} DENIED`, `${asked[1]} set`]);
 });
 
-it('of unary calls hold up no others', () => {
+it('a large denied unary write does not block other unary calls', () => {
   const { solo } = begin();
   const ann = solo.connect({ identities: ['cert:ann'], ordered: false });
   const asked = [ann.write(set('/b', LARGE)), ann.write(set('/a', 'y'))];
@@ -100,7 +100,7 @@ it('of unary calls hold up no others', () => {
   expect(ann.take().sort()).toEqual([`${asked[0]} DENIED`, `${asked[1]} set`]);
 });
 
-it('are answered by their deadline, and so is what follows them, while nothing can be committed', () => {
+it('a large denied write and the writes behind it time out by their deadline when nothing can be committed', () => {
   const { solo, ann } = begin();
   solo.isPersisting = false;
   const asked = [ann.write(set('/b', LARGE), 1), ann.write(set('/a', 'y'), 2)];

@@ -72,7 +72,7 @@ async function follower(schedule: (operation: unknown, complete: () => void) => 
   return { member, acknowledged };
 }
 
-test('an entry that the next leader replaces while it is being written is not acknowledged to the old one', async () => {
+test('an entry that the next leader replaces while it is being written is not acknowledged to the old leader', async () => {
   let held: (() => void)[] | undefined;
   const { member, acknowledged } = await follower((_, complete) =>
     held === undefined ? queueMicrotask(complete) : void held.push(complete),

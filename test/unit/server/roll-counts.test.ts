@@ -24,7 +24,7 @@ function begin() {
   return { driver, counts, apply };
 }
 
-it('each change of a service that was asked for is counted, and dates the counts when they differ', () => {
+it('instance counts follow every change of a queried service, and their timestamp moves only when they change', () => {
   const { driver, counts, apply } = begin();
   apply(register('web', 'a', { isStatic: true }));
   const first = counts.getCounts('web');
@@ -49,7 +49,7 @@ it('each change of a service that was asked for is counted, and dates the counts
   expect(counts.getCounts('web')).toMatchObject({ ...NONE, up: 1, since: driver.time });
 });
 
-it('who drains by the word of an operator is counted as draining', () => {
+it('an instance drained by an operator override is counted as draining', () => {
   const { counts, apply } = begin();
   apply(register('web', 'a', { isStatic: true }));
   expect(counts.getCounts('web').up).toBe(1);
@@ -65,7 +65,7 @@ it('who drains by the word of an operator is counted as draining', () => {
   expect(counts.getCounts('web')).toMatchObject({ ...NONE, draining: 1 });
 });
 
-it('a service that nobody is in any more is as it is since the last one left', () => {
+it('the counts of an empty service date from the departure of its last instance', () => {
   const { driver, counts, apply } = begin();
   apply(register('web', 'a', { isStatic: true }));
   apply({
@@ -82,7 +82,7 @@ it('a service that nobody is in any more is as it is since the last one left', (
   expect(counts.getCounts('never')).toMatchObject({ ...NONE, since: 0 });
 });
 
-it('a service is short since somebody said that there are to be more, not since its last one came', () => {
+it("a service's counts date from the change of its expected size, not from its last registration", () => {
   const { driver, counts, apply } = begin();
   apply(register('web', 'a', { isStatic: true }));
   const { since } = counts.getCounts('web');
@@ -97,7 +97,7 @@ it('a service is short since somebody said that there are to be more, not since 
   expect(new InstanceCounts(driver).getCounts('web').since).toBe(driver.time);
 });
 
-it('what was counted in another state is forgotten with it', () => {
+it('cached instance counts are discarded when the state is replaced', () => {
   const { driver, counts, apply } = begin();
   apply(register('web', 'a', { isStatic: true }));
   counts.getCounts('web');

@@ -16,8 +16,8 @@ class Setting {
   }
 }
 
-describe('a round', () => {
-  it('is shared by all who asked before it began', () => {
+describe('read index rounds', () => {
+  it('a read index round is shared by all reads requested before it started', () => {
     const { rounds, answers, begun } = new Setting();
     rounds.enqueue((index) => answers.push(`a ${index}`));
     rounds.enqueue((index) => answers.push(`b ${index}`));
@@ -27,7 +27,7 @@ describe('a round', () => {
     expect(answers).toEqual(['a 7', 'b 7']);
   });
 
-  it('does not answer who asked after it began: they share the next', () => {
+  it('reads requested after a round started wait for the next round and share it', () => {
     const setting = new Setting();
     setting.ask('a');
     setting.rounds.startNext(0);
@@ -41,7 +41,7 @@ describe('a round', () => {
     expect(setting.answers).toEqual(['a 7', 'b 9', 'c 9']);
   });
 
-  it('that stays silent is begun anew under a fresh id', () => {
+  it('a round without a response is retried under a new ID', () => {
     const setting = new Setting();
     setting.ask('a');
     setting.rounds.startNext(0);
@@ -54,7 +54,7 @@ describe('a round', () => {
     expect(setting.answers).toEqual(['a 8']);
   });
 
-  it('is answered where every answer comes after the next attempt has begun', () => {
+  it('a late response to an earlier attempt still completes a retried round', () => {
     const setting = new Setting();
     setting.ask('a');
     setting.rounds.startNext(0);
@@ -63,7 +63,7 @@ describe('a round', () => {
     expect(setting.answers).toEqual(['a 3']);
   });
 
-  it('is not answered by what was begun before anybody asked in it', () => {
+  it('a response to an attempt that started before a read was requested does not complete that read', () => {
     const setting = new Setting();
     setting.ask('a');
     setting.rounds.startNext(0);
@@ -77,7 +77,7 @@ describe('a round', () => {
     expect(setting.answers).toEqual(['a 3', 'b 9']);
   });
 
-  it('that failed is begun anew with the next tick', () => {
+  it('a failed round is retried on the next tick', () => {
     const setting = new Setting();
     setting.ask('a');
     setting.rounds.startNext(0);
@@ -89,7 +89,7 @@ describe('a round', () => {
     expect(setting.begun).toHaveLength(2);
   });
 
-  it('is not begun for nobody', () => {
+  it('no round starts when no read is waiting', () => {
     const setting = new Setting();
     expect(setting.rounds.startNext(0)).toBe(false);
     setting.rounds.retry(1_000);

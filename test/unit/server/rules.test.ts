@@ -34,8 +34,8 @@ function apply(solo: Solo, client: TestClient, body: CommandBody): void {
   if (answer?.startsWith(`${id} `) !== true || /[A-Z]{3}/.test(answer)) throw new Error(answer);
 }
 
-describe('once rules are enforced', () => {
-  it('everybody may do what his roles allow, and no more', () => {
+describe('access rules in enforce mode', () => {
+  it('in enforce mode a client can do what its roles allow and nothing else', () => {
     const { solo, rule } = begin();
     rule('', mode('enforce'));
     const ann = solo.connect({ identities: ['cert:ann'] });
@@ -48,7 +48,7 @@ describe('once rules are enforced', () => {
     ]);
   });
 
-  it('a stranger is refused before anything is proposed', () => {
+  it('a client without any role is denied before anything is proposed to the log', () => {
     const { solo, rule } = begin();
     rule('', mode('enforce'));
     const stranger = solo.connect({ identities: ['ip:10.0.0.1'] });
@@ -59,7 +59,7 @@ describe('once rules are enforced', () => {
     expect(solo.core.tree.revision).toBe(revision);
   });
 
-  it('whoever may not see what he watches any more is sent away, and nobody else', () => {
+  it('a rule change disconnects only the clients that lose permission for their watches', () => {
     const { solo, rule } = begin();
     const [ann, stranger] = [['cert:ann'], ['ip:10.0.0.1']].map((identities) => {
       const client = solo.connect({ identities });
@@ -79,7 +79,7 @@ describe('once rules are enforced', () => {
   });
 });
 
-it('before that they are let through, and it is said what they lack', () => {
+it('in report mode requests without permission succeed and the missing permission is reported', () => {
   const { solo, rule } = begin();
   rule('', mode('report'));
   const ann = solo.connect({ identities: ['cert:ann'] });
@@ -92,7 +92,7 @@ it('before that they are let through, and it is said what they lack', () => {
   ]);
 });
 
-it('whoever only goes on watching is reported as well', () => {
+it('switching to report mode reports an existing watch that lacks permission, without disconnecting it', () => {
   const { solo, rule } = begin();
   const stranger = solo.connect({ identities: ['ip:10.0.0.1'] });
   stranger.watch('/a');

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { create } from '../../support/state/driver.js';
 import { Trio } from './trio.js';
 
-test('a client is answered when the other members have been told that its change is committed', () => {
+test('the leader responds to a write only after it has sent the commit to the other members', () => {
   const trio = new Trio();
   const { leader, followers } = trio;
   const readers = followers.map((follower) => trio.connect(follower));
@@ -34,7 +34,7 @@ test('a client is answered when the other members have been told that its change
   }
 });
 
-test('a follower whose disk is slow hears of a commit before it has acknowledged the entry', () => {
+test('a follower with a slow disk learns of a commit before it has acknowledged the entry', () => {
   const trio = new Trio();
   const { leader } = trio;
   const [quick, slow] = trio.followers;
@@ -54,7 +54,7 @@ test('a follower whose disk is slow hears of a commit before it has acknowledged
   expect(slow!.tree.get('/a')).toBeDefined();
 });
 
-test('a member without clients hears of a commit with what comes next, and at once from its first client on', () => {
+test('a follower is notified of commits immediately only if it has clients, and otherwise with the next message', () => {
   const trio = new Trio();
   const { leader } = trio;
   const [one, other] = trio.followers;

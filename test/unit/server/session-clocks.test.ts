@@ -45,14 +45,14 @@ const drop = (clocks: SessionExpiryWheel, id: number, epoch = 1) => {
   return isNew;
 };
 
-describe('a timeout', () => {
-  it('is over after its full length, not a tick before', () => {
+describe('session timeout', () => {
+  it('a session becomes due for expiry after its full timeout, and not one tick earlier', () => {
     const clocks = withSessions(1);
     expect(pass(clocks, 1_900)).toEqual([]);
     expect(pass(clocks, 100)).toEqual([{ session: 1, epoch: 1, cause: 'expiry' }]);
   });
 
-  it('begins anew with every touch of the current attachment', () => {
+  it("a heartbeat from the session's current attachment restarts the timeout", () => {
     const clocks = withSessions(1);
     pass(clocks, 1_900);
     expect(clocks.touch(sid(1), 1)).toBe(true);
@@ -60,7 +60,7 @@ describe('a timeout', () => {
     expect(pass(clocks, 200)).toHaveLength(1);
   });
 
-  it('begins anew with an attachment', () => {
+  it('attaching a new connection to a session restarts its timeout', () => {
     const clocks = withSessions(1);
     pass(clocks, 1_900);
     clocks.start(view(1, { epoch: 2 }));
@@ -68,7 +68,7 @@ describe('a timeout', () => {
     expect(pass(clocks, 100)).toEqual([{ session: 1, epoch: 2, cause: 'expiry' }]);
   });
 
-  it('does not acknowledge what it does not count: a touch of an older attachment', () => {
+  it('a heartbeat from an older attachment is rejected and does not restart the timeout', () => {
     const clocks = withSessions(1);
     pass(clocks, 1_000);
     clocks.start(view(1, { epoch: 2 }));
@@ -77,7 +77,7 @@ describe('a timeout', () => {
     expect(pass(clocks, 500)).toHaveLength(1);
   });
 
-  it('charges a stall of the leader for two ticks only', () => {
+  it('a pause of the leader counts as at most two ticks against a session timeout', () => {
     const clocks = withSessions(1);
     for (let i = 0; i < 9; i++) {
       clocks.advance(60_000);
@@ -87,14 +87,14 @@ describe('a timeout', () => {
     expect(clocks.findDue(10)).toHaveLength(1);
   });
 
-  it('does not run backwards with a clock that does', () => {
+  it('a clock that jumps backwards does not extend a session timeout', () => {
     const clocks = withSessions(1);
     pass(clocks, 1_900);
     clocks.advance(-60_000);
     expect(pass(clocks, 100)).toHaveLength(1);
   });
 
-  it('of a session that ended names nobody', () => {
+  it('an ended session never becomes due for expiry, and its heartbeats are rejected', () => {
     const clocks = withSessions(2);
     clocks.end(sid(1));
     expect(clocks.count).toBe(1);
@@ -103,8 +103,8 @@ describe('a timeout', () => {
   });
 });
 
-describe('a suspect', () => {
-  it('is named again only after ten ticks, for as long as it is not ended', () => {
+describe('a session that is due for expiry', () => {
+  it('a timed-out session is reported as due again every ten ticks until it is ended', () => {
     const clocks = withSessions(1);
     expect(pass(clocks, 2_000)).toHaveLength(1);
     expect(pass(clocks, 900)).toEqual([]);
@@ -113,7 +113,7 @@ describe('a suspect', () => {
     expect(pass(clocks, 300)).toHaveLength(1);
   });
 
-  it('is not confirmed when it was heard from during the round', () => {
+  it('an expiry is not confirmed if the session sent a heartbeat during the quorum round', () => {
     const clocks = withSessions(1);
     const [suspect] = pass(clocks, 2_000);
     expect(clocks.touch(sid(1), 1)).toBe(true);
@@ -121,14 +121,14 @@ describe('a suspect', () => {
     expect(pass(clocks, 1_900)).toEqual([]);
   });
 
-  it('is not confirmed when it attached during the round', () => {
+  it('an expiry is not confirmed if the session reattached during the quorum round', () => {
     const clocks = withSessions(1);
     const [suspect] = pass(clocks, 2_000);
     clocks.start(view(1, { epoch: 2 }));
     expect(clocks.confirmExpiry(suspect!)).toBe(false);
   });
 
-  it('whose end is proposed has its touches refused, and is confirmed once', () => {
+  it("an expiry is confirmed only once, and the session's later heartbeats are rejected", () => {
     const clocks = withSessions(1);
     const [suspect] = pass(clocks, 2_000);
     expect(clocks.confirmExpiry(suspect!)).toBe(true);
@@ -136,7 +136,7 @@ describe('a suspect', () => {
     expect(clocks.touch(sid(1), 1)).toBe(false);
   });
 
-  it('lives a full timeout when its end came to nothing', () => {
+  it('a session gets a full new timeout when its proposed expiry had no effect', () => {
     const clocks = withSessions(1);
     const [suspect] = pass(clocks, 2_000);
     clocks.confirmExpiry(suspect!);
@@ -145,7 +145,7 @@ describe('a suspect', () => {
     expect(pass(clocks, 1_900)).toEqual([]);
   });
 
-  it('beyond the limit of a tick is named on the next', () => {
+  it('due sessions beyond the per-tick limit are returned by the next call', () => {
     const clocks = withSessions(25);
     clocks.advance(100);
     for (let i = 0; i < 19; i++) clocks.advance(100);
@@ -155,17 +155,17 @@ describe('a suspect', () => {
   });
 });
 
-describe('a grace', () => {
+describe('session grace period', () => {
   const GRACE = { graceMs: 500, timeoutMs: 10_000 };
 
-  it('begins when the loss of the current connection is applied, and ends before the timeout', () => {
+  it('the grace period starts when a disconnect is applied and expires before the session timeout', () => {
     const clocks = withSessions(1, GRACE);
     expect(drop(clocks, 1)).toBe(true);
     expect(pass(clocks, 400)).toEqual([]);
     expect(pass(clocks, 100)).toEqual([{ session: 1, epoch: 1, cause: 'grace' }]);
   });
 
-  it('is cancelled by an attachment', () => {
+  it('reattaching a session cancels its grace period', () => {
     const clocks = withSessions(1, GRACE);
     drop(clocks, 1);
     pass(clocks, 400);
@@ -174,7 +174,7 @@ describe('a grace', () => {
     expect(pass(clocks, 100)).toEqual([{ session: 1, epoch: 2, cause: 'expiry' }]);
   });
 
-  it('does not begin for an older attachment, twice, or for a session without one', () => {
+  it('a disconnect starts no grace period for an old attachment, a second time, or without graceMs', () => {
     const clocks = withSessions(1, { ...GRACE, epoch: 2 });
     expect(drop(clocks, 1, 1)).toBe(false);
     expect(drop(clocks, 1, 2)).toBe(true);
@@ -184,7 +184,7 @@ describe('a grace', () => {
     expect(drop(clocks, 77)).toBe(false);
   });
 
-  it('that a new leader finds running begins anew', () => {
+  it('a new leader restarts the grace period of a session that is already detached', () => {
     const clocks = withSessions(1, { ...GRACE, detached: true });
     expect(pass(clocks, 400)).toEqual([]);
     expect(pass(clocks, 100)).toEqual([{ session: 1, epoch: 1, cause: 'grace' }]);
@@ -200,31 +200,31 @@ describe('a mass disconnect', () => {
     return clocks;
   }
 
-  it('needs twenty sessions', () => {
+  it('a mass disconnect requires at least twenty disconnected sessions', () => {
     expect(drops(20, 19).isGraceSuspended).toBe(false);
     expect(drops(20, 20).isGraceSuspended).toBe(true);
   });
 
-  it('needs more than 30 percent of the sessions with grace', () => {
+  it('a mass disconnect requires more than 30 percent of the sessions that have a grace period', () => {
     expect(drops(100, 30).isGraceSuspended).toBe(false);
     expect(drops(100, 31).isGraceSuspended).toBe(true);
   });
 
-  it('does not count sessions without grace', () => {
+  it('mass disconnect detection ignores sessions without a grace period', () => {
     const clocks = drops(60, 19);
     for (let id = 1_000; id < 2_000; id++) clocks.start(view(id));
     drop(clocks, 20);
     expect(clocks.isGraceSuspended).toBe(true);
   });
 
-  it('cancels every running grace: nobody ends before the timeout', () => {
+  it('a mass disconnect cancels all running grace periods, so no session ends before its timeout', () => {
     const clocks = drops(20, 20);
     expect(pass(clocks, 9_900)).toEqual([]);
     const causes = pass(clocks, 100).map(({ cause }) => cause);
     expect(causes).toEqual(Array(20).fill('expiry'));
   });
 
-  it('counts losses within one grace, however few at a time', () => {
+  it('disconnects within one grace period add up to a mass disconnect', () => {
     const clocks = withSessions(40, GRACE);
     for (let id = 1; id <= 19; id++) drop(clocks, id);
     pass(clocks, 400);
@@ -232,7 +232,7 @@ describe('a mass disconnect', () => {
     expect(clocks.isGraceSuspended).toBe(true);
   });
 
-  it('does not count losses further apart than one grace', () => {
+  it('disconnects more than one grace period apart do not add up to a mass disconnect', () => {
     const clocks = withSessions(40, GRACE);
     for (let id = 1; id <= 19; id++) drop(clocks, id);
     pass(clocks, 600);
@@ -240,7 +240,7 @@ describe('a mass disconnect', () => {
     expect(clocks.isGraceSuspended).toBe(false);
   });
 
-  it('cancels what was begun when the last loss came, also when it is confirmed only later', () => {
+  it('a mass disconnect also cancels grace expiries that are due but not yet confirmed', () => {
     const clocks = drops(40, 19);
     const suspects = pass(clocks, 500);
     expect(suspects.length).toBe(19);
@@ -249,7 +249,7 @@ describe('a mass disconnect', () => {
     expect(suspects.map((suspect) => clocks.confirmExpiry(suspect))).toEqual(Array(19).fill(false));
   });
 
-  it('lasts a session timeout: who comes back and drops once more on the way is not ended by grace', () => {
+  it('grace stays suspended for one session timeout, even for a session that reconnects and drops again', () => {
     const clocks = drops(20, 20);
     pass(clocks, 5_000);
     clocks.start(view(1, { ...GRACE, epoch: 2 }));
@@ -257,7 +257,7 @@ describe('a mass disconnect', () => {
     expect(pass(clocks, 4_900)).toEqual([]);
   });
 
-  it('is over a session timeout after its last loss: then graces count again', () => {
+  it('grace periods apply again one session timeout after the last disconnect of a mass disconnect', () => {
     const clocks = drops(20, 20);
     pass(clocks, 10_000);
     expect(clocks.isGraceSuspended).toBe(false);
@@ -266,7 +266,7 @@ describe('a mass disconnect', () => {
     expect(pass(clocks, 500)).toContainEqual({ session: 1, epoch: 2, cause: 'grace' });
   });
 
-  it('is seen by a new leader in what it finds detached', () => {
+  it('a new leader detects a mass disconnect from the sessions that are already detached', () => {
     const clocks = new SessionExpiryWheel(TICK_MS);
     const sessions = Array.from({ length: 40 }, (_, i) =>
       view(i + 1, { ...GRACE, detached: i < 20 }),
@@ -386,8 +386,8 @@ class Slow {
   }
 }
 
-describe('whatever happens in whatever order', () => {
-  it('nobody is named early, and everyone who stays silent is named', () => {
+describe('expiry timers under random operations', () => {
+  it('no session becomes due early, and every session without heartbeats eventually becomes due', () => {
     const steps = fc.array(step, { maxLength: 80 });
     fc.assert(
       fc.property(steps, (all) => {

@@ -46,8 +46,8 @@ class Setting {
   }
 }
 
-describe('a touch', () => {
-  it('is answered once, when a report that carried it is confirmed', () => {
+describe('a session heartbeat (touch)', () => {
+  it('a heartbeat is acknowledged exactly once, when the leader confirms a report that carried it', () => {
     const setting = new Setting();
     const before = setting.reports.build(0)[0]!;
     setting.touch(5, 10);
@@ -62,7 +62,7 @@ describe('a touch', () => {
     expect(setting.reports.build(200)[0]!.touched).toEqual([]);
   });
 
-  it('travels again with every report until one is confirmed', () => {
+  it('a heartbeat is repeated in every session report until the leader confirms one', () => {
     const setting = new Setting();
     setting.touch(5, 0);
     for (const nowMs of [100, 200])
@@ -72,7 +72,7 @@ describe('a touch', () => {
     expect(setting.reports.build(400)[0]!.touched).toEqual([]);
   });
 
-  it('made after a report left waits for the next', () => {
+  it('a heartbeat that arrives after a report was sent is acknowledged only with the next report', () => {
     const setting = new Setting();
     setting.touch(5, 0, 'first');
     const first = setting.reports.build(100)[0]!;
@@ -84,7 +84,7 @@ describe('a touch', () => {
     expect(setting.answers).toEqual(['first', 'second']);
   });
 
-  it('of more sessions than one message takes counts when every part is confirmed', () => {
+  it('heartbeats split across several report messages are acknowledged once every part is confirmed', () => {
     const setting = new Setting();
     const count = 2 * SESSION_REPORT_ATTACHMENTS_MAX + 1;
     for (let i = 1; i <= count; i++) setting.reports.touch(sid(i), 1, 0);
@@ -112,7 +112,7 @@ describe('a touch', () => {
     expect(setting.reports.build(300).map(({ touched }) => touched)).toEqual([[]]);
   });
 
-  it('that the leader refused is never answered', () => {
+  it('a heartbeat that the leader rejected is never acknowledged', () => {
     const setting = new Setting();
     setting.touch(5, 0);
     setting.touch(6, 0);
@@ -121,7 +121,7 @@ describe('a touch', () => {
     expect(setting.answers).toEqual(['6']);
   });
 
-  it('is answered when the leader takes longer than streams stay LIVE: it was renewed all the same', () => {
+  it("a heartbeat is acknowledged even if the leader's reply is too late to keep streams LIVE", () => {
     const setting = new Setting();
     setting.touch(5, 0);
     const report = setting.reports.build(100)[0]!;
@@ -130,7 +130,7 @@ describe('a touch', () => {
     expect([setting.answers, setting.reports.isConfirmed(3_000)]).toEqual([['5'], false]);
   });
 
-  it('is not answered by a later report when its own were lost and it grew too old to be repeated', () => {
+  it('a heartbeat whose reports were lost and that is too old to resend is never acknowledged', () => {
     const setting = new Setting();
     setting.touch(5, 0);
     for (let nowMs = 100; nowMs <= TOUCH_AGE_MS_MAX; nowMs += 100) setting.reports.build(nowMs);
@@ -138,7 +138,7 @@ describe('a touch', () => {
     expect(setting.answers).toEqual([]);
   });
 
-  it('that grew too old is forgotten without a leader to report to, too', () => {
+  it('a heartbeat that is too old is dropped even when there is no leader to report to', () => {
     const setting = new Setting();
     setting.touch(5, 0);
     setting.reports.dropExpiredTouches(TOUCH_AGE_MS_MAX + 1);
@@ -146,7 +146,7 @@ describe('a touch', () => {
     expect(setting.answers).toEqual([]);
   });
 
-  it('of a session that ended before the report left is told so', () => {
+  it('a pending heartbeat reports "ended" if its session ends before the report is sent', () => {
     const setting = new Setting();
     setting.touch(5, 0);
     setting.reports.ended(sid(5));
@@ -154,7 +154,7 @@ describe('a touch', () => {
     expect(setting.answers).toEqual(['5 ended']);
   });
 
-  it('of a connection that closed is answered to nobody', () => {
+  it('a heartbeat is still reported, but not acknowledged, after its connection closes', () => {
     const setting = new Setting();
     setting.touch(5, 0);
     setting.connection.close('local');
@@ -162,7 +162,7 @@ describe('a touch', () => {
     expect(setting.answers).toEqual([]);
   });
 
-  it('of a newer attachment replaces that of an older one', () => {
+  it('a heartbeat from a newer attachment replaces the pending one from an older attachment', () => {
     const setting = new Setting();
     setting.touch(5, 0);
     setting.touch(5, 10, 'again', 2);
@@ -170,8 +170,8 @@ describe('a touch', () => {
   });
 });
 
-describe('a close by the client', () => {
-  it('is repeated until the state machine has resolved it', () => {
+describe('a connection closed by the client', () => {
+  it('a client disconnect is repeated in every session report until the state machine applies it', () => {
     const { reports } = new Setting();
     reports.closed(sid(5), 3);
     for (const nowMs of [100, 200, 5_000])
@@ -182,14 +182,14 @@ describe('a close by the client', () => {
     expect(reports.build(5_200)[0]!.closed).toEqual([]);
   });
 
-  it('is resolved by the end of the session', () => {
+  it('a client disconnect is no longer reported once its session ends', () => {
     const { reports } = new Setting();
     reports.closed(sid(5), 3);
     reports.ended(sid(5));
     expect(reports.build(100)[0]!.closed).toEqual([]);
   });
 
-  it('is resolved by a new state in which the session ended or is attached anew', () => {
+  it('after a state install, disconnects of ended or reattached sessions are no longer reported', () => {
     const setting = new Setting();
     for (const session of [5, 6, 7]) setting.reports.closed(sid(session), 3);
     setting.touch(8, 0);
@@ -203,8 +203,8 @@ describe('a close by the client', () => {
   });
 });
 
-describe('the age of the confirmation', () => {
-  it('is counted from when the confirmed report left, not from when the answer came', () => {
+describe('age of the last leader confirmation', () => {
+  it('the confirmation age is measured from when the report was sent, not from when the reply arrived', () => {
     const { reports } = new Setting();
     expect(reports.isConfirmed(0)).toBe(false);
     const report = reports.build(1_000)[0]!;
@@ -214,7 +214,7 @@ describe('the age of the confirmation', () => {
     expect(reports.isConfirmed(2_501)).toBe(false);
   });
 
-  it('is asked for now and then while there is nothing to tell, and at once when there is', () => {
+  it('a session report is due periodically when idle, and immediately after a heartbeat or disconnect', () => {
     const { reports } = new Setting();
     expect(reports.isDue(1_000)).toBe(true);
     reports.confirm(reply(reports.build(1_000)[0]!));
@@ -230,7 +230,7 @@ describe('the age of the confirmation', () => {
     expect(reports.isDue(1_500)).toBe(true);
   });
 
-  it('does not go back with an answer that was overtaken', () => {
+  it('a late reply to an older report does not increase the confirmation age', () => {
     const { reports } = new Setting();
     const early = reports.build(1_000)[0]!;
     const late = reports.build(1_100)[0]!;
@@ -239,7 +239,7 @@ describe('the age of the confirmation', () => {
     expect(reports.confirmationAgeMs(1_100)).toBe(0);
   });
 
-  it('is not improved by the answer to a report that is forgotten', () => {
+  it('a reply to a report that was already discarded does not count as a leader confirmation', () => {
     const { reports } = new Setting();
     const old = reports.build(0)[0]!;
     reports.build(1_501)[0]!;
@@ -248,8 +248,8 @@ describe('the age of the confirmation', () => {
   });
 });
 
-describe('the word of a leader', () => {
-  it('counts only for the boot that asked for it, however late it comes', () => {
+describe("the leader's reply to a session report", () => {
+  it("a reply to a report from the member's previous boot does not count as a leader confirmation", () => {
     const earlier = new SessionReporter(1, () => 0).build(0)[0]!;
     const reports = new SessionReporter(2, () => 0);
     const asked = reports.build(1_000)[0]!;
@@ -259,7 +259,7 @@ describe('the word of a leader', () => {
     expect(reports.isConfirmed(1_100)).toBe(true);
   });
 
-  it('counts once this member has reached what was committed: until then it shows what is old', () => {
+  it('a leader confirmation counts only once the member has applied up to its commit index', () => {
     const setting = new Setting();
     const { reports } = setting;
     reports.confirm(reply(reports.build(1_000)[0]!, [], 7));
@@ -273,7 +273,7 @@ describe('the word of a leader', () => {
     expect(reports.confirmationAgeMs(1_300)).toBe(100);
   });
 
-  it('is worth nothing to a member that always stays further behind than streams may be', () => {
+  it('a member that always lags by more than the maximum confirmation age becomes unconfirmed', () => {
     const setting = new Setting();
     for (let nowMs = 0; nowMs < 10_000; nowMs += 100) {
       setting.applied = Math.max(0, nowMs - 2 * CONFIRMATION_AGE_MS_MAX);

@@ -27,8 +27,8 @@ function touching(trio: Trio, client: TestClient, ms: number): string[] {
   return told;
 }
 
-describe('a session that its client touches', () => {
-  it('is ended by no change of leader, however many there are (S3)', () => {
+describe('a session whose client sends heartbeats', () => {
+  it('a session with heartbeats survives repeated leader changes (S3)', () => {
     const trio = new Trio();
     // This member has the longest election timeout, so leadership alternates between the other two.
     const stable = trio.cores[2]!;
@@ -48,7 +48,7 @@ describe('a session that its client touches', () => {
     expect(trio.leader.tree.get('/1')).toBeDefined();
   });
 
-  it('is ended by nobody while there is no quorum, and not at once when there is one again (S5)', () => {
+  it('a session does not expire without a quorum, nor immediately after the quorum returns (S5)', () => {
     const trio = new Trio();
     const client = openAt(trio, 1);
     for (const core of trio.cores) trio.cut.add(trio.idOf(core));
@@ -61,7 +61,7 @@ describe('a session that its client touches', () => {
     expect(trio.ended).toEqual([]);
   });
 
-  it('has no touch confirmed by a leader that is cut off, though that does not know it yet (S2)', () => {
+  it('a partitioned leader acknowledges no heartbeat, even before it notices the partition (S2)', () => {
     const trio = new Trio();
     const { leader } = trio;
     const client = openAt(trio, 1, leader);
@@ -72,7 +72,7 @@ describe('a session that its client touches', () => {
   });
 });
 
-describe('a session whose member is cut off before it can report', () => {
+describe('a session whose member is partitioned before it can report to the leader', () => {
   /** Each function sends a request and returns the response that the client should receive. */
   const requests: readonly [what: string, ask: (client: TestClient, other: SessionId) => string][] =
     [
@@ -92,7 +92,7 @@ describe('a session whose member is cut off before it can report', () => {
       ],
     ];
 
-  it.each(requests)('lives for its timeout after %s that was answered (S2, S7)', (_, ask) => {
+  it.each(requests)('a session lives for a full timeout after the response to %s (S2, S7)', (_, ask) => {
     const trio = new Trio();
     const follower = trio.followers[0]!;
     const client = openAt(trio, 1, follower);
@@ -110,8 +110,8 @@ describe('a session whose member is cut off before it can report', () => {
   });
 });
 
-describe('a session whose client is silent', () => {
-  it('is gone within its timeout and two ticks (S8)', () => {
+describe('a session whose client sends no heartbeats', () => {
+  it('a session without heartbeats expires within its timeout plus two ticks (S8)', () => {
     const trio = new Trio();
     openAt(trio, 1);
     const begun = trio.nowMs;
@@ -121,7 +121,7 @@ describe('a session whose client is silent', () => {
     expect(tookMs).toBeLessThan(TIMEOUT_MS + 200);
   });
 
-  it('costs each failover at most one timeout and the election more (S8)', () => {
+  it("a failover delays a session's expiry by at most one timeout plus the election (S8)", () => {
     const trio = new Trio();
     openAt(trio, 1);
     trio.pass(1_500);
@@ -134,8 +134,8 @@ describe('a session whose client is silent', () => {
   });
 });
 
-describe('a session that comes back', () => {
-  it('is the same or EXPIRED, at any member, and the older connection is told that it moved (S10, S11)', () => {
+describe('a session that reconnects', () => {
+  it('a session reattaches at any member until it expires, and the old connection gets MOVED (S10, S11)', () => {
     const trio = new Trio();
     const first = openAt(trio, 1);
     const session = [...trio.leader.tree.sessions()][0]!.id;

@@ -19,7 +19,7 @@ function revoke(client: TestClient, session: number): number {
 }
 
 describe('a session that an operator revokes', () => {
-  it('is told so, its nodes are gone at that revision, and the act is on record', () => {
+  it('revoking a session notifies its client, deletes its ephemeral nodes and adds an audit entry', () => {
     const solo = Solo.led();
     const owner = solo.connectSession(1);
     owner.write(ephemeral('/mine'), 1);
@@ -38,7 +38,7 @@ describe('a session that an operator revokes', () => {
     expect(act).toMatchObject({ action: 'revoke', actor: 'ann', reason: 'runaway' });
   });
 
-  it('may ask for nothing more, and its touches are not answered', () => {
+  it('a revoked session gets SESSION_EXPIRED for writes and attaches, and no heartbeat acknowledgement', () => {
     const solo = Solo.led();
     const owner = solo.connectSession(1);
     revoke(solo.connect(), owner.session);
@@ -53,7 +53,7 @@ describe('a session that an operator revokes', () => {
     expect(owner.take()).toContain(`${again} SESSION_EXPIRED`);
   });
 
-  it('that is not there is refused', () => {
+  it('revoking an unknown session fails with SESSION_EXPIRED', () => {
     const solo = Solo.led();
     const operator = solo.connect();
     const id = revoke(operator, 99);
@@ -62,8 +62,8 @@ describe('a session that an operator revokes', () => {
   });
 });
 
-describe('a full window of results', () => {
-  it('turns away what is beyond it, and everything after, until it is acknowledged and sent again', () => {
+describe("a session's full result window", () => {
+  it('writes beyond a full result window are rejected until the client acknowledges and resends in order', () => {
     const solo = Solo.led();
     const owner = solo.connectSession(1);
     const count = SESSION_WINDOW_SEQS_MAX + 5;
@@ -89,8 +89,8 @@ describe('a full window of results', () => {
   });
 });
 
-describe('a session without grace, as locks have', () => {
-  it('does not end when its connection is closed, but when its timeout is over', () => {
+describe('a session without a grace period, as used by locks', () => {
+  it('a session without a grace period ends at its timeout, not when its connection closes', () => {
     const solo = Solo.led();
     const owner = solo.connectSession(1, 0);
     owner.write(ephemeral('/lock'), 1);
@@ -104,8 +104,8 @@ describe('a session without grace, as locks have', () => {
   });
 });
 
-describe('ten thousand sessions that fall silent at once', () => {
-  it('end a bounded number a tick, and all of them', () => {
+describe('ten thousand sessions that time out at once', () => {
+  it('10,000 timed-out sessions all expire, at most EXPIRIES_PER_TICK_MAX per tick', () => {
     const solo = Solo.led();
     const opener = solo.connect({ ordered: false });
     const count = 10_000;

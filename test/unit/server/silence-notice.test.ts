@@ -33,7 +33,7 @@ function watched() {
   return { answering, after, leave: (id: MemberId) => (others = others.filter((o) => o !== id)) };
 }
 
-test('a member is told of once when it falls silent, and once when it is back', () => {
+test('logs once when a peer becomes unreachable and once when it is reachable again', () => {
   const { answering, after } = watched();
   answering.add(R2);
   expect(after(50)).toEqual([]);
@@ -44,7 +44,7 @@ test('a member is told of once when it falls silent, and once when it is back', 
   expect(after(50)).toEqual(['peer.up r2']);
 });
 
-test('whoever stood still itself blames nobody', () => {
+test('a member that was itself paused does not log its peers as down', () => {
   const { answering, after } = watched();
   answering.add(R2);
   after(50);
@@ -54,7 +54,7 @@ test('whoever stood still itself blames nobody', () => {
   expect(after(50)).toEqual([]);
 });
 
-test('one that has left the cluster is missed by nobody', () => {
+test('a peer that was removed from the cluster is not logged as down', () => {
   const { answering, after, leave } = watched();
   answering.add(R3);
   after(50);

@@ -13,14 +13,14 @@ function begin(others: readonly (readonly PollerDelay[])[] = []) {
   return { clock, readers: new SlowReaders(clock, { statuses } as never) };
 }
 
-it('waits a quarter of a second while all callers have streams', () => {
+it('the shutdown delay is 250 ms when all callers use streams', () => {
   const { readers } = begin();
   readers.recordPoll('web', 100);
   expect(readers.waitMs('web')).toBe(250);
   expect(readers.toStatusEntries()).toEqual([]);
 });
 
-it('waits for the slowest of the last two minutes, 20 s at most, for its own service alone', () => {
+it("the shutdown delay follows the service's slowest poller of the last two minutes, up to 20 s", () => {
   const { clock, readers } = begin();
   readers.recordPoll('web', 5_000);
   readers.recordPoll('web', 1_000);
@@ -33,13 +33,13 @@ it('waits for the slowest of the last two minutes, 20 s at most, for its own ser
   expect(readers.waitMs('web')).toBe(20_000);
 });
 
-it('waits for those who ask other members', () => {
+it('the shutdown delay includes slow pollers reported by other members', () => {
   const others = [[{ service: 'web', needsMs: 3_000 }], [{ service: '', needsMs: 700 }]];
   const { readers } = begin(others);
   expect([readers.waitMs('web'), readers.waitMs('api')]).toEqual([3_000, 700]);
 });
 
-it('names a bounded number of services to the others, and speaks for the rest as one', () => {
+it('a member reports slow pollers for a bounded number of services and aggregates the rest', () => {
   const { readers } = begin();
   for (let i = 0; i < 2 * POLLED_SERVICES_REPORTED_MAX; i++) readers.recordPoll(`s${i}`, 1_000 + i);
   const told = readers.toStatusEntries();

@@ -20,7 +20,7 @@ const write = (body: CommandBody) => {
   return { ...common, kind: body.kind, body: encodeBody(body) };
 };
 
-test('each minute keeps its slowest, however bad another was, for an hour', () => {
+test('the slow request log retains the slowest requests of each minute separately, for one hour', () => {
   const slow = new SlowRequests();
   for (let ms = 1_000; ms < 1_100; ms++) slow.record(answer(ms), 0);
   slow.record(answer(30), MINUTE);
@@ -33,7 +33,7 @@ test('each minute keeps its slowest, however bad another was, for an hour', () =
   expect(slow.since(0)).toHaveLength(60);
 });
 
-test('a request is named by its path, or by its service and instance', () => {
+test('the slow request log identifies a request by its path, or by its service and instance', () => {
   const slow = new SlowRequests();
   const operations = ['/a', '/b', '/c'].map((path) => create(path));
   const requests: CompletedRequest['request'][] = [

@@ -51,7 +51,7 @@ function memberWith(rules: Readonly<Record<string, Rule>>) {
   return { state, calls, lacks, report, read, failures };
 }
 
-test('a report with `read` alone counts for nothing, and its denial is logged and counted', () => {
+test('a call report from an identity with only `read` is ignored, and the denial is logged and counted', () => {
   const member = memberWith({ 'cert:reader': roleBinding('caller') });
   member.report('ip:10.0.0.1', 'cert:reader');
   expect(member.read()).toMatchObject({ services: [], reports: [], deniedReports: 1 });
@@ -68,7 +68,7 @@ test.each([
   ['admin', [1]],
   ['web', [1]],
   ['other', []],
-])('the role %s yields the split reports %j', (role, expected) => {
+])('a call report from an identity with role %s yields the split failure counts %j', (role, expected) => {
   const member = memberWith({
     web: { kind: 'role', grants: ['report web'] },
     other: { kind: 'role', grants: ['read *', 'report other'] },
@@ -78,7 +78,7 @@ test.each([
   expect(member.failures()).toEqual(expected);
 });
 
-test('a report without the grant counts while rules are only reported', () => {
+test('a call report without the permission is counted while access control is in report mode', () => {
   const member = memberWith({});
   member.state.execute(setRule('', { kind: 'mode', mode: 'report' }));
   member.report('ip:10.0.0.1');
@@ -91,7 +91,7 @@ test.each<[string, string, (i: number) => string[]]>([
   ['credentials without the grant', 'cert:ann', (i) => ['cert:ann', `token:t${i}`]],
   ['addresses of a range with the grant', 'ip:10.0.0.0/8', (i) => [`ip:10.0.${i >> 8}.${i % 256}`]],
   ['credentials beside an anonymous grant', 'anonymous', (i) => [`cert:c${i}`]],
-])('a reporter with many %s counts once and leaves room for others', (_, name, identitiesOf) => {
+])('a reporter with many %s counts as one reporter and does not crowd out others', (_, name, identitiesOf) => {
   const member = memberWith({
     [name]: roleBinding('service'),
     'cert:honest': roleBinding('service'),
@@ -115,7 +115,7 @@ test('the reports of one identity to two members are merged, with client errors 
   ]);
 });
 
-test('an identity that a full member has no room for does not count twice in the cluster', () => {
+test('an identity rejected by a member at its reporter limit is counted only once in the cluster', () => {
   const rules = { 'cert:*': roleBinding('service') };
   const [full, other] = [memberWith(rules), memberWith(rules)];
   for (let i = 0; i < SPLIT_REPORTERS_MAX; i++) full.report(`cert:c${i}`);

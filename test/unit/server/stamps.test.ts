@@ -18,12 +18,12 @@ function begin(applied = 0) {
   return { clock, state, pass };
 }
 
-it('are the time of day', () => {
+it('leader timestamps follow the wall clock', () => {
   const { pass } = begin();
   expect([pass(0), pass(10), pass(5_000)]).toEqual([1_000_000, 1_000_010, 1_005_010]);
 });
 
-it('go on at half the speed after the clock was set back, until it has caught up', () => {
+it('after the wall clock is set back, timestamps advance at half speed until it catches up', () => {
   const { clock, pass } = begin();
   pass(0);
   clock.wall -= 60_000;
@@ -32,7 +32,7 @@ it('go on at half the speed after the clock was set back, until it has caught up
   expect(pass(10_000)).toBe(1_070_000);
 });
 
-it('are whole milliseconds, and go on however often they are asked for', () => {
+it('timestamps are whole milliseconds and still advance when requested every millisecond', () => {
   const { clock, pass } = begin();
   pass(0);
   clock.wall -= 60_000;
@@ -41,7 +41,7 @@ it('are whole milliseconds, and go on however often they are asked for', () => {
   ]);
 });
 
-it('begin where those of a leader with a clock ahead have ended', () => {
+it('timestamps continue from those of a previous leader whose clock was ahead', () => {
   const { state, pass } = begin(1_030_000);
   expect([pass(0), pass(1_000), pass(1_000)]).toEqual([1_030_000, 1_030_500, 1_031_000]);
   state.applied = 1_050_000;

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { countSubscribers, listSubscribers } from '../../../src/server/clients/subscribers.js';
 import { Setting } from './watch-setting.js';
 
-test('callers are those who watch services, each current, behind or stale', () => {
+test('counts only clients that watch services as subscribers, each as current, behind or stale', () => {
   const setting = new Setting();
   const current = setting.reader('/services/web');
   const behind = setting.reader('/services', 'subtree');
@@ -30,7 +30,7 @@ test('callers are those who watch services, each current, behind or stale', () =
   expect(count(4_000).current).toBe(1);
 });
 
-test('those of one service are listed, the worst off first, with what they watch', () => {
+test('lists the subscribers of a service with the services they watch, the most outdated first', () => {
   const setting = new Setting();
   const web = setting.reader('/services/web');
   web.watch('/services/api', 'subtree', 'now', 2);

@@ -65,7 +65,7 @@ function lead(driver: Driver) {
 const web = (count: number): string[] => Array.from({ length: count }, () => 'web');
 const sizeOf = ({ tree }: Driver, path = WEB) => tree.get(path)!.stat.childCount;
 
-describe('a suspect that is held while the other instances are silent', () => {
+describe('a suspect that stays listed while the other instances miss heartbeats', () => {
   function held() {
     const driver = createDriver();
     const last = start(driver, web(1));
@@ -75,11 +75,11 @@ describe('a suspect that is held while the other instances are silent', () => {
     return { driver, last, leader };
   }
 
-  it('stays listed until the expiry of the last session is committed', () => {
+  it("suspects stay listed until the expiry of the service's last session is committed", () => {
     expect(sizeOf(held().driver)).toBe(4);
   });
 
-  it('is unlisted at once when that session sends a heartbeat after all', () => {
+  it('suspects are unlisted immediately when the last session sends a heartbeat after all', () => {
     const { driver, last, leader } = held();
     leader.sessions.touch(last, 1);
     leader.pass(TICK_MS);
@@ -88,7 +88,7 @@ describe('a suspect that is held while the other instances are silent', () => {
 });
 
 describe('a mass timeout', () => {
-  it('in one service is listed at the full rate, without reading it in every tick', () => {
+  it('lists a mass timeout in one service at the full rate without reading its suspects every tick', () => {
     const [driver, ticks] = [createDriver(), 20];
     expire(driver, start(driver, web(ticks * EXPIRIES_PER_TICK_MAX)), 'unlisted');
     const reads = vi.spyOn(driver.tree.members, 'suspects');
@@ -97,7 +97,7 @@ describe('a mass timeout', () => {
     expect(reads.mock.calls.length).toBeLessThanOrEqual(ticks / 2);
   });
 
-  it('in one service is anticipated once for consecutive batches of expiries', () => {
+  it("reads a service's instances only once for consecutive batches of session expiries", () => {
     const driver = createDriver();
     const sessions = [start(driver, web(2_000)), start(driver, web(2_000), 2_001)];
     const { monitor, pass } = lead(driver);
@@ -110,7 +110,7 @@ describe('a mass timeout', () => {
     expect(reads).toHaveBeenCalledTimes(1);
   });
 
-  it('in many services is evaluated over several ticks, and no service is left out', () => {
+  it('spreads a mass timeout in many services over several ticks and skips no service', () => {
     const driver = createDriver();
     const services = Array.from({ length: 1_000 }, (_, i) => `s${i}`);
     expire(driver, start(driver, [...services, ...services, ...services]), 'unlisted');
@@ -124,7 +124,7 @@ describe('a mass timeout', () => {
     );
   });
 
-  it('ends all suspects whose ports were taken, also more than are proposed in one tick', () => {
+  it('removes all suspects whose ports were reused, even more than fit into one tick', () => {
     const [driver, count] = [createDriver(), EXPIRIES_PER_TICK_MAX + 10];
     const session = start(driver, web(count));
     const { time } = driver;

@@ -135,19 +135,19 @@ describe('instances that time out', () => {
     { ids: 'a', silent: 1, list: '' },
     { ids: 'ab', silent: 2, list: '' },
     { ids: 'abc', silent: 3, list: 'a?b?c?' },
-  ])('leave $list when $silent of $ids do', ({ ids, silent, list }) => {
+  ])('the instance list is $list after $silent of the instances $ids time out', ({ ids, silent, list }) => {
     const fleet = new Fleet();
     fleet.silence(fleet.start('web', ids).slice(0, silent));
     expect(fleet.list()).toBe(list);
   });
 
-  it('are never listed as suspects beside an instance that sends heartbeats', () => {
+  it('timed-out instances are never listed as suspects while another instance sends heartbeats', () => {
     const fleet = new Fleet();
     fleet.silence(fleet.start('web', 'abcdefghij').slice(1));
     expect([...fleet.lists].filter((list) => list.includes('?'))).toEqual([]);
   });
 
-  it('are served once the last healthy instance is gone', () => {
+  it('timed-out instances are served as suspects once the last healthy instance is gone', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abcd');
     fleet.silence(servers.slice(0, 3));
@@ -155,7 +155,7 @@ describe('instances that time out', () => {
     expect(fleet.list()).toBe('a?b?c?');
   });
 
-  it('are not served when more than a minute lies between the first and the third', () => {
+  it('suspects are not served when the first and third timeouts are more than a minute apart', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abc');
     fleet.silence(servers.slice(0, 1), 65_000);
@@ -163,7 +163,7 @@ describe('instances that time out', () => {
     expect(fleet.list()).toBe('');
   });
 
-  it('are served without one that timed out long before them', () => {
+  it('the served suspects exclude an instance that timed out long before the others', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abcd');
     fleet.silence(servers.slice(0, 1), 65_000);
@@ -171,7 +171,7 @@ describe('instances that time out', () => {
     expect(fleet.list()).toBe('b?c?d?');
   });
 
-  it('are counted neither across services nor across namespaces', () => {
+  it('timeouts are counted separately for each service and namespace', () => {
     const fleet = new Fleet();
     fleet.operate({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
     const staging = fleet.start('web', 'abcdef', { namespace: 'staging' });
@@ -182,20 +182,20 @@ describe('instances that time out', () => {
     expect(lists).toEqual(['', '', 'a?b?c?d?e?f?']);
   });
 
-  it('count once however often the same id times out', () => {
+  it('repeated timeouts of the same instance id count as one', () => {
     const fleet = new Fleet();
     for (let i = 0; i < 4; i++) fleet.silence(fleet.start('web', 'x'));
     expect(fleet.list()).toBe('');
   });
 
-  it('are not served beside a static instance', () => {
+  it('suspects are not served while the service has a static instance', () => {
     const fleet = new Fleet();
     fleet.operate(register('web', 'a', { isStatic: true }));
     fleet.silence(fleet.start('web', 'xyz'));
     expect(fleet.list()).toBe('a');
   });
 
-  it('lose their locks on time', () => {
+  it('an instance that is served as a suspect still loses its locks when its session expires', () => {
     const fleet = new Fleet();
     fleet.operate(create('/lock'));
     const servers = fleet.start('web', 'abc');
@@ -204,7 +204,7 @@ describe('instances that time out', () => {
     expect([fleet.nodes('/lock'), fleet.list()]).toEqual([[], 'a?b?c?']);
   });
 
-  it('are believed when the suspect timeout is 0', () => {
+  it('timed-out instances are deregistered immediately when suspectTimeoutMs is 0', () => {
     const fleet = new Fleet();
     fleet.configure({ minimumHealthy: 100, fields: { suspectTimeoutMs: '0' } });
     fleet.silence(fleet.start('web', 'abc'));
@@ -215,7 +215,7 @@ describe('instances that time out', () => {
 
 describe('instances that leave without a timeout', () => {
   it.each([0, 500, TIMEOUT_MS])(
-    'are no suspects after a close, with a grace of %i ms',
+    'instances whose connections close do not become suspects, with a grace period of %i ms',
     (graceMs) => {
       const fleet = new Fleet();
       fleet.kill(fleet.start('web', 'abcd', { graceMs }));
@@ -224,13 +224,13 @@ describe('instances that leave without a timeout', () => {
     },
   );
 
-  it.each([0, 500])('are suspects after a mass disconnect, with a grace of %i ms', (graceMs) => {
+  it.each([0, 500])('instances become suspects after a mass disconnect, with a grace period of %i ms', (graceMs) => {
     const fleet = new Fleet();
     fleet.kill(fleet.start('web', 'abcdefghijklmnopqrstuvwx', { graceMs }));
     expect(fleet.list().replaceAll(/\w/g, '')).toHaveLength(24);
   });
 
-  it('are no suspects when their sessions are closed or revoked', () => {
+  it('instances do not become suspects when their sessions are closed or revoked', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abcdef');
     for (const server of servers.slice(0, 3)) fleet.write(server, { kind: 'closeSession' });
@@ -244,7 +244,7 @@ describe('instances that leave without a timeout', () => {
 describe('a partition', () => {
   const IDS = 'abcdefghijkl';
 
-  it('never shrinks the list while the instances time out one after another', () => {
+  it('the instance list never shrinks while partitioned instances time out one by one', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', IDS);
     fleet.pass(1_000);
@@ -253,7 +253,7 @@ describe('a partition', () => {
     expect(fleet.takeSizes()).toEqual([IDS.length]);
   });
 
-  it('never shrinks the list while the instances come back one after another', () => {
+  it('the instance list never shrinks while instances reconnect one by one after a partition', () => {
     const fleet = new Fleet();
     fleet.silence(fleet.start('web', IDS), 10_000);
     fleet.takeSizes();
@@ -267,7 +267,7 @@ describe('a partition', () => {
     expect([...fleet.solo.core.tree.placeholderSessions()]).toEqual([]);
   });
 
-  it('serves those that stay away for one more timeout, however many others come back', () => {
+  it('after a partition heals, instances that do not reconnect are served for one more timeout', () => {
     const fleet = new Fleet();
     fleet.silence(fleet.start('web', 'abcde'), 10_000);
     fleet.start('web', 'a');
@@ -292,7 +292,7 @@ describe('the protection threshold', () => {
     { ids: 'abcdefghij', silent: 5, list: 'fghij' },
     { ids: 'abcdefghij', silent: 6, list: 'a?b?c?d?e?f?ghij' },
     { ids: 'a', silent: 1, list: 'a?' },
-  ])('of 50 leaves $list when $silent of $ids time out', ({ ids, silent, list }) => {
+  ])('with minimumHealthy 50, the instance list is $list after $silent of $ids time out', ({ ids, silent, list }) => {
     const fleet = new Fleet();
     fleet.configure({ minimumHealthy: 50 });
     const servers = fleet.start('web', ids);
@@ -302,7 +302,7 @@ describe('the protection threshold', () => {
     if (list.includes('?')) expect(fleet.takeSizes()).toEqual([ids.length]);
   });
 
-  it('applies to earlier timeouts as soon as it is set', () => {
+  it('a newly set minimumHealthy threshold also applies to instances that timed out earlier', () => {
     const fleet = new Fleet();
     fleet.silence(fleet.start('web', 'abc').slice(0, 2));
     fleet.configure({ minimumHealthy: 50 });
@@ -310,7 +310,7 @@ describe('the protection threshold', () => {
     expect(fleet.list()).toBe('a?b?c');
   });
 
-  it('never serves a drained or failed suspect, and serves one whose drain is lifted', () => {
+  it('a drained or DOWN suspect is not served, but is served once its drain is removed', () => {
     const fleet = new Fleet();
     fleet.configure({ minimumHealthy: 100 });
     const servers = [...fleet.start('web', 'ab'), ...fleet.start('web', 'c', { state: 'DOWN' })];
@@ -324,7 +324,7 @@ describe('the protection threshold', () => {
   });
 });
 
-describe('under a split', () => {
+describe('suspects under a traffic split', () => {
   it.each([
     { weight: 100, silent: 'xyz', list: 'abc' },
     { weight: 5, silent: 'xyz', list: 'abc' },
@@ -333,7 +333,7 @@ describe('under a split', () => {
     { weight: 0, silent: 'abcxyz', list: 'a?b?c?' },
     { weight: 5, silent: 'abcxyz', list: 'a?b?c?x?y?z?' },
     { weight: 100, silent: 'abcxyz', list: 'x?y?z?' },
-  ])('at $weight, timeouts of $silent leave $list', ({ weight, silent, list }) => {
+  ])('with split weight $weight, timeouts of instances $silent leave the instance list $list', ({ weight, silent, list }) => {
     const fleet = new Fleet();
     fleet.split(weight);
     const servers = [...fleet.start('web', 'abc'), ...fleet.start('web', 'xyz', NEW)];
@@ -342,7 +342,7 @@ describe('under a split', () => {
     expect(fleet.list()).toBe(list);
   });
 
-  it('at 100, the new version stays listed when an old instance comes back first', () => {
+  it('with split weight 100, new-version suspects stay listed when an old instance reconnects first', () => {
     const fleet = new Fleet();
     fleet.split(100);
     const servers = [...fleet.start('web', 'abc'), ...fleet.start('web', 'xyz', NEW)];
@@ -357,7 +357,7 @@ describe('a registration at the address and port of a suspect', () => {
   it.each([
     ['after the timeout', SETTLE_MS],
     ['before the timeout', 300],
-  ])('ends the suspect when another service makes it %s', (_, afterMs) => {
+  ])('a suspect is removed when another service registers at its address and port %s', (_, afterMs) => {
     const fleet = new Fleet();
     fleet.silence(fleet.start('web', 'abc'), afterMs);
     fleet.start('billing', 'abc', { address: 'web' });
@@ -365,7 +365,7 @@ describe('a registration at the address and port of a suspect', () => {
     expect(fleet.list()).toBe('');
   });
 
-  it('does not end it when both services were cut off together', () => {
+  it('suspects remain when another service at the same address and port times out with them', () => {
     const fleet = new Fleet();
     const servers = [
       ...fleet.start('web', 'abc'),
@@ -381,7 +381,7 @@ describe('probes that get no response', () => {
   const timeOut = (fleet: Fleet, server: Server, id: string) =>
     fleet.write(server, { kind: 'reportTimeout', service: 'web', id, timeoutMs: TIMEOUT_MS });
 
-  it('take an instance out a second after another one has answered', () => {
+  it('an instance whose probe timed out goes DOWN one second after another instance responds', () => {
     const fleet = new Fleet();
     timeOut(fleet, fleet.start('web', 'abc')[0]!, 'a');
     fleet.pass(1_800);
@@ -389,7 +389,7 @@ describe('probes that get no response', () => {
     expect(fleet.nodes(servicePath('web')).map(decodeInstance)[0]!.state).toBe('DOWN');
   });
 
-  it('never shrink the list when all instances are cut off', () => {
+  it('probe timeouts never shrink the instance list when all instances are partitioned', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abc');
     fleet.silence(servers, 200);
@@ -400,7 +400,7 @@ describe('probes that get no response', () => {
     expect([fleet.list(), fleet.takeSizes()]).toEqual(['a?b?c?', [3]]);
   });
 
-  it('never shrink the list when each report renews its session before it is applied', () => {
+  it('probe timeouts never shrink the instance list when each report first renews its session', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abc');
     fleet.silence(servers, 200);
@@ -415,7 +415,7 @@ describe('probes that get no response', () => {
 });
 
 describe('a suspect', () => {
-  it('ends when an operator drops the suspects of its service, listed or not', () => {
+  it('dropSuspects removes all suspects of a service, listed or not, and adds an audit entry', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abcd');
     fleet.silence(servers.slice(0, 3));
@@ -430,7 +430,7 @@ describe('a suspect', () => {
   it.each([
     [{}, 300_000],
     [{ suspectTimeoutMs: '20000' }, 20_000],
-  ])('with the settings %j ends after %i ms, as expired', (fields, ms) => {
+  ])('with the settings %j, a suspect is removed after %i ms with the reason "expired"', (fields, ms) => {
     const fleet = new Fleet();
     fleet.configure({ fields });
     fleet.silence(fleet.start('web', 'abc'), ms);

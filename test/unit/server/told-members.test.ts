@@ -13,7 +13,7 @@ function toldTo(client: TestClient): object[] {
   return client.deliveries.splice(0).filter(({ type }) => type === 'members');
 }
 
-test('a client that follows the members is told once, and others are not', () => {
+test('sends the member list once to each client that subscribes to it, and not to other clients', () => {
   const solo = Solo.led();
   const [follower, other] = [solo.connect({ followsMembers: true }), solo.connect()];
   solo.pass(5_000);
@@ -25,7 +25,7 @@ test('a client that follows the members is told once, and others are not', () =>
   expect(toldTo(follower)).toEqual([]);
 });
 
-test('a stranger is told nothing until he has a role', () => {
+test('does not send the member list to an unauthorized client until it is given a role', () => {
   const solo = Solo.led();
   const admin = solo.connect({ identities: ADMIN });
   const rule = (name: string, wanted: Rule): void => {
@@ -42,7 +42,7 @@ test('a stranger is told nothing until he has a role', () => {
   expect(toldTo(stranger)).toEqual([R1]);
 });
 
-test('a member that nobody follows says nothing of the others', () => {
+test('a member without a quorum does not send the member list to clients', () => {
   const solo = new Solo();
   const client = solo.connect({ followsMembers: true });
   solo.pass(100);

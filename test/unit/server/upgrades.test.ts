@@ -7,7 +7,7 @@ import {
   type ClusterUpgradesDeps,
 } from '../../../src/server/membership/changes.js';
 
-test('two that ask at once are answered one after the other, as their entries are applied', () => {
+test('two concurrent upgrade requests get their responses in order, as their log entries are applied', () => {
   const self = asMemberId('1'.repeat(16));
   const ports = {
     state: { tree: { version: MAX_SUPPORTED_VERSION - 1, isVersionAuto: false } },

@@ -81,8 +81,8 @@ function changeOf(type: string, which: number): CommandBody | undefined {
   return { kind: 'transact', guards: [], operations: [set('/a'), create('/a/b'), set('/a/b')] };
 }
 
-describe('whatever is changed, blocked, drained and started anew in whatever order', () => {
-  it('every reader is told everything once and in order, or shown a marked snapshot', () => {
+describe('watch hub under random writes, backpressure and watch restarts', () => {
+  it('every watcher receives each event exactly once and in order, or gets a resync snapshot', () => {
     const history = fc.constantFrom(2, 5, 1_000);
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), history, (steps, historyEventsMax) => {

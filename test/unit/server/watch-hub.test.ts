@@ -6,7 +6,7 @@ import { rev } from './support.js';
 import { type EventsDelivery, Setting } from './watch-setting.js';
 
 describe('a watch', () => {
-  it('is told what concerns its scope, and nothing else', () => {
+  it('a watch receives only the events within its scope', () => {
     const setting = new Setting();
     setting.do(create('/a'), create('/a/b'));
     const scopes: readonly WatchScope[] = ['node', 'children', 'subtree'];
@@ -19,7 +19,7 @@ describe('a watch', () => {
     ]);
   });
 
-  it('gets all events of a revision together', () => {
+  it('a watch receives all events of one revision in a single batch', () => {
     const setting = new Setting();
     const reader = setting.reader('/', 'subtree');
     const operations = [create('/a'), create('/a/b'), set('/a', 'x')];
@@ -27,7 +27,7 @@ describe('a watch', () => {
     expect(reader.take()).toEqual(['created /a, created /a/b, changed /a']);
   });
 
-  it('shares one batch with every other of its path and scope', () => {
+  it('watches with the same path and scope share one event batch object', () => {
     const setting = new Setting();
     const readers = [1, 2, 3].map(() => setting.reader('/', 'children'));
     setting.do(create('/a'));
@@ -36,7 +36,7 @@ describe('a watch', () => {
     expect(new Set(batches).size).toBe(1);
   });
 
-  it('of few places costs little however far down it happens, access lists or not (rule R25)', () => {
+  it('dispatching events of very deep paths to a few watches is cheap, also with ACLs (rule R25)', () => {
     const setting = new Setting();
     setting.do({ ...create('/closed'), acl: [{ scheme: 'user', id: 'ann', permissions: 31 }] });
     const readers = ['/', '/a/a', '/elsewhere'].map((path) => setting.reader(path, 'subtree'));
@@ -49,7 +49,7 @@ describe('a watch', () => {
     expect(counts).toEqual([2_290, 2_289, 0]);
   });
 
-  it('that ended is told nothing, and leaves nothing behind', () => {
+  it('a cancelled watch receives no events and leaves no state in the hub', () => {
     const setting = new Setting();
     const reader = setting.reader('/');
     reader.watch('/', 'subtree', 'now', 2);
@@ -62,7 +62,7 @@ describe('a watch', () => {
     expect(setting.hub.count).toBe(0);
   });
 
-  it('under a name that is taken replaces the one before', () => {
+  it('a watch that reuses an existing watch id replaces the earlier watch', () => {
     const setting = new Setting();
     const reader = setting.reader('/', 'children', 0);
     reader.watch('/a', 'children', 'now');
@@ -72,8 +72,8 @@ describe('a watch', () => {
   });
 });
 
-describe('a change that more watch than are told at once', () => {
-  it('is read from the history by the others, each in its own turn, in order', () => {
+describe('a change with more watchers than the fan-out limit', () => {
+  it('watchers beyond the fan-out limit catch up from the event history later, in order', () => {
     const setting = new Setting(100_000, 2);
     setting.do(create('/a'));
     const readers = [1, 2, 3, 4].map(() => setting.reader());
@@ -86,8 +86,8 @@ describe('a change that more watch than are told at once', () => {
   });
 });
 
-describe('a start', () => {
-  it('with a snapshot shows what is there, in pages', () => {
+describe('starting a watch', () => {
+  it('a watch that starts with a snapshot receives the existing nodes in pages', () => {
     const setting = new Setting();
     setting.do(create('/a'));
     for (let i = 0; i < 1_001; i++) setting.do(create(`/a/${i}`));
@@ -100,11 +100,11 @@ describe('a start', () => {
     ]);
   });
 
-  it('with a snapshot of nothing says so', () => {
+  it('a watch on a missing node starts with an empty, complete snapshot', () => {
     expect(new Setting().reader('/a', 'node', 'snapshot').take()).toEqual(['complete []']);
   });
 
-  it('from a revision tells everything after it', () => {
+  it('a watch that starts from a revision receives every later event', () => {
     const setting = new Setting();
     setting.do(create('/a'), create('/a/b'), create('/a/c'));
     const reader = setting.reader('/a', 'children', 2);
@@ -113,21 +113,21 @@ describe('a start', () => {
     expect(reader.connection.laggingCount).toBe(0);
   });
 
-  it('from a revision that history has forgotten gives a marked snapshot', () => {
+  it('a watch that starts from a compacted revision receives a resync snapshot', () => {
     const setting = new Setting(1);
     setting.do(create('/a'), create('/a/b'), create('/a/c'));
     expect(setting.reader('/a', 'children', 1).take()).toEqual(['marked complete [/a/b /a/c]']);
   });
 
-  it('from now tells nothing of before', () => {
+  it('a watch that starts from "now" receives no earlier events', () => {
     const setting = new Setting();
     setting.do(create('/a'), create('/a/b'));
     expect(setting.reader().take()).toEqual([]);
   });
 });
 
-describe('a full connection', () => {
-  it('reads on from the history when it drains, without gap or repetition', () => {
+describe('a connection with a full send buffer', () => {
+  it('a blocked connection resumes from the event history once it drains, without gaps or duplicates', () => {
     const setting = new Setting();
     setting.do(create('/a'));
     const reader = setting.reader();
@@ -142,7 +142,7 @@ describe('a full connection', () => {
     expect(reader.take()).toEqual(['created /a/4']);
   });
 
-  it('does not hold up anyone else', () => {
+  it('a connection with a full send buffer does not delay other watchers', () => {
     const setting = new Setting();
     setting.do(create('/a'));
     const [slow, quick] = [setting.reader(), setting.reader()];
@@ -154,7 +154,7 @@ describe('a full connection', () => {
     expect(quick.take()).toEqual(['created /a/1', 'created /a/2']);
   });
 
-  it('far behind is served a page a turn, and is not told newer things in between', () => {
+  it('a lagging connection catches up one page per event-loop iteration, in revision order', () => {
     const setting = new Setting();
     setting.do(create('/a'));
     const reader = setting.reader();
@@ -176,7 +176,7 @@ describe('a full connection', () => {
     expect(revisions).toEqual([...revisions].sort((a, b) => a - b));
   });
 
-  it('that stayed full for too long gets a marked snapshot', () => {
+  it('a connection that stays blocked until its events are compacted receives a resync snapshot', () => {
     const setting = new Setting(2);
     setting.do(create('/a'));
     const reader = setting.reader();
@@ -189,8 +189,8 @@ describe('a full connection', () => {
   });
 });
 
-describe('a state that was replaced', () => {
-  it('is shown to everyone, marked, and watching goes on in it', () => {
+describe("replacing the member's state", () => {
+  it('after the state is replaced, every watch gets a resync snapshot and continues on the new state', () => {
     const setting = new Setting();
     setting.do(create('/a'), create('/a/b'));
     const [reader, lagging] = [setting.reader(), setting.reader('/a', 'children', 1)];
@@ -253,7 +253,7 @@ describe('a large snapshot', () => {
     return new Map(page!.nodes.map(({ path, stat }) => [path, stat.modifyRevision]));
   }
 
-  it.each(scopes)('is given a page a turn, and holds what changed meanwhile (%s)', (scope) => {
+  it.each(scopes)('a large snapshot is sent one page per iteration and includes concurrent changes (scope %s)', (scope) => {
     const { setting, reader } = large(scope);
     for (let turn = 0; turn < 6; turn++) {
       reader.flush();
@@ -269,7 +269,7 @@ describe('a large snapshot', () => {
     expect(reader.connection.laggingCount).toBe(0);
   });
 
-  it.each(scopes)('begins anew when the history forgets what it needs (%s)', (scope) => {
+  it.each(scopes)('a large snapshot restarts when the events it needs are compacted (scope %s)', (scope) => {
     const { setting, reader } = large(scope, 10);
     reader.flush();
     reader.block();
@@ -282,7 +282,7 @@ describe('a large snapshot', () => {
     expect(putTogether(deliveries)).toEqual({ nodes: truth(setting, scope), isComplete: true });
   });
 
-  it('of a place that is deleted meanwhile ends empty', () => {
+  it('a large snapshot ends up empty when the watched node is deleted while it is being sent', () => {
     const { setting, reader } = large('children');
     reader.flush();
     for (let i = 0; i < count; i++) setting.do(remove(`/a/${i}`));

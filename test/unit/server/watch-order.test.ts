@@ -25,8 +25,8 @@ function revisionsOf(deliveries: readonly Delivery[]): number[] {
 
 const inOrder = (numbers: readonly number[]) => [...numbers].sort((a, b) => a - b);
 
-describe('two watches of one connection', () => {
-  it('that catch up from different revisions are told everything in one order', () => {
+describe('two watches on one connection', () => {
+  it('two watches on one connection that catch up from different revisions share one revision order', () => {
     const setting = new Setting();
     setting.do(create('/a'), create('/b'));
     for (let i = 0; i < 5; i++) setting.do(create(`/a/${i}`), create(`/b/${i}`));
@@ -37,7 +37,7 @@ describe('two watches of one connection', () => {
     expect(revisions).toEqual([4, 6, 7, 8, 9, 10, 11, 12]);
   });
 
-  it('are told in one order while one of them is behind and the other is not', () => {
+  it('two watches on one connection keep revision order while only one of them is lagging', () => {
     const setting = new Setting();
     setting.do(create('/a'), create('/b'));
     for (let i = 0; i < 3_000; i++) setting.do(set('/a', `${i}`));
@@ -53,7 +53,7 @@ describe('two watches of one connection', () => {
     expect(reader.connection.laggingCount).toBe(0);
   });
 
-  it('are told in one order while one of them is shown a large snapshot', () => {
+  it('two watches on one connection keep revision order while one receives a large snapshot', () => {
     const setting = new Setting();
     setting.do(create('/a'), create('/b'));
     for (let i = 0; i < 3_500; i++) setting.do(create(`/a/${String(i).padStart(5, '0')}`));
@@ -77,7 +77,7 @@ describe('two watches of one connection', () => {
     ]);
   });
 
-  it('that are both shown large snapshots take turns', () => {
+  it('snapshot pages of two watches on one connection are sent round-robin', () => {
     const setting = new Setting();
     setting.do(create('/a'), create('/b'), create('/b/x'));
     for (let i = 0; i < 3_500; i++) setting.do(create(`/a/${i}`, { data: bytes('x'.repeat(300)) }));
@@ -90,11 +90,11 @@ describe('two watches of one connection', () => {
   });
 });
 
-describe('the watches of one connection, whatever is changed, blocked and drained in whatever order', () => {
+describe('the watches of one connection under random writes and backpressure', () => {
   const step = fc.constantFrom('/a', '/a/b', '/c', 'block', 'drain', 'flush', 'flush');
   const history = fc.constantFrom(3, 8, 1_000);
 
-  it('are told in one order of revisions, each everything or a marked snapshot', () => {
+  it("a connection's watches share one revision order, and each gets every event or a resync snapshot", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), history, (steps, historyEventsMax) => {
         const setting = new Setting(historyEventsMax);
@@ -143,8 +143,8 @@ function lastKnown(deliveries: readonly Delivery[], watch: number, path: string)
   return known;
 }
 
-describe('a revision of thousands of events', () => {
-  it('arrives whole, at live watches and at those that catch up (W4)', () => {
+describe('a revision with thousands of events', () => {
+  it('a revision with 5,000 events arrives as one batch, for live and catching-up watches alike (W4)', () => {
     const solo = Solo.led();
     const owner = solo.connectSession(1);
     owner.write(create('/a'), 1);
@@ -174,7 +174,7 @@ describe('a revision of thousands of events', () => {
 });
 
 describe('an idle connection', () => {
-  it('with a watch gets a bookmark at least every second (W5)', () => {
+  it('an idle connection with a watch gets a bookmark at least every second (W5)', () => {
     const solo = Solo.led();
     const reader = solo.connect();
     reader.watch('/');
@@ -189,8 +189,8 @@ describe('an idle connection', () => {
   });
 });
 
-describe('what history has dropped', () => {
-  it('up to a deletion keeps the deletion behind it (W9)', () => {
+describe('event history compaction', () => {
+  it('compacting the event history up to just before a deletion still delivers that deletion (W9)', () => {
     const setting = new Setting(2);
     setting.do(create('/a'), create('/a/x'), set('/a/x', '1'), remove('/a/x'), create('/a/y'));
     const { tree } = setting.driver;
@@ -199,7 +199,7 @@ describe('what history has dropped', () => {
     expect(setting.reader('/a', 'children', 2).take()).toEqual(['marked complete [/a/y]']);
   });
 
-  it('costs only the watch that needed it, and is counted', () => {
+  it('compaction resyncs only the watch that needed the dropped events, and the resync is counted', () => {
     const setting = new Setting(4);
     setting.do(create('/a'), create('/b'), create('/a/1'));
     const reader = setting.reader('/a', 'children', 'now');
@@ -220,8 +220,8 @@ describe('what history has dropped', () => {
   });
 });
 
-describe('a reader that reads nothing', () => {
-  it('is handed no more than its bound and one page, however much happens, and is resynchronised', () => {
+describe('a client that stops reading', () => {
+  it('a client that stops reading is sent at most its buffer limit plus one page, then is resynced', () => {
     const solo = Solo.led({ historyEventsMax: 500 });
     const writer = solo.connect();
     writer.write(create('/a'));
@@ -255,8 +255,8 @@ describe('a reader that reads nothing', () => {
   });
 });
 
-describe('a reader that reads again', () => {
-  it('is handed what it missed piece by piece, none of them much larger than its bound', () => {
+describe('a client that resumes reading', () => {
+  it('a client that resumes reading gets the missed events in chunks of about the send buffer limit', () => {
     const setting = new Setting();
     setting.do(create('/a'));
     const reader = setting.reader('/a', 'node', 'now');
@@ -280,7 +280,7 @@ describe('a reader that reads again', () => {
 });
 
 describe('a watch from a revision that the cluster never reached', () => {
-  it('is from another history: it begins anew, and says so (W8)', () => {
+  it('a watch from a future revision is treated as another cluster epoch and gets a resync snapshot (W8)', () => {
     const solo = Solo.led();
     const writer = solo.connect();
     writer.write(create('/a'));

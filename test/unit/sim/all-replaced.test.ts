@@ -37,7 +37,7 @@ async function remove(sim: SimMember, cluster: Cluster): Promise<void> {
   expect(sim.isUp).toBe(false);
 }
 
-test.each([1, 3])('%i at first', async (founders) => {
+test.each([1, 3])('a client is still served after all %i initial members have been replaced', async (founders) => {
   const world = new World(7_100_167);
   const cluster = new Cluster(world, { ...drawSwarm(world), ...CALM, members: founders });
   const first = [...cluster.members];

@@ -11,7 +11,7 @@ import { DamagedCluster } from '../../sim/damage.js';
  */
 const HANDED_OVER_WITHIN_MS = 200;
 
-test('a leader that leaves hands over to the follower that does not hang', async () => {
+test('a departing leader transfers leadership to the follower that is not paused', async () => {
   for (const which of [0, 1]) {
     const cluster = await DamagedCluster.founded(11);
     await cluster.write(5);

@@ -14,7 +14,7 @@ import { World } from '../../sim/world.js';
 const LINK = { floorMs: 1, meanMs: 1, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 };
 const CALM = { members: 3, network: LINK, linksDiffer: false, diskDelayMsMax: 1 };
 
-test('what a leader applied is dated by its answer, and not by the next who applies it', async () => {
+test("an entry's apply time is that of the leader's response, even if the leader crashes while responding", async () => {
   const world = new World(1);
   const cluster = new Cluster(world, { ...drawSwarm(world), ...CALM });
   const inside = new Inside(cluster);

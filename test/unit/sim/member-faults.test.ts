@@ -36,7 +36,7 @@ function votersAt({ member }: SimMember): string {
   return voters.map(({ name }) => name).join();
 }
 
-test('H1: a newcomer that nobody reaches never votes, holds nobody up, and can be removed', async () => {
+test('H1: an unreachable joining member never becomes a voter, blocks no writes, and can be removed', async () => {
   const cluster = await DamagedCluster.founded(21);
   const lost = { id: cluster.add('r4').id, name: 'r4', peerAddress: 'nowhere:1' };
   expect(
@@ -57,7 +57,7 @@ test('H1: a newcomer that nobody reaches never votes, holds nobody up, and can b
   expect(cluster.problems).toEqual([]);
 });
 
-test('H2: of two that believe to lead, only the one with a majority changes the members', async () => {
+test('H2: of two members that act as leader, only the one with a majority can change the membership', async () => {
   const cluster = await DamagedCluster.founded(22);
   const { world, network } = cluster;
   const old = cluster.leader!;
@@ -91,7 +91,7 @@ test('H2: of two that believe to lead, only the one with a majority changes the 
 const MOMENTS_MS = [0, 1, 2, 3, 5, 8];
 
 test.each(MOMENTS_MS)(
-  'H18: the leader dies %i ms after it was asked for a change, which holds or not',
+  'H18: all members agree on the membership when the leader crashes %i ms after a removal request',
   async (afterMs) => {
     const cluster = await DamagedCluster.founded(30 + afterMs);
     const leader = cluster.leader!;

@@ -14,7 +14,7 @@ async function copied(sim: SimMember): Promise<DiskCopy> {
   return copy;
 }
 
-test('a member with an old copy of its disk elects nobody who lacks what it once acknowledged', async () => {
+test('a member restored from an old disk copy does not elect a leader that lacks entries it acknowledged', async () => {
   const cluster = await DamagedCluster.founded(11);
   const [behind, witness, restored] = cluster.members as [SimMember, SimMember, SimMember];
   const copy = await copied(restored);
@@ -37,7 +37,7 @@ test('a member with an old copy of its disk elects nobody who lacks what it once
   expect([restored.fencings, cluster.problems]).toEqual([1, []]);
 });
 
-test('a member whose disk has lost a vote does not give it again', async () => {
+test('a member restored from a disk copy that lacks its vote is fenced and does not vote again', async () => {
   const cluster = await DamagedCluster.founded(14);
   const restored = cluster.members[2]!;
   const copy = await copied(restored);
@@ -58,7 +58,7 @@ test('a member whose disk has lost a vote does not give it again', async () => {
   expect([restored.fencings, cluster.problems]).toEqual([1, []]);
 });
 
-test('its requests are not taken for those of its earlier lives, though nobody remembers it', async () => {
+test('writes through a restored member are not mistaken for duplicates, even after a full cluster restart', async () => {
   const cluster = await DamagedCluster.founded(12);
   const restored = cluster.members[2]!;
   const copy = await copied(restored);
@@ -75,7 +75,7 @@ test('its requests are not taken for those of its earlier lives, though nobody r
   expect(cluster.problems).toEqual([]);
 });
 
-test('whoever lost nothing but the power is not taken for a copy', async () => {
+test('a member that only lost power is never fenced as an old disk copy', async () => {
   const cluster = await DamagedCluster.founded(13);
   for (let round = 0; round < 30; round++) {
     const sim = cluster.world.random.pick(cluster.members);

@@ -20,7 +20,7 @@ const CALM = {
   linksDiffer: false,
 };
 
-test.each([21, 22, 23, 24])('with seed %i', async (seed) => {
+test.each([21, 22, 23, 24])('SDK clients switch to a replacement cluster and drop the old instance list (seed %i)', async (seed) => {
   const world = new World(seed);
   const cluster = new Cluster(world, { ...drawSwarm(world), ...CALM });
   const pass = (ms: number): Promise<void> => world.run(ms, () => undefined);

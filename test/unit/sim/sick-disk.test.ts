@@ -32,7 +32,7 @@ async function serves(cluster: DamagedCluster, at: SimMember): Promise<void> {
     expect(await cluster.change(at)).toMatchObject({ outcome: { type: 'created' } });
 }
 
-test('a leader whose disk stalls hands over, and does not stand before it is well', async () => {
+test('a leader whose disk stalls transfers leadership and does not campaign until the disk is healthy', async () => {
   const { cluster, leader } = await founded(1);
   leader.stallDisk(8_000);
   const stalledAtMs = cluster.world.nowMs();
@@ -63,7 +63,7 @@ test('a leader whose disk stalls hands over, and does not stand before it is wel
   expect(cluster.problems).toEqual([]);
 });
 
-test('what it shows meanwhile is called stale', async () => {
+test('a follower marks its client streams stale while its disk is stalled, and live again afterwards', async () => {
   const { cluster, leader } = await founded(4);
   const [follower] = others(cluster, leader) as [SimMember];
   const heard: string[] = [];
@@ -80,7 +80,7 @@ test('what it shows meanwhile is called stale', async () => {
   expect(heard).toEqual(['stale', 'live']);
 });
 
-test('with the disks of all three stalled they go on as soon as these are well', async () => {
+test('a cluster whose three disks all stalled accepts writes again once they recover', async () => {
   const { cluster } = await founded(2);
   for (const sim of cluster.members) sim.stallDisk(3_000);
   await cluster.write(250);
@@ -91,7 +91,7 @@ test('with the disks of all three stalled they go on as soon as these are well',
   expect(cluster.problems).toEqual([]);
 });
 
-test('neither a slow disk nor a process that stands still costs the lead as a sick disk', async () => {
+test('neither a slow disk nor a paused process is treated as a stalled disk', async () => {
   const { cluster, leader } = await founded(3);
   for (let i = 0; i < 10; i++) {
     leader.stallDisk(500);

@@ -14,7 +14,7 @@ import { World } from '../../sim/world.js';
 
 const CALM = { members: 3, tuning: DEFAULT_TUNING, raftLimits: RAFT_LIMITS_DEFAULT };
 
-test('whoever writes all the time gets through when a newcomer does', async () => {
+test('a continuously writing client makes progress whenever a new client does, despite process pauses', async () => {
   const world = new World(1);
   const cluster = new Cluster(world, { ...drawSwarm(world), ...CALM, diskDelayMsMax: 1 });
   clientNetOf(cluster);

@@ -26,37 +26,37 @@ import {
   Setting,
 } from '../../sim/checkers/proof/setting.js';
 
-describe('logs', () => {
-  it('with the same entries in other pieces match', () => {
+describe('log matching check', () => {
+  it('the log matching check accepts logs that agree on their common prefix', () => {
     const setting = new Setting();
     setting.log('r1').writing({ runs: [run(1, 1), run(2, 1)] });
     setting.log('r2').writing({ runs: [run(1, 1)] });
     expect(setting.found).toBe('');
   });
 
-  it('that hold other bytes under one index and term are found (I2)', () => {
+  it('the log matching check detects different entries with the same index and term (I2)', () => {
     const setting = new Setting();
     setting.log('r1').writing({ runs: [run(1, 1, 'x')] });
     setting.log('r2').writing({ runs: [run(1, 1, 'y')] });
     expect(setting.found).toMatch(/I2: .* different entries at 1/);
   });
 
-  it('that agree at an entry and not before it are found (I2)', () => {
+  it('the log matching check detects logs that share an entry but differ before it (I2)', () => {
     const setting = new Setting();
     setting.log('r1').writing({ runs: [run(1, 1), run(2, 3)] });
     setting.log('r2').writing({ runs: [run(1, 2), run(2, 3)] });
     expect(setting.found).toMatch(/I2: .* 2 of term 3 behind different entries/);
   });
 
-  it('that leave a gap are found (I2)', () => {
+  it('the log matching check detects a gap in a log (I2)', () => {
     const setting = new Setting();
     setting.log('r1').writing({ runs: [run(2, 1)] });
     expect(setting.found).toMatch(/I2: .* gap/);
   });
 });
 
-describe('what is committed', () => {
-  it('is on the disks of most', () => {
+describe('committed entry checks', () => {
+  it('the commit check requires a committed entry to be durable on a majority', () => {
     const setting = new Setting();
     setting.commit([run(1, 1)], 2);
     expect(setting.found).toBe('');
@@ -64,7 +64,7 @@ describe('what is committed', () => {
     expect(setting.found).toMatch(/C1: r1 takes 2 for committed, which 1 of 3 have on disk/);
   });
 
-  it('counts on a disk that was damaged since', () => {
+  it('the commit check counts an entry as durable on a disk that was damaged afterwards', () => {
     const setting = new Setting();
     const runs = [run(1, 1)];
     const logs = ['r1', 'r2', 'r3'].map((name) => setting.log(name));
@@ -74,7 +74,7 @@ describe('what is committed', () => {
     expect(setting.found).toBe('');
   });
 
-  it('is the same everywhere (I4)', () => {
+  it('the commit check detects members that commit different entries at one index (I4)', () => {
     const setting = new Setting();
     const logs = setting.commit([run(1, 1)], 3);
     const other = setting.log('r4');
@@ -83,7 +83,7 @@ describe('what is committed', () => {
     expect(setting.found).toMatch(/I4: r4 takes 1 of term 2 for committed, not 1/);
   });
 
-  it('is never cut, unless it comes again with the same write (I3)', () => {
+  it('the commit check detects truncation of a committed entry, unless the same write restores it (I3)', () => {
     const setting = new Setting();
     const [log] = setting.commit([run(1, 1), run(2, 1)], 3);
     log!.writing({ truncateFrom: asIndex(2), runs: [run(2, 1)] });
@@ -93,7 +93,7 @@ describe('what is committed', () => {
   });
 });
 
-describe('a leader', () => {
+describe('leader checks', () => {
   const candidate = (id: typeof A, name: string, votes: MemberLog['votes'], others = 1) => {
     const log = { votes };
     const silent = { votes: new Map<number, string>() };
@@ -109,7 +109,7 @@ describe('a leader', () => {
     raftAt(terms, { role: 'leader', term: asTerm(term) });
   const voted = new Map([[2, A as string]]);
 
-  it('is alone in its term (I1)', () => {
+  it('the leader check detects two leaders in one term (I1)', () => {
     const setting = new Setting();
     const leaders = lead(setting, 'r1', leading([]), voted);
     leaders.look(candidate(A, 'r1', voted), leading([]));
@@ -118,7 +118,7 @@ describe('a leader', () => {
     expect(setting.found).toMatch(/I1: term 2 has two leaders, a+ and b+/);
   });
 
-  it('has all that is committed (I3)', () => {
+  it('the leader check detects a leader that lacks a committed entry (I3)', () => {
     const setting = new Setting();
     setting.commit([run(1, 1), run(2, 1)], 3);
     lead(setting, 'r1', leading([1, 1, 2]), voted);
@@ -127,21 +127,21 @@ describe('a leader', () => {
     expect(setting.found).toMatch(/I3: r1 leads in term 2 without 2 of term 1/);
   });
 
-  it('has the votes of most that count for it (I1)', () => {
+  it('the leader check detects a leader without the votes of a majority of its configuration (I1)', () => {
     const setting = new Setting();
     const leaders = new Leaders(setting.committed, setting.problem, () => {});
     leaders.look(candidate(A, 'r1', voted, 2), leading([]));
     expect(setting.found).toMatch(/I1: r1 leads in term 2 by 2 votes of 4/);
   });
 
-  it('has its own vote on disk (I6)', () => {
+  it('the leader check detects a leader whose vote for itself is not durable (I6)', () => {
     const setting = new Setting();
     lead(setting, 'r1', leading([]), new Map());
     expect(setting.found).toMatch(/I6: r1 leads in term 2, and its own vote is not durable/);
   });
 });
 
-describe('the next life of a member', () => {
+describe('checks across a member restart', () => {
   const livedWith = (write: LogWrite, durable: boolean) => {
     const setting = new Setting();
     const log = setting.log('r1');
@@ -150,7 +150,7 @@ describe('the next life of a member', () => {
     return { setting, log };
   };
 
-  it('has what was durable, and perhaps what was not (I6)', () => {
+  it('the restart check requires all durable entries after a restart, and allows non-durable ones (I6)', () => {
     const { setting, log } = livedWith({ runs: [run(1, 1)] }, true);
     log.writing({ runs: [run(2, 1)] });
     log.opened(recovered([run(1, 1)]));
@@ -160,14 +160,14 @@ describe('the next life of a member', () => {
     expect(setting.found).toMatch(/I6: 2 was durable, and its next life does not have it/);
   });
 
-  it('may be without what a write under way was to cut', () => {
+  it('the restart check allows losing entries that an unfinished write was about to truncate', () => {
     const { setting, log } = livedWith({ runs: [run(1, 1), run(2, 1)] }, true);
     log.writing({ truncateFrom: asIndex(2), runs: [] });
     log.opened(recovered([run(1, 1)]));
     expect(setting.found).toBe('');
   });
 
-  it('knows its vote and its term (I5, I6)', () => {
+  it('the restart check detects a lost vote and a term that went backwards (I5, I6)', () => {
     const write = { runs: [], hardState: hardState(3, A) };
     const { setting, log } = livedWith(write, true);
     log.opened(recovered([], { hardState: hardState(3) }));
@@ -176,14 +176,14 @@ describe('the next life of a member', () => {
     expect(setting.found).toMatch(/I5: its term went from 3 back to 2/);
   });
 
-  it('does not vote twice in a term (I6)', () => {
+  it('the log check detects a member that votes twice in one term (I6)', () => {
     const { setting, log } = livedWith({ runs: [], hardState: hardState(3, A) }, true);
     log.writing({ runs: [], hardState: hardState(3, B) })();
     expect(setting.found).toMatch(/I6: it voted for a+ and for b+ in term 3/);
   });
 });
 
-describe('what leaves a member', () => {
+describe('checks on outgoing messages', () => {
   const addressed = { from: A, to: B, term: asTerm(2) } as const;
   const granted = { ...addressed, type: 'voteResponse', pre: false, granted: true } as const;
   const accepted: RaftMessage = {
@@ -198,7 +198,7 @@ describe('what leaves a member', () => {
   const send = (log: MemberLog, message: RaftMessage, setting: Setting) =>
     new Promises('r1', log, setting.problem).sending([{ type: 'raft', message }]);
 
-  it('gives no vote that is not on disk (I6)', () => {
+  it('the message check detects a vote that is sent before it is durable (I6)', () => {
     const setting = new Setting();
     const log = setting.log('r1');
     const durable = log.writing({ runs: [], hardState: hardState(2, B) });
@@ -212,7 +212,7 @@ describe('what leaves a member', () => {
     expect(setting.found).toBe('');
   });
 
-  it('answers no append before the entries are on disk (I6)', () => {
+  it('the message check detects an append that is acknowledged before it is durable (I6)', () => {
     const setting = new Setting();
     const log = setting.log('r1');
     const durable = log.writing({ runs: [run(1, 1)] });
@@ -225,7 +225,7 @@ describe('what leaves a member', () => {
   });
 });
 
-it('nothing of a living member goes back (I5)', () => {
+it('the monotonicity check detects a running member whose term, index or revision decreases (I5)', () => {
   for (const what of [
     'term',
     'commitIndex',
@@ -245,7 +245,7 @@ it('nothing of a living member goes back (I5)', () => {
   }
 });
 
-it('nobody applies what is not committed (I5)', () => {
+it('the monotonicity check detects a member that applies an uncommitted entry (I5)', () => {
   const setting = new Setting();
   const marks = { term: asTerm(1), commitIndex: asIndex(1), trimmedIndex: asIndex(0) };
   const tree = { revision: asIndex(2), compactRevision: asIndex(0) };
@@ -253,7 +253,7 @@ it('nobody applies what is not committed (I5)', () => {
   expect(setting.found).toMatch(/I5: r1 has applied 2, and committed is 1/);
 });
 
-describe('a state', () => {
+describe('state checks', () => {
   const look = (state: Partial<Tree>) => {
     const setting = new Setting();
     const digestAt = (revision: number) => ['zero', 'one'][revision];
@@ -262,13 +262,13 @@ describe('a state', () => {
     return { setting, states };
   };
 
-  it('is that of the log (I8)', () => {
+  it('the state check detects a member whose state does not match the committed log (I8)', () => {
     expect(look({}).setting.found).toBe('');
     expect(look({ digest: () => 'two' }).setting.found).toMatch(/I8: the state of r1 at 1 is not/);
     expect(look({ revision: asIndex(2) }).setting.found).toMatch(/I4: r1 has applied 2/);
   });
 
-  it('is sound in itself (I12)', () => {
+  it('the state check reports a tree that violates its own invariants (I12)', () => {
     const { setting, states } = look({});
     const checkTree = () => {
       throw new Error('node has an invalid path');
@@ -280,7 +280,7 @@ describe('a state', () => {
   });
 });
 
-it('a member that stops, is fenced or sees a split is told of, and one that is stuck at the end', () => {
+it('the member check reports a member that stops, is fenced, sees diverged state, or ends up stuck', () => {
   const setting = new Setting();
   const ends = new ConvergenceChecker(setting.problem);
   const parts = { integrity: { divergence: {} }, quarantine: { isOn: false } };
@@ -307,7 +307,7 @@ it('a member that stops, is fenced or sees a split is told of, and one that is s
   expect(setting.found).toMatch(/I21: 0 members lead/);
 });
 
-it('a session that nobody keeps alive is told of at the end (I13)', () => {
+it('the final check reports a session that is still open although no client keeps it alive (I13)', () => {
   const view = { id: asSessionId(7), timeoutMs: 2_000 };
   const tree = { sessions: () => [view] } as unknown as Tree;
   const found = (changes: Partial<SessionRecord>, nowMs: number, attached?: number) => {

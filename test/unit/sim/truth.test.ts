@@ -11,7 +11,7 @@ import { Tree } from '../../../src/state/state-machine.js';
 import { TruthLog } from '../../sim/checkers/truth.js';
 import { create, encodeEntry, openBody } from '../../support/state/driver.js';
 
-describe('the truth', () => {
+describe("the simulator's ground truth", () => {
   const entry = (index: number, bytes: Uint8Array, kind: LogBatch['kind'] = 'command') => ({
     index,
     term: 1,
@@ -21,7 +21,7 @@ describe('the truth', () => {
     previousTerm: undefined,
   });
 
-  it('is what the committed entries come to, one by one, whoever applied them first', () => {
+  it('the ground truth is the result of applying the committed entries one by one', () => {
     const problems = [] as string[];
     const truth = new TruthLog((text) => problems.push(text));
     const { bytes } = createNoopBatch({ first: asIndex(1), term: asTerm(1), time: 0 });
@@ -39,7 +39,7 @@ describe('the truth', () => {
     expect(truth.upTo(member).batches).toEqual([]);
   });
 
-  it('has no node of a session that is gone (I12)', () => {
+  it('the ground truth reports an ephemeral node that outlives its session (I12)', () => {
     const problems = [] as string[];
     const truth = new TruthLog((text) => problems.push(text));
     truth.add(entry(1, encodeEntry(openBody())));

@@ -29,7 +29,7 @@ async function exchange(cluster: DamagedCluster, sim: SimMember, known: number):
   await cluster.pass(1_200);
 }
 
-test('members are upgraded, go back, and are upgraded again: the version waits for the operator', async () => {
+test('the cluster version stays through upgrades and rollbacks of members until the operator raises it', async () => {
   const cluster = await DamagedCluster.founded(11, { ...SHORT_LOG, maxSupportedVersion: NOW });
   for (const known of [NEXT, NOW, NEXT]) {
     for (const sim of cluster.members) {
@@ -54,7 +54,7 @@ test('members are upgraded, go back, and are upgraded again: the version waits f
   expect(cluster.problems).toEqual([]);
 });
 
-test('the version waits for a member that is not upgraded, or does not answer, and the operator hears of whom', async () => {
+test('a cluster upgrade is rejected, naming the member, while one runs an older build or is unreachable', async () => {
   const cluster = await DamagedCluster.founded(12, { maxSupportedVersion: NOW });
   const [one, two, three] = cluster.members as [SimMember, SimMember, SimMember];
   expect(await askUpgrade(cluster)).toMatchObject({ code: undefined, revision: 0 });
@@ -73,7 +73,7 @@ test('the version waits for a member that is not upgraded, or does not answer, a
   expect(versions(cluster).slice(0, 2)).toEqual([NOW, NOW]);
 });
 
-test('where the operator wants no more questions it rises with the last upgrade, through changes of the leader', async () => {
+test('with automatic upgrades, the cluster version rises when the last member is upgraded', async () => {
   const cluster = await DamagedCluster.founded(13, { maxSupportedVersion: NOW, ...SHORT_LOG });
   const [one, two, three] = cluster.members as [SimMember, SimMember, SimMember];
   await exchange(cluster, one, NEXT);

@@ -84,7 +84,7 @@ async function carriesOn(cluster: DamagedCluster, old: SimMember): Promise<void>
   expect([old.fencings, cluster.problems]).toEqual([0, []]);
 }
 
-test('the version stays while one member does not know the next, and rises soon after its upgrade', async () => {
+test('the cluster version stays while one member runs an older build, and rises soon after its upgrade', async () => {
   const [cluster, old] = await mixed();
   await cluster.write(20);
   expect(versions(cluster)).toEqual([NOW, NOW, NOW]);
@@ -99,7 +99,7 @@ test('the version stays while one member does not know the next, and rises soon 
   expect(cluster.problems).toEqual([]);
 });
 
-test('a member that is too old halts before the entry that it cannot read, and carries on once upgraded', async () => {
+test('a member that is too old stops before an entry it cannot read, and continues once upgraded', async () => {
   const [cluster, old] = await left();
   restart(old, NOW);
   const message = await untilRefused(cluster, old);
@@ -109,7 +109,7 @@ test('a member that is too old halts before the entry that it cannot read, and c
   await carriesOn(cluster, old);
 });
 
-test('a state that it cannot read is refused before it is installed, and is not taken for damage', async () => {
+test('a member rejects a snapshot of a newer version before installing it, and does not treat it as damage', async () => {
   const [cluster, old] = await left(SHORT_LOG);
   restart(old, NOW);
   const message = await untilRefused(cluster, old);
@@ -119,7 +119,7 @@ test('a state that it cannot read is refused before it is installed, and is not 
   await carriesOn(cluster, old);
 });
 
-test('a member that goes back to an older build does not start, and its disk stays as it is', async () => {
+test('a member downgraded below the cluster version refuses to start and leaves its disk unchanged', async () => {
   for (const tuning of [{}, SHORT_LOG]) {
     const cluster = await DamagedCluster.founded(7, { ...tuning, maxSupportedVersion: NEXT });
     expect(versions(cluster)).toEqual([NEXT, NEXT, NEXT]);

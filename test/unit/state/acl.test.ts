@@ -30,7 +30,7 @@ function withPermissions(permissions: number): Driver {
   return driver;
 }
 
-describe('a permission', () => {
+describe('ACL permissions', () => {
   const all: readonly [string, CommandBody, number][] = [
     ['create a child', create('/p/new'), CREATE],
     ['set the data', set('/p'), WRITE],
@@ -48,7 +48,7 @@ describe('a permission', () => {
       (given) => [name, given, given === needed, body] as const,
     ),
   );
-  it.each(rows)('to %s with only %i: %s', (_, given, isAllowed, body) => {
+  it.each(rows)('a request to %s with only the ACL permission bits %i is allowed: %s', (_, given, isAllowed, body) => {
     const driver = withPermissions(given);
     expect(driver.executeForCode(body)).toBe('DENIED');
     const before = driver.tree.digest();
@@ -62,7 +62,7 @@ describe('a permission', () => {
     ['deregister', DELETE],
     ['drain', WRITE],
     ['lift', WRITE],
-  ] as const)('to %s an instance is asked of its service (%i)', (action, needed) => {
+  ] as const)("the override action %s requires ACL permission %i on the instance's service", (action, needed) => {
     for (const given of [READ, WRITE, CREATE, DELETE, ADMIN]) {
       const driver = new Driver();
       driver.execute(register('web', 'x', { isStatic: true }));
@@ -76,13 +76,13 @@ describe('a permission', () => {
     }
   });
 
-  it('to delete is asked of the parent, not of the node', () => {
+  it('deleting a node checks the DELETE permission on its parent, not on the node itself', () => {
     const driver = new Driver();
     driver.execute(create('/a', { acl: [ann(0)] }));
     expect(driver.executeForCode(remove('/a'))).toBe('deleted');
   });
 
-  it('to look at a node is needed by whoever guards a transaction with it', () => {
+  it('a transaction guard requires the READ permission on the guarded node', () => {
     for (const given of [READ, WRITE | CREATE | DELETE | ADMIN]) {
       const driver = withPermissions(given);
       const guess = { path: '/p', data: new Uint8Array([1]) };
@@ -94,7 +94,7 @@ describe('a permission', () => {
     }
   });
 
-  it('to look at a node is needed by whoever checks it within a transaction', () => {
+  it('a check operation in a transaction requires the READ permission on the node', () => {
     for (const given of [READ, WRITE | CREATE | DELETE | ADMIN]) {
       const driver = withPermissions(given);
       const check = { kind: 'check', path: '/p', version: 7 } as const;
@@ -105,7 +105,7 @@ describe('a permission', () => {
     }
   });
 
-  it('is asked for before anything else is said of what is there', () => {
+  it('ACLs are checked first, so DENIED hides whether a child exists or a version matches', () => {
     const driver = withPermissions(READ);
     for (const body of [
       remove('/p/none'),
@@ -118,7 +118,7 @@ describe('a permission', () => {
     expect(driver.executeForCode(remove('/none/none'))).toBe('NO_NODE');
   });
 
-  it('refuses a transaction as it refuses its operation', () => {
+  it('a transaction is denied as a whole when one of its operations is denied', () => {
     const driver = withPermissions(READ);
     const operations = [create('/other'), set('/p')];
     const body = { kind: 'transact', guards: [], operations } as const;
@@ -127,7 +127,7 @@ describe('a permission', () => {
   });
 });
 
-describe('an identity', () => {
+describe('ACL identity matching', () => {
   const rows: [string, AclEntry['scheme'], string, readonly string[], boolean][] = [
     ['world:anyone matches every client', 'world', 'anyone', [], true],
     ['an identical digest matches', 'digest', 'ann:hash', ['digest:ann:hash'], true],
@@ -149,7 +149,7 @@ describe('an identity', () => {
     ['a malformed address does not match', 'ip', '10.0.0.0/8', ['ip:10.0.0', 'ip:', 'ip:10.0.0.1.2'], false],
     ['one matching identity out of several is enough', 'x509', 'CN=b', ['x509:CN=a', 'x509:CN=b'], true],
   ];
-  it.each(rows)('%s', (_, scheme, id, identities, isMeant) => {
+  it.each(rows)('ACL entry matching: %s', (_, scheme, id, identities, isMeant) => {
     const driver = new Driver();
     driver.execute(create('/a', { acl: [{ scheme, id, permissions: WRITE }] }));
     const expected = isMeant ? 'set' : 'DENIED';
@@ -158,8 +158,8 @@ describe('an identity', () => {
   });
 });
 
-describe('setting a list', () => {
-  it('counts its own version and leaves data, events and revisions alone', () => {
+describe('setting an ACL', () => {
+  it('setting an ACL increments aclVersion and leaves data, events and revisions unchanged', () => {
     const driver = new Driver();
     driver.execute(create('/a'));
     const before = driver.tree.get('/a')!.stat;
@@ -176,7 +176,7 @@ describe('setting a list', () => {
     [ADMIN, 'ann:hash'],
     [WRITE | CREATE | DELETE, undefined],
   ])(
-    'shows it to somebody with %i, digests of passwords only to whoever may change it',
+    'reading an ACL with permissions %i needs READ or ADMIN, and shows password digests only with ADMIN',
     (given, id) => {
       const driver = new Driver();
       const own = { scheme: 'x509', id: 'CN=bob', permissions: given };
@@ -189,7 +189,7 @@ describe('setting a list', () => {
     },
   );
 
-  it('is refused for another version than that of the list', () => {
+  it('setting an ACL fails with BAD_VERSION when the expected version is not the ACL version', () => {
     const driver = new Driver();
     driver.execute(create('/a'));
     driver.execute(set('/a'));
@@ -199,7 +199,7 @@ describe('setting a list', () => {
     expect(driver.executeForCode(setAcl('/b', []))).toBe('NO_NODE');
   });
 
-  it('gives scheme auth to all that the sender is but an address', () => {
+  it('an ACL entry with the scheme "auth" expands to all of the sender\'s identities except its IP address', () => {
     const driver = new Driver();
     const identities = ['ip:10.0.0.1', ANN, 'x509:CN=web:1'];
     const auth = { scheme: 'auth', id: '', permissions: 31 };
@@ -220,7 +220,7 @@ describe('setting a list', () => {
       expect(driver.executeForCode(body)).toBe('INVALID_ARGUMENT');
   });
 
-  it('to one too long once auth is resolved is refused', () => {
+  it('an ACL that is too long after expanding "auth" entries is rejected with TOO_LARGE', () => {
     const identities = Array.from({ length: 16 }, (_, i) => `x509:CN=${i}`);
     const auth = { scheme: 'auth', id: '', permissions: 31 };
     const body = create('/a', { acl: [auth, auth, auth, auth, auth] });
@@ -228,7 +228,7 @@ describe('setting a list', () => {
   });
 });
 
-describe('the roll under access lists', () => {
+describe('the catalog under ACLs', () => {
   /** Registers an instance and sets ACLs so that only Ann may change it or its service. */
   function withInstance() {
     const driver = new Driver();
@@ -249,7 +249,7 @@ describe('the roll under access lists', () => {
     };
   }
 
-  it('lets a session change, claim anew and end its own instance, whatever they say', () => {
+  it('a session can update, re-register and deregister its own instance regardless of ACLs', () => {
     const { driver, own, update } = withInstance();
     expect(driver.executeForCode(update, own)).toBe('set');
     expect(driver.executeForCode(register('web', 'a'), own)).toBe('registered');
@@ -259,7 +259,7 @@ describe('the roll under access lists', () => {
     );
   });
 
-  it('keeps others from joining, taking over and ending', () => {
+  it('ACLs stop other clients from registering in a service, taking over or deregistering an instance', () => {
     const { driver, others, deregister, update } = withInstance();
     const takeover = register('web', 'a', { takeover: true });
     for (const body of [register('web', 'b'), takeover, deregister, update]) {
@@ -275,7 +275,7 @@ describe('the roll under access lists', () => {
     );
   });
 
-  it('makes a service only where one may be created', () => {
+  it('registering in a new service requires the CREATE permission on /services', () => {
     const { driver, others } = withInstance();
     driver.execute(setAcl('/services', [ann(31)]));
     expect(driver.executeForCode(register('new', 'a'), others)).toBe('DENIED');
@@ -285,7 +285,7 @@ describe('the roll under access lists', () => {
   });
 });
 
-describe('reading under access lists', () => {
+describe('reading under ACLs', () => {
   const wide = { limit: 10, bytesMax: 1e6, withData: true };
   function planted(): Driver {
     const driver = new Driver();
@@ -298,7 +298,7 @@ describe('reading under access lists', () => {
   const shown = (nodes: readonly { path: string; data: Uint8Array }[]) =>
     nodes.map(({ path, data }) => `${path} ${data.length}`);
 
-  it('shows the name and not the data of a child that may not be read', () => {
+  it('a child listing includes the name but not the data of a child that the client may not read', () => {
     const { tree } = planted();
     const page = tree.children('/p', { ...wide, identities: [] });
     if (page === 'denied' || page === undefined) throw new Error('no page');
@@ -309,7 +309,7 @@ describe('reading under access lists', () => {
     expect(shown(all.nodes)).toEqual(['/p/open 1', '/p/shut 1']);
   });
 
-  it('does not enter what may not be read, from the start or from a page on', () => {
+  it('a subtree listing does not descend into an unreadable node, on the first or a later page', () => {
     const { tree } = planted();
     const read = (identities: readonly string[], after?: string) => {
       const page = tree.subtree('/p', { ...wide, identities, after });
@@ -320,7 +320,7 @@ describe('reading under access lists', () => {
     expect(read([ANN], '/p/shut')).toEqual(['/p/shut/below 1']);
   });
 
-  it('lists nothing of a parent that may not be read', () => {
+  it('listing the children or subtree of an unreadable node is denied', () => {
     const { tree } = planted();
     expect(tree.children('/p/shut', { ...wide, identities: [] })).toBe('denied');
     expect(tree.subtree('/p/shut', { ...wide, identities: [] })).toBe('denied');
@@ -329,15 +329,15 @@ describe('reading under access lists', () => {
     expect(tree.canRead('/nowhere', [])).toBe(true);
   });
 
-  it('is not asked when nobody in particular reads', () => {
+  it('a listing without identities skips the ACL check', () => {
     expect(planted().tree.children('/p/shut', wide)!.nodes).toHaveLength(1);
   });
 });
 
-describe('lists', () => {
+describe('the table of interned ACLs', () => {
   const closed = (i: number) => [{ scheme: 'digest', id: `${i}`, permissions: 31 }];
 
-  it('that neither a node nor an event has any more are forgotten', () => {
+  it('an ACL that no node or retained event references is evicted from the table', () => {
     const access = new AccessTable();
     const now = (n: number) => n as Revision;
     const kept = access.intern(closed(-1));
@@ -356,7 +356,7 @@ describe('lists', () => {
     expect(access.intern(closed(-1))).toBe(kept);
   });
 
-  it('come and go with nodes, and with their deletion taken back', () => {
+  it('interned ACLs stay correct as nodes are created and deleted, and when a delete is rolled back', () => {
     const driver = new Driver(new Tree({ historyEventsMax: 10 }));
     driver.execute(create('/a', { acl: closed(0) }));
     const operations = [...Array(100).keys()].flatMap((i) => [

@@ -40,7 +40,7 @@ class Log {
   }
 }
 
-it('keeps what others did, and who changed access, while somebody drains and undrains', () => {
+it("the audit log retains other actors' entries and access changes while one token floods it with drains", () => {
   const log = new Log();
   log.act('bob as token:web', 'access', 5);
   log.act('ann as cert:ann', 'memberRemove', 3);
@@ -53,7 +53,7 @@ it('keeps what others did, and who changed access, while somebody drains and und
   expect(log.countOf('name 11999 as token:web', 'drain')).toBe(1);
 });
 
-it('keeps what was done elsewhere while an admin of a namespace acts under one name after the other', () => {
+it("the audit log retains other namespaces' entries while one namespace floods it under many names", () => {
   const log = new Log();
   const [staging, shop] = [toNamespaceRoot('staging'), toNamespaceRoot('shop')];
   log.act('ann as cert:ann', 'access', 20);
@@ -63,7 +63,7 @@ it('keeps what was done elsewhere while an admin of a namespace acts under one n
   expect(log.countOf('as token:shop/bob', 'access')).toBe(20);
 });
 
-it('keeps 3000 acts about access and membership, and of those too the ones of others', () => {
+it('the audit log reserves 3000 entries for access and membership changes, shared fairly among actors', () => {
   const log = new Log();
   log.act('ann', 'access', 2_000);
   log.act('bob', 'drain', 8_000);
@@ -75,7 +75,7 @@ it('keeps 3000 acts about access and membership, and of those too the ones of ot
   ]);
 });
 
-it('drops the same as a member that has loaded it', () => {
+it('an audit log loaded from its rows evicts the same entries as the original', () => {
   const actions: readonly AuditAction[] = ['drain', 'access', 'settings'];
   const some = fc.array(
     fc.record({

@@ -92,8 +92,8 @@ function quiet(tree = new Tree()): Driver {
   return driver;
 }
 
-describe('a loaded tree', () => {
-  it('has the digest of the saved one, and goes on as it would have', () => {
+describe('a tree loaded from a checkpoint', () => {
+  it("a tree loaded from a checkpoint has the original's digest and applies later entries identically", () => {
     fc.assert(
       fc.property(anyWideScript, fc.nat(), (script, cut) => {
         const at = cut % script.length;
@@ -115,7 +115,7 @@ describe('a loaded tree', () => {
     );
   });
 
-  it('is the same when saved in many steps, with entries applied between the slices', () => {
+  it('a checkpoint written in slices, with entries applied in between, loads to the state of its revision', () => {
     fc.assert(
       fc.property(anyWideScript, fc.array(fc.nat(5), { minLength: 5 }), (script, pauses) => {
         const driver = quiet();
@@ -142,7 +142,7 @@ describe('a loaded tree', () => {
     );
   });
 
-  it('tells null data from empty data, as the saved one did through every other change', () => {
+  it('a tree loaded from a checkpoint still distinguishes null data from empty data', () => {
     const driver = new Driver();
     const isNull = (path: string, tree = driver.tree) => tree.get(path)!.data === NULL_DATA;
     const paths = ['/null', '/empty', '/emptied', '/nulled'];
@@ -164,7 +164,7 @@ describe('a loaded tree', () => {
     expect(paths.map((path) => isNull(path, loaded))).toEqual([true, false, false, true]);
   });
 
-  it('is none when a node comes twice, out of order, or before its parent', () => {
+  it('loading a checkpoint fails when a node is duplicated, out of order, or precedes its parent', () => {
     const driver = quiet();
     for (const path of ['/a', '/a/b', '/c']) driver.execute(create(path));
     const store = new Store();
@@ -186,7 +186,7 @@ describe('a loaded tree', () => {
     for (const rows of bad) expect(isState(rows)).toBe(false);
   });
 
-  it('has no history: watches from before it are told so', () => {
+  it('a tree loaded from a checkpoint reports earlier revisions as compacted', () => {
     const driver = quiet();
     run(driver, [{ body: create('/a'), asking: {} }]);
     const store = new Store();
@@ -201,7 +201,7 @@ describe('a loaded tree', () => {
 });
 
 describe('a checkpoint', () => {
-  it('holds what changed since the last one and nothing else', () => {
+  it('a checkpoint contains only the rows that changed since the previous checkpoint', () => {
     const driver = new Driver();
     for (const path of ['/a', '/b', '/c']) driver.execute(create(path));
     const store = new Store();
@@ -215,7 +215,7 @@ describe('a checkpoint', () => {
     expect(store.load(driver.tree.revision).digest()).toBe(driver.tree.digest());
   });
 
-  it('says nothing of nodes that came and went between two', () => {
+  it('a checkpoint omits nodes that were created and deleted since the previous checkpoint', () => {
     const driver = new Driver();
     driver.tree.takeDirty().next(1000);
     for (let i = 0; i < 10; i++) {
@@ -227,7 +227,7 @@ describe('a checkpoint', () => {
     expect(slice.puts).toHaveLength(1);
   });
 
-  it('holds nothing of many that came and went while others stayed', () => {
+  it('a checkpoint omits thousands of short-lived nodes and includes the nodes that remain', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     const store = new Store();
@@ -242,7 +242,7 @@ describe('a checkpoint', () => {
     expect(store.load(driver.tree.revision).digest()).toBe(driver.tree.digest());
   });
 
-  it('holds what a transaction deleted and took back, new or known', () => {
+  it('a checkpoint includes a node whose delete was rolled back, whether or not it was saved before', () => {
     const refused = {
       kind: 'transact',
       guards: [],
@@ -260,7 +260,7 @@ describe('a checkpoint', () => {
     }
   });
 
-  it('removes what an earlier one held', () => {
+  it('a checkpoint deletes the row of a node that an earlier checkpoint saved', () => {
     const driver = new Driver();
     const store = new Store();
     driver.execute(create('/a'));
@@ -273,7 +273,7 @@ describe('a checkpoint', () => {
     expect(store.load(driver.tree.revision).digest()).toBe(driver.tree.digest());
   });
 
-  it('is refused while the one before is not drained', () => {
+  it('starting a checkpoint throws while the previous one has not been fully read', () => {
     const driver = new Driver();
     driver.tree.takeDirty();
     expect(() => driver.tree.takeDirty()).toThrowErrorMatchingInlineSnapshot(
@@ -282,7 +282,7 @@ describe('a checkpoint', () => {
   });
 });
 
-describe('rows that are not a state', () => {
+describe('damaged checkpoint rows', () => {
   const saved = () => {
     const driver = new Driver();
     const session = driver.open();
@@ -301,19 +301,19 @@ describe('rows that are not a state', () => {
   it.each([
     ['a node without its parent', 2],
     ['an ephemeral without its session', 0],
-  ])('are damaged: %s', (_, missing) => {
+  ])('loading a checkpoint fails when it contains %s', (_, missing) => {
     const { rows } = saved();
     expect(load(rows)).toBeDefined();
     expect(load(rows.filter((_row, i) => i !== missing))).toBeUndefined();
   });
 
-  it('are found by the digest when one row is missing or another', () => {
+  it('a missing checkpoint row changes the digest of the loaded tree', () => {
     const { rows, driver } = saved();
     expect(load(rows)!.digest()).toBe(driver.tree.digest());
     expect(load(rows.slice(0, -1))!.digest()).not.toBe(driver.tree.digest());
   });
 
-  it('never throw, whatever byte is flipped, and never keep the digest', () => {
+  it('loading a checkpoint with any byte flipped never throws, and never yields the original digest', () => {
     const { rows, driver } = saved();
     rows.forEach((row, at) => {
       for (let i = 0; i < row.value.length; i++) {
@@ -326,8 +326,8 @@ describe('rows that are not a state', () => {
   });
 });
 
-describe('the digest', () => {
-  it('does not depend on the way to a state but on every part of it', () => {
+describe('the state digest', () => {
+  it("the digest is equal for equal states, and changes with a session's sequence number", () => {
     const open = openBody({ secret: 9 });
     const [one, other] = [new Driver(), new Driver()];
     for (const driver of [one, other]) {
@@ -342,7 +342,7 @@ describe('the digest', () => {
   });
 });
 
-it('rules of access come back as they were', () => {
+it('access rules are restored unchanged from a checkpoint', () => {
   const driver = new Driver();
   const by = { actor: 'ann', reason: '' };
   const role = { kind: 'role', grants: ['read web-*'] } as const;
@@ -363,7 +363,7 @@ it('rules of access come back as they were', () => {
   });
 });
 
-it('an act comes back whose operator has long names, his own and the one that he has proven', () => {
+it('an audit entry with maximum-length claimed and authenticated actor names survives a checkpoint', () => {
   const driver = new Driver();
   const actor = 'a'.repeat(TEXT_BYTES_MAX);
   const proven = `cert:${'b'.repeat(TEXT_BYTES_MAX - 'cert:'.length)}`;
@@ -379,7 +379,7 @@ it('an act comes back whose operator has long names, his own and the one that he
   expect(entries).toMatchObject([{ action: 'access', actor: `${actor} as ${proven}` }]);
 });
 
-it('namespaces come back with their nodes, sessions, quotas and rules', () => {
+it('namespaces are restored from a checkpoint with their nodes, sessions, quotas and rules', () => {
   const driver = new Driver();
   const by = { actor: 'ann', reason: '' };
   const staging = { namespace: 'staging' };

@@ -27,8 +27,8 @@ function walk(list: ChildList<Child>, from = ''): string[] {
   return paths;
 }
 
-describe('a list of children', () => {
-  it('is in order after any inserts and removals', () => {
+describe('ChildList', () => {
+  it('a child list stays sorted after any sequence of inserts and removals', () => {
     const action = fc.record({ name: fc.integer({ min: 0, max: 3000 }), isInsert: fc.boolean() });
     fc.assert(
       fc.property(
@@ -64,7 +64,7 @@ describe('a list of children', () => {
     );
   });
 
-  it('keeps the order of joining through later joins and leaves', () => {
+  it('a child list keeps creation order across later inserts and removals', () => {
     const list = new ChildList<Child>();
     const made = ['c', 'a', 'b'].map((name, i) => child(name, i + 1));
     for (const one of made) list.insert(one);
@@ -78,7 +78,7 @@ describe('a list of children', () => {
     expect(order()).toEqual(['/p/c', '/p/a', '/p/b', '/p/0']);
   });
 
-  it('has one list of names until it changes, and never changes it', () => {
+  it('a child list returns the same immutable name list until the children change', () => {
     const list = new ChildList<Child>();
     const [a, b] = [child('a'), child('b')];
     list.insert(b);
@@ -91,7 +91,7 @@ describe('a list of children', () => {
     expect(nameListToArray(first)).toEqual(['b']);
   });
 
-  it('keeps the parts of its names that a change does not touch, for whoever has written them down', () => {
+  it('a child list reuses the unchanged parts of its name list, so that encoders can cache them', () => {
     const list = new ChildList<Child>();
     for (let i = 10_000; i < 20_000; i++) list.insert(child(i));
     const { parts, size, bytes } = list.names();
@@ -103,7 +103,7 @@ describe('a list of children', () => {
     expect(changed.length).toBeLessThanOrEqual(3);
   });
 
-  it('survives a storm of ordered joins and of leaves from either end', () => {
+  it('a child list stays correct after 5,000 sorted inserts and mass removal from either end', () => {
     for (const order of ['up', 'down'] as const) {
       const list = new ChildList<Child>();
       const made = Array.from({ length: 5000 }, (_, i) => child(String(i).padStart(6, '0')));

@@ -29,7 +29,7 @@ function withHolder(options: Partial<Register> = {}) {
 }
 
 describe('a first registration', () => {
-  it('makes the service on the way, and joins at the end of the roll', () => {
+  it('the first registration creates the service, and each instance is appended to its instance list', () => {
     const driver = new Driver();
     const session = driver.open();
     const result = driver.apply(register('web', 'a'), { session, epoch: 1 });
@@ -52,14 +52,14 @@ describe('a first registration', () => {
     });
   });
 
-  it('needs a session, unless static', () => {
+  it('a registration without a session fails with NO_SESSION, unless it is static', () => {
     const driver = new Driver();
     expect(driver.executeForCode(register('web', 'a'))).toBe('NO_SESSION');
     expect(driver.executeForCode(register('web', 'a', { isStatic: true }))).toBe('registered');
     expect(driver.tree.get(PATH)!.stat).toMatchObject({ owner: 0, kind: 'persistent' });
   });
 
-  it('is not possible where an ephemeral stands in the way', () => {
+  it('a registration fails when an ancestor of its path is an ephemeral node', () => {
     const driver = new Driver();
     const session = driver.open();
     driver.execute(create('/services', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
@@ -70,7 +70,7 @@ describe('a first registration', () => {
   });
 });
 
-describe('an id that is held', () => {
+describe('an instance id that is already registered', () => {
   type Holder = ReturnType<typeof withHolder>;
   const detach = ({ driver, holder }: Holder) =>
     void driver.execute({ kind: 'detachSession', session: holder, epoch: 1, term: asTerm(1) });
@@ -90,7 +90,7 @@ describe('an id that is held', () => {
     ],
     ['from another address with takeover', nothing, 'other', { ...elsewhere, takeover: true }, 'registered'],
   ];
-  it.each(rows)('claimed %s, and told so beforehand', (_, prepare, who, options, answer) => {
+  it.each(rows)('registering an id that is in use %s gives the expected result, which the preview predicts', (_, prepare, who, options, answer) => {
     const held = withHolder();
     prepare(held);
     const body = register('web', 'a', options);
@@ -109,13 +109,13 @@ describe('an id that is held', () => {
     expect(stat.owner).toBe(answer === 'registered' ? held[who] : held.holder);
   });
 
-  it('names the holder’s address in the refusal', () => {
+  it('the ID_IN_USE error names the address of the instance that has the id', () => {
     const { driver, other } = withHolder();
     const outcome = driver.execute(register('web', 'a', elsewhere), { session: other, epoch: 1 });
     expect(outcome).toMatchObject({ code: 'ID_IN_USE', detail: '10.0.0.1:8080' });
   });
 
-  it('keeps its place when taken over: one change, no flap', () => {
+  it('a takeover keeps the instance\'s position in the list and emits a single "changed" event', () => {
     const { driver, other, holder, stat } = withHolder();
     driver.execute(register('web', 'b'), { session: holder, epoch: 1 });
     const result = driver.apply(register('web', 'a'), { session: other, epoch: 1 });
@@ -137,7 +137,7 @@ describe('an id that is held', () => {
     expect(driver.paths(other)).toEqual([PATH]);
   });
 
-  it('survives the end of the session it was taken from', () => {
+  it('an instance that was taken over survives the end of its previous session', () => {
     const { driver, other, holder } = withHolder();
     driver.execute(register('web', 'a'), { session: other, epoch: 1 });
     expect(driver.apply({ kind: 'closeSession' }, { session: holder, epoch: 1 }).events).toEqual(
@@ -146,7 +146,7 @@ describe('an id that is held', () => {
     expect(driver.tree.get(PATH)!.stat.owner).toBe(other);
   });
 
-  it('may change between static and ephemeral', () => {
+  it('re-registering can switch an instance between static and ephemeral', () => {
     const { driver, holder } = withHolder();
     driver.execute(register('web', 'a', { isStatic: true }));
     expect(driver.tree.get(PATH)!.stat).toMatchObject({ owner: 0, kind: 'persistent' });
@@ -154,7 +154,7 @@ describe('an id that is held', () => {
     expect(driver.tree.get(PATH)!.stat).toMatchObject({ owner: holder, kind: 'ephemeral' });
   });
 
-  it('by a node that is no instance is not taken by address', () => {
+  it('a plain node at the instance path blocks a registration, and its children also block a takeover', () => {
     const driver = new Driver();
     const session = driver.open();
     for (const path of ['/services', '/services/web', PATH]) driver.execute(create(path));
@@ -165,7 +165,7 @@ describe('an id that is held', () => {
   });
 });
 
-describe('a change or end of a claim', () => {
+describe('updating or deregistering an instance', () => {
   type Who = 'holder' | 'other' | 'operator';
   const rows: [Who, 'current' | 'old' | 'any', string, string, string][] = [
     ['holder', 'current', 'set', 'deleted', 'it owns the instance'],
@@ -176,7 +176,7 @@ describe('a change or end of a claim', () => {
     ['operator', 'current', 'set', 'deleted', 'an operator may do both'],
     ['operator', 'any', 'REPLACED', 'deleted', 'an operator may deregister any incarnation'],
   ];
-  it.each(rows)('by the %s with the %s incarnation: %s, %s (%s)', (who, which, updated, ended) => {
+  it.each(rows)('as %s with the %s incarnation, updating an instance gives %s and deregistering it gives %s (%s)', (who, which, updated, ended) => {
     const { driver, holder, other, stat } = withHolder();
     const sessions = { holder, other, operator: 0 };
     const asking = { session: sessions[who], epoch: who === 'operator' ? 0 : 1 };
@@ -191,7 +191,7 @@ describe('a change or end of a claim', () => {
     expect(driver.executeForCode({ kind: 'deregister', ...target }, asking)).toBe(ended);
   });
 
-  it('of an instance that is not there finds none', () => {
+  it('updating or deregistering an unknown instance fails with NO_NODE', () => {
     const target = { service: 'web', id: 'x', incarnation: asRevision(1), actor: '', reason: '' };
     const driver = new Driver();
     const data = bytes('');
@@ -199,7 +199,7 @@ describe('a change or end of a claim', () => {
     expect(driver.executeForCode({ kind: 'deregister', ...target })).toBe('NO_NODE');
   });
 
-  it('tells its subscribers whether the owner left, was taken off, or was deleted by a client', () => {
+  it("a deregistration event's cause says whether the owner, an operator or another client removed it", () => {
     for (const [session, who, cause] of [
       [1, '', 'close'],
       [0, 'ann', 'operator'],
@@ -215,7 +215,7 @@ describe('a change or end of a claim', () => {
     }
   });
 
-  it('leaves the sequence of the service alone', () => {
+  it('deleting an instance does not reset the sequence counter of its service', () => {
     const { driver, holder } = withHolder();
     driver.execute(remove(PATH));
     driver.execute(register('web', 'a'), { session: holder, epoch: 1 });
@@ -238,7 +238,7 @@ describe('an operator’s override', () => {
     ...options,
   });
 
-  it('to drain is one event, and shows on the instance', () => {
+  it('a drain override emits one event and puts the instance into the DRAINING state', () => {
     const { driver } = withHolder();
     const { events } = driver.apply(override('drain'));
     expect(events).toMatchObject([
@@ -248,7 +248,7 @@ describe('an operator’s override', () => {
     expect(instance).toMatchObject({ state: 'DRAINING', overridden: true });
   });
 
-  it('survives that its instance registers again', () => {
+  it('a drain override still applies after its instance registers again', () => {
     const { driver, holder } = withHolder();
     driver.execute(override('drain'));
     driver.execute(remove(PATH));
@@ -257,7 +257,7 @@ describe('an operator’s override', () => {
     expect(driver.tree.get(PATH)!.override).toMatchObject({ action: 'drain' });
   });
 
-  it('is lifted with one event, and lifting nothing has none', () => {
+  it('removing an override emits one event, and removing a missing override emits none', () => {
     const { driver } = withHolder();
     driver.execute(override('drain'));
     const { events } = driver.apply(override('lift'));
@@ -267,7 +267,7 @@ describe('an operator’s override', () => {
     expect(driver.apply(override('lift')).events).toEqual([]);
   });
 
-  it('to deregister deletes, and keeps the id away until lifted', () => {
+  it('a deregister override deletes the instance and blocks its id until the override is removed', () => {
     const { driver, holder } = withHolder();
     const asking = { session: holder, epoch: 1 };
     const { events } = driver.apply(override('deregister'));
@@ -278,7 +278,7 @@ describe('an operator’s override', () => {
     expect(driver.executeForCode(register('web', 'a'), asking)).toBe('registered');
   });
 
-  it('beyond the bound on overrides is refused; one that stands may be replaced', () => {
+  it('a new override beyond OVERRIDES_MAX is rejected, but an existing one can be replaced', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     for (let i = 0; i < OVERRIDES_MAX; i++) driver.execute(override('drain', { id: `i${i}` }));
@@ -286,7 +286,7 @@ describe('an operator’s override', () => {
     expect(driver.executeForCode(override('deregister', { id: 'i7' }))).toBe('done');
   });
 
-  it('to deregister ends by itself at its time', () => {
+  it('a deregister override stops blocking the id at its expiry time', () => {
     const { driver, holder } = withHolder();
     driver.execute(override('deregister', { until: START_TIME_MS + 60_000 }));
     const asking = { session: holder, epoch: 1 };
@@ -295,7 +295,7 @@ describe('an operator’s override', () => {
     expect(driver.executeForCode(register('web', 'a'), asking)).toBe('registered');
   });
 
-  it('may speak of an instance that is not there', () => {
+  it('an override can be set for an instance that is not registered', () => {
     const driver = new Driver();
     expect(driver.apply(override('drain')).events).toEqual([]);
     expect(

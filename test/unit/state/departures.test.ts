@@ -28,7 +28,7 @@ function withInstance(options: { isStatic?: boolean } = {}) {
   return { driver, holder, other, stat, own: { session: holder, epoch: 1 } };
 }
 
-describe('a departure', () => {
+describe('a departure record', () => {
   const term = 1 as never;
   const lastRevision = rev(1e9);
   const end = {
@@ -83,7 +83,7 @@ describe('a departure', () => {
       { reason: 'revoked', actor: 'ann', actorReason: 'rogue' },
     ],
   ];
-  it.each(rows)('when %s', (_, bodies, expected, isOwn) => {
+  it.each(rows)("an instance's departure is recorded with the right reason when %s", (_, bodies, expected, isOwn) => {
     const { driver, stat, own } = withInstance();
     for (const body of bodies) driver.execute(body, isOwn === true ? own : {});
     expect(driver.tree.get(PATH)).toBeUndefined();
@@ -109,7 +109,7 @@ describe('a departure', () => {
     ]);
   });
 
-  it('when another session took its place, which goes on', () => {
+  it('a takeover by another session records a "replaced" departure, but a re-registration does not', () => {
     const { driver, other, stat } = withInstance();
     const asking = { session: other, epoch: 1 };
     driver.execute(register('web', 'a', { address: '::1', port: 82, takeover: true }), asking);
@@ -126,21 +126,21 @@ describe('a departure', () => {
     expect(driver.tree.departures('web')).toHaveLength(1);
   });
 
-  it('of a static instance names no session', () => {
+  it('the departure record of a static instance has no session', () => {
     const { driver } = withInstance({ isStatic: true });
     driver.execute(remove(PATH));
     const none = { session: 0, timeoutMs: 0, graceMs: 0, member: '' };
     expect(driver.tree.departures('web')).toMatchObject([{ ...none, port: 81 }]);
   });
 
-  it('of what holds no instance has no address', () => {
+  it('the departure record of a node without instance data has no address', () => {
     const driver = new Driver();
     for (const path of ['/services', '/services/web', PATH]) driver.execute(create(path));
     driver.execute(remove(PATH));
     expect(driver.tree.departures('web', 'a')).toMatchObject([{ address: '', port: 0 }]);
   });
 
-  it('when a ttl node ran out of its time', () => {
+  it('an instance stored as a TTL node departs with the reason "expired" when it is reaped', () => {
     const driver = new Driver();
     for (const path of ['/services', '/services/web']) driver.execute(create(path));
     driver.execute(create(PATH, { nodeKind: 'ttl', ttlMs: 5 }));
@@ -151,7 +151,7 @@ describe('a departure', () => {
     expect(driver.tree.departures('web')).toMatchObject([{ reason: 'expired' }]);
   });
 
-  it('is of instances only', () => {
+  it('departures are recorded only for instance nodes, not for other deleted nodes', () => {
     const driver = new Driver();
     for (const path of [
       '/a',
@@ -170,7 +170,7 @@ describe('a departure', () => {
     expect(driver.tree.departures('web')).toHaveLength(1);
   });
 
-  it('is not one when the transaction that made it was taken back', () => {
+  it('no departure is recorded when the deleting transaction is rolled back', () => {
     const { driver } = withInstance();
     const operations = [remove(PATH), remove('/none')];
     driver.execute({ kind: 'transact', guards: [], operations });
@@ -178,14 +178,14 @@ describe('a departure', () => {
   });
 });
 
-describe('departures', () => {
+describe('retention of departure records', () => {
   const churn = (driver: Driver, service: string, id: string) => {
     const isStatic = true;
     driver.execute(register(service, id, { isStatic }));
     driver.execute(remove(`/services/${service}/${id}`));
   };
 
-  it('outlive the service', () => {
+  it('departure records remain after their service is deleted', () => {
     const { driver } = withInstance();
     driver.execute({ kind: 'deleteTree', path: '/services' });
     expect(driver.tree.settings('web')).toBeUndefined();
@@ -193,7 +193,7 @@ describe('departures', () => {
     expect(driver.tree.departures('web', 'b')).toEqual([]);
   });
 
-  it('are the last 50 of a service, oldest first', () => {
+  it('a service retains its last 50 departure records, oldest first', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     for (let i = 0; i < 120; i++) churn(driver, 'web', `i${i}`);
@@ -204,7 +204,7 @@ describe('departures', () => {
     driver.tree.checkTree();
   });
 
-  it('are bounded in all, the oldest of any service dropped first', () => {
+  it('the total number of departure records is bounded, and the oldest of any service are dropped first', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     const many = (from: number, to: number) => {
@@ -230,7 +230,7 @@ describe('departures', () => {
     driver.tree.checkTree();
   });
 
-  it('of many at one revision are those that left last', () => {
+  it('when 2,000 instances depart in one revision, the last 50 are retained', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     const session = driver.open();
@@ -246,7 +246,7 @@ describe('departures', () => {
   it.each([
     ['an address over the length limit', { address: 'x'.repeat(1025), port: 1 }],
     ['more data than an instance may have', { address: 'x', port: 1, more: 'y'.repeat(64 * 1024) }],
-  ])('remembers no address of what holds %s', (_, json) => {
+  ])('a departure record has no address if the node contained %s', (_, json) => {
     const driver = new Driver();
     const data = bytes(JSON.stringify(json));
     for (const path of ['/services', '/services/web']) driver.execute(create(path));

@@ -24,7 +24,7 @@ function comeAndGo(tracker: DirtyTracker): WeakRef<QuotaRecord> {
   return new WeakRef(row);
 }
 
-it('a removed row is let go of with the checkpoint that says so, not with the next', async () => {
+it('a removed row can be garbage-collected right after the checkpoint that records its removal', async () => {
   const tracker = new DirtyTracker();
   const gone = comeAndGo(tracker);
   // The target of a new WeakRef stays alive until the current event-loop iteration ends.

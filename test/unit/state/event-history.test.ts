@@ -21,8 +21,8 @@ function pathsSince(tree: Tree, revision: number, matches = all as (e: TreeEvent
   return page.batches.map((batch) => [batch.revision, ...batch.events.map((e) => e.path)]);
 }
 
-describe('history', () => {
-  it('gives every event above a revision, by revision', () => {
+describe('event history', () => {
+  it('the event history returns every event after a revision, grouped by revision', () => {
     const driver = new Driver();
     driver.execute(create('/a'));
     driver.execute(set('/no'));
@@ -40,7 +40,7 @@ describe('history', () => {
     expect(pathsSince(driver.tree, 4)).toEqual([]);
   });
 
-  it('cuts batches to what matches, and shares those that match whole', () => {
+  it('the event history filters batches, and shares the batch object when all of its events match', () => {
     const driver = new Driver();
     driver.execute({ kind: 'transact', guards: [], operations: [create('/a'), create('/b')] });
     expect(pathsSince(driver.tree, 0, below('/b'))).toEqual([[1, '/b']]);
@@ -49,7 +49,7 @@ describe('history', () => {
     expect(one.batches[0]).toBe(two.batches[0]);
   });
 
-  it('is handed out in bounded pieces that say how far they reach', () => {
+  it('the event history is read in bounded pages, each with the last revision that it covers', () => {
     const driver = new Driver();
     for (const path of ['/a', '/b', '/c']) driver.execute(create(path));
     driver.tree.advance(rev(9));
@@ -59,7 +59,7 @@ describe('history', () => {
     expect(next).toMatchObject({ batches: [{ revision: 3 }], through: 9 });
   });
 
-  it('says compacted when it is gone, by count', () => {
+  it('the event history returns "compacted" for events evicted by the count limit', () => {
     const driver = new Driver(new Tree({ historyEventsMax: 2 }));
     for (const path of ['/a', '/b', '/c']) driver.execute(create(path));
     expect(driver.tree.compactRevision).toBe(1);
@@ -70,7 +70,7 @@ describe('history', () => {
     ]);
   });
 
-  it('says compacted when it is gone, by bytes', () => {
+  it('the event history returns "compacted" for events evicted by the byte limit', () => {
     const driver = new Driver(new Tree({ historyBytesMax: 1500 }));
     for (const path of ['/a', '/b', '/c']) {
       driver.execute(create(path, { data: new Uint8Array(500) }));
@@ -79,7 +79,7 @@ describe('history', () => {
     expect(pathsSince(driver.tree, 1)).toHaveLength(2);
   });
 
-  it('tells again what was told', () => {
+  it('the event history replays exactly the events that applying the entries emitted', () => {
     fc.assert(
       fc.property(anyWideScript, (script) => {
         const driver = new Driver();
@@ -99,7 +99,7 @@ describe('history', () => {
     );
   });
 
-  it('holds the latest of many, also of those with large data', () => {
+  it('the event history retains the latest 3,000 of 10,000 events, including those with large data', () => {
     const driver = new Driver(new Tree({ historyEventsMax: 3_000 }));
     driver.checksInvariants = false;
     const large = new Uint8Array(5_000).fill(7);
@@ -114,7 +114,7 @@ describe('history', () => {
     expect(seen.every(({ data }, i) => data.length === (i % 100 === 0 ? 5_000 : 4))).toBe(true);
   });
 
-  it('never holds more than its bounds, and holds all above its floor', () => {
+  it('the event history stays within its limit and retains everything above the compact revision', () => {
     const history = new EventHistory(rev(0), { historyEventsMax: 50 });
     const driver = new Driver();
     driver.execute(create('/a'));
@@ -129,7 +129,7 @@ describe('history', () => {
     expect(page === 'compacted' ? [] : page.batches).toHaveLength(50);
   });
 
-  it('that cannot hold even one batch holds none', () => {
+  it('an event history too small for a single batch retains nothing', () => {
     const driver = new Driver(new Tree({ historyBytesMax: 100 }));
     driver.execute(create('/a', { data: new Uint8Array(500) }));
     expect(driver.tree.compactRevision).toBe(1);
@@ -138,7 +138,7 @@ describe('history', () => {
 });
 
 describe('an event', () => {
-  it('holds the data and stat of its moment, also of what was deleted', () => {
+  it("an event carries the node's data and stat at its revision, also for a delete", () => {
     const driver = new Driver();
     driver.execute(create('/a', { data: bytes('one') }));
     driver.execute(set('/a', 'two'));
@@ -154,7 +154,7 @@ describe('an event', () => {
     expect(eventWith(seen[2]!)).toEqual(eventWith(events[0]!));
   });
 
-  it('names the access list under which it may be seen', () => {
+  it('an event refers to the ACL that controls who may receive it', () => {
     const driver = new Driver();
     const acl = [{ scheme: 'user', id: 'ann', permissions: 1 }];
     const { events } = driver.apply(create('/a', { acl }));

@@ -15,7 +15,7 @@ import {
   toCommand,
 } from '../../support/state/driver.js';
 
-describe('requests of an origin', () => {
+describe('requests forwarded by a member', () => {
   const steps = (driver: Driver, askings: EnvelopeOptions[]) =>
     askings.map((asking, i) => driver.apply(create(`/n${i}`), asking).applied !== undefined);
 
@@ -45,11 +45,11 @@ describe('requests of an origin', () => {
     ],
     ["with number 0 (the leader's own) are not deduplicated", [{ number: 0 }, { number: 0 }], [true, true]],
   ];
-  it.each(rows)('%s', (_, askings, expected) => {
+  it.each(rows)('forwarded requests %s', (_, askings, expected) => {
     expect(steps(new Driver(), askings)).toEqual(expected);
   });
 
-  it('that are skipped change nothing and answer nobody', () => {
+  it('a duplicate forwarded request changes nothing and produces no outcome', () => {
     const driver = new Driver();
     driver.apply(create('/a'), { number: 1 });
     const before = driver.tree.digest();
@@ -58,7 +58,7 @@ describe('requests of an origin', () => {
     expect(driver.tree.revision).toBe(2);
   });
 
-  it('are known by the latest boot', () => {
+  it("the tree tracks forwarded request numbers for the member's latest boot only", () => {
     const driver = new Driver();
     expect(driver.tree.originNumber(MEMBER, 1)).toBe(0);
     driver.apply(create('/a'), { number: 1, boot: 4 });
@@ -67,7 +67,7 @@ describe('requests of an origin', () => {
     expect(driver.tree.originNumber(MEMBER, 5)).toBe(0);
   });
 
-  it('that were refused count too', () => {
+  it('a rejected forwarded request still consumes its request number', () => {
     const driver = new Driver();
     expect(driver.executeForCode(remove('/no'), { number: 1 })).toBe('NO_NODE');
     expect(driver.executeForCode(create('/a'), { session: 99, epoch: 1, seq: 1, number: 2 })).toBe(
@@ -77,20 +77,20 @@ describe('requests of an origin', () => {
   });
 });
 
-describe('an entry that cannot be read', () => {
+describe('an undecodable log entry', () => {
   const at = (driver: Driver) => ({
     revision: asRevision(driver.tree.revision + 1),
     term: asTerm(1),
     time: 1,
   });
 
-  it('is a no-op that consumes a revision', () => {
+  it('an undecodable entry is a no-op that consumes a revision', () => {
     const driver = new Driver();
     expect(driver.tree.applyUndecodable(at(driver)).applied).toBeUndefined();
     expect(driver.tree.revision).toBe(1);
   });
 
-  it('does not hold up the requests behind it when its envelope can be read', () => {
+  it("an undecodable entry with a valid envelope does not block the session's later requests", () => {
     const driver = new Driver();
     const session = driver.open();
     const { envelope } = toCommand(create('/x'), { session, epoch: 1, seq: 1, number: 1 });
@@ -110,7 +110,7 @@ describe('a session’s request', () => {
     return { driver, as: (seq: number, ackedSeq = 0) => ({ session, epoch: 1, seq, ackedSeq }) };
   };
 
-  it('sent again gets the first outcome and revision, and changes nothing', () => {
+  it('a resent session request gets its original outcome and revision, and changes nothing', () => {
     const { driver, as } = started();
     const first = driver.apply(create('/q-', { sequential: true }), as(1));
     driver.execute(create('/q-', { sequential: true }), as(2));
@@ -120,28 +120,28 @@ describe('a session’s request', () => {
     expect(driver.names('/')).toEqual(['q-0000000000', 'q-0000000001']);
   });
 
-  it('that was refused stays refused when sent again', () => {
+  it('a rejected session request gets the same rejection when it is resent', () => {
     const { driver, as } = started();
     const first = driver.apply(set('/a'), as(1));
     driver.execute(create('/a'), as(2));
     expect(driver.apply(set('/a'), as(1)).applied).toEqual(first.applied);
   });
 
-  it('with the seq of another request is refused', () => {
+  it('a session request that reuses the seq of a different request fails with SEQ_REUSED', () => {
     const { driver, as } = started();
     driver.execute(create('/a'), as(1));
     expect(driver.executeForCode(create('/b'), as(1))).toBe('SEQ_REUSED');
     expect(driver.tree.get('/b')).toBeUndefined();
   });
 
-  it('ahead of a gap is refused without effect, and goes through once the gap is closed', () => {
+  it('a session request after a seq gap fails with SEQ_GAP, and succeeds once the gap is filled', () => {
     const { driver, as } = started();
     expect(driver.executeForCode(create('/b'), as(2))).toBe('SEQ_GAP');
     expect(driver.executeForCode(create('/a'), as(1))).toBe('created');
     expect(driver.executeForCode(create('/b'), as(2))).toBe('created');
   });
 
-  it('whose result the client has is dropped', () => {
+  it('resending a session request whose result was acknowledged fails with RESULT_DROPPED', () => {
     const { driver, as } = started();
     for (let seq = 1; seq <= 4; seq++) driver.execute(create(`/n${seq}`), as(seq));
     driver.execute(create('/n5'), as(5, 4));
@@ -150,7 +150,7 @@ describe('a session’s request', () => {
     expect(driver.executeForCode(create('/n4'), as(4, 1))).toBe('created');
   });
 
-  it('of a long session finds its result while the window slides', () => {
+  it('a resent session request finds its stored result while the result window slides', () => {
     const { driver, as } = started();
     for (let seq = 1; seq <= 200; seq++) {
       driver.execute(create(`/n${seq}`), as(seq, Math.max(0, seq - 10)));
@@ -160,20 +160,20 @@ describe('a session’s request', () => {
     expect(driver.tree.session(as(0).session)!.lastSeq).toBe(200);
   });
 
-  it('may acknowledge more than there is', () => {
+  it('a session request may acknowledge a seq that has not been used yet', () => {
     const { driver, as } = started();
     driver.execute(create('/a'), as(1));
     expect(driver.executeForCode(create('/b'), as(2, 1_000_000))).toBe('created');
     expect(driver.executeForCode(create('/c'), as(3))).toBe('created');
   });
 
-  it('that skips consumes its seq', () => {
+  it('a skip command consumes its session seq', () => {
     const { driver, as } = started();
     expect(driver.executeForCode({ kind: 'skip' }, as(1))).toBe('done');
     expect(driver.executeForCode(create('/b'), as(2))).toBe('created');
   });
 
-  it('beyond the window of results is turned away and consumes nothing', () => {
+  it('a session request beyond the result window fails with WINDOW_FULL and does not consume its seq', () => {
     const { driver, as } = started();
     driver.checksInvariants = false;
     for (let seq = 1; seq <= 1024; seq++) driver.execute({ kind: 'skip' }, as(seq, 1));
@@ -183,7 +183,7 @@ describe('a session’s request', () => {
     driver.tree.checkTree();
   });
 
-  it('beyond the bytes of the window is turned away', () => {
+  it("a session request beyond the result window's byte limit fails with WINDOW_FULL", () => {
     const { driver, as } = started();
     driver.checksInvariants = false;
     const path = `/${'x'.repeat(4000)}`;
@@ -195,7 +195,7 @@ describe('a session’s request', () => {
     expect(driver.executeForCode(set(path), as(seq, seq))).toBe('NO_NODE');
   });
 
-  it('of an older attachment is MOVED, of a gone session EXPIRED', () => {
+  it('a request from an older attachment gets MOVED, and one from a closed session SESSION_EXPIRED', () => {
     const { driver, as } = started();
     driver.execute(create('/a'), as(1));
     const again = driver.execute({
@@ -212,7 +212,7 @@ describe('a session’s request', () => {
     expect(driver.tree.get('/b')).toBeUndefined();
   });
 
-  it('without a seq is in the session but not repeatable', () => {
+  it('a session request without a seq runs in the session but is not deduplicated', () => {
     const { driver, as } = started();
     expect(driver.executeForCode(create('/e', { nodeKind: 'ephemeral' }), as(0))).toBe('created');
     expect(driver.executeForCode(create('/e', { nodeKind: 'ephemeral' }), as(0))).toBe(
@@ -221,7 +221,7 @@ describe('a session’s request', () => {
     expect(driver.executeForCode(create('/a'), as(1))).toBe('created');
   });
 
-  it('keeps the session’s last revision at the latest sign of life', () => {
+  it("a session's lastRevision advances with each request from its current attachment only", () => {
     const { driver, as } = started();
     driver.execute(create('/a'), as(1));
     driver.execute(create('/a'), as(1));

@@ -29,8 +29,8 @@ const PATHS = ['/a', '/a-b', '/a/x', '/a/x/y', '/a/z', '/a.c', '/b', '/é'];
 const WALK = ['/', '/a', '/a/x', '/a/x/y', '/a/z', '/a-b', '/a.c', '/b', '/é'];
 const wide = { limit: 100, bytesMax: 1e6 };
 
-describe('children', () => {
-  it('come in the order of their names, page by page', () => {
+describe('listing children', () => {
+  it('children are listed in name order, page by page', () => {
     const driver = planted(PATHS);
     const first = driver.tree.children('/', { limit: 3, bytesMax: 1e6, withData: false })!;
     expect(first.nodes.map((node) => node.path)).toEqual(['/a', '/a-b', '/a.c']);
@@ -39,14 +39,14 @@ describe('children', () => {
     expect(next).toMatchObject({ nodes: [{ path: '/b' }, { path: '/é' }], more: false });
   });
 
-  it('go on behind a name that is gone', () => {
+  it('a child listing continues after a name that has been deleted', () => {
     const driver = planted(PATHS);
     driver.execute(remove('/a.c'));
     const page = driver.tree.children('/', { ...wide, after: 'a.c', withData: false })!;
     expect(page.nodes.map((node) => node.path)).toEqual(['/b', '/é']);
   });
 
-  it('have data only when asked for', () => {
+  it('a child listing includes data only with withData', () => {
     const driver = planted(PATHS);
     const read = (withData: boolean) =>
       driver.tree.children('/a', { ...wide, withData })!.nodes.map((node) => node.data.length);
@@ -54,19 +54,19 @@ describe('children', () => {
     expect(read(false)).toEqual([0, 0]);
   });
 
-  it('fit the bytes, but for the first, which always does', () => {
+  it('a page of children respects the byte limit but always includes the first child', () => {
     const driver = planted(['/a', '/b']);
     const page = driver.tree.children('/', { limit: 10, bytesMax: 1, withData: true })!;
     expect(page.nodes.map((node) => node.path)).toEqual(['/a']);
     expect(page.more).toBe(true);
   });
 
-  it('of a node that is not there are none at all', () => {
+  it('listing children returns undefined for a missing node and an empty page for a leaf', () => {
     expect(new Driver().tree.children('/a', { ...wide, withData: false })).toBeUndefined();
     expect(new Driver().tree.children('/', { ...wide, withData: false })!.nodes).toEqual([]);
   });
 
-  it('in the order of joining page by their place, even when the last one left', () => {
+  it('a child listing in creation order continues correctly after the last listed child is deleted', () => {
     const driver = planted(['/z', '/y', '/x', '/w']);
     const order = 'creation' as const;
     const read = (after?: CreationOrder) =>
@@ -86,8 +86,8 @@ describe('children', () => {
   });
 });
 
-describe('a subtree', () => {
-  it('comes parents first, each subtree in one piece', () => {
+describe('listing a subtree', () => {
+  it('a subtree is listed depth-first, with each parent before its children', () => {
     const driver = planted(PATHS);
     const paths = (path: string) => driver.tree.subtree(path, wide).nodes.map((node) => node.path);
     expect(paths('/')).toEqual(WALK);
@@ -96,7 +96,7 @@ describe('a subtree', () => {
     expect([...WALK].sort(comparePaths)).toEqual(WALK);
   });
 
-  it('goes on behind any path, there or not', () => {
+  it('a subtree listing continues after any path, whether or not it exists', () => {
     const driver = planted(PATHS);
     const probes = [...WALK, '/0', '/a/0', '/a/x/0', '/a/x/y/z', '/a/y/q', '/a/zz', '/c', '/zzz'];
     for (const top of ['/', '/a', '/a/x']) {
@@ -109,7 +109,7 @@ describe('a subtree', () => {
     }
   });
 
-  it('in pages of any size is the whole', () => {
+  it('subtree pages of any size add up to the complete subtree', () => {
     const driver = planted(PATHS);
     fc.assert(
       fc.property(
@@ -134,7 +134,7 @@ describe('a subtree', () => {
     );
   });
 
-  it('as deep as paths can be does not exhaust the stack', () => {
+  it('listing a subtree that is 2,000 levels deep does not overflow the stack', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     let path = '';
@@ -148,8 +148,8 @@ describe('a subtree', () => {
   });
 });
 
-describe('names', () => {
-  it('of all children come at once, and none when there are none', () => {
+describe('listing child names', () => {
+  it('names() returns all child names at once, and an empty list for a leaf or missing node', () => {
     const { tree } = planted(PATHS);
     expect(nameListToArray(tree.names('/'))).toEqual(['a', 'a-b', 'a.c', 'b', 'é']);
     expect(nameListToArray(tree.names('/a/x/y'))).toEqual([]);
@@ -157,10 +157,10 @@ describe('names', () => {
   });
 });
 
-describe('a count', () => {
+describe('counting descendants', () => {
   const anyone = { identities: [] };
 
-  it('is of what is below, with quotas on the way or without', () => {
+  it('countBelow() returns the number of descendants, with or without quotas in the subtree', () => {
     const driver = planted(PATHS);
     const counts = () =>
       ['/', '/a', '/a/x', '/b', '/none'].map((path) => driver.tree.countBelow(path, anyone));
@@ -169,7 +169,7 @@ describe('a count', () => {
     expect(counts()).toEqual([8, 3, 1, 0, undefined]);
   });
 
-  it('leaves out what is below a node that may not be read', () => {
+  it('countBelow() excludes the descendants of a node that the client may not read', () => {
     const driver = planted(PATHS);
     driver.execute(setAcl('/a/x', [{ scheme: 'user', id: 'ann', permissions: 31 }]));
     driver.execute(setQuota('/a', { nodes: 100 }));
@@ -178,7 +178,7 @@ describe('a count', () => {
     expect(driver.tree.countBelow('/', { identities: ['user:ann'] })).toBe(8);
   });
 
-  it('of too many to look at says so, but of the whole tree is known', () => {
+  it('countBelow() returns "tooLarge" for a huge subtree, but always knows the count for the root', () => {
     const driver = planted(['/a']);
     const pieces = Math.ceil(SUBTREE_WALK_NODES_MAX / 1_000);
     for (let i = 0; i < pieces; i++) {
@@ -191,7 +191,7 @@ describe('a count', () => {
 });
 
 describe('services', () => {
-  it('are counted, in pages', () => {
+  it('services are listed in pages, each with its instance count', () => {
     const driver = new Driver();
     const session = driver.open();
     for (const [service, id] of [

@@ -17,7 +17,7 @@ function planted() {
   return { driver, own };
 }
 
-describe('refusals', () => {
+describe('rejected writes', () => {
   const rows: [CommandBody, string, string][] = [
     [create('/x/y'), 'NO_PARENT', 'missing parents are not created'],
     [create('/a'), 'NODE_EXISTS', 'paths are unique'],
@@ -35,7 +35,7 @@ describe('refusals', () => {
     [remove('/a', 5), 'BAD_VERSION', 'the version is checked before the children'],
     [remove('/'), 'INVALID_ARGUMENT', 'the root cannot be deleted'],
   ];
-  it.each(rows)('%j is answered %s: %s', (body, code) => {
+  it.each(rows)('the write %j is rejected with %s: %s', (body, code) => {
     const { driver } = planted();
     const before = driver.tree.digest();
     expect(driver.executeForCode(body)).toBe(code);
@@ -43,7 +43,7 @@ describe('refusals', () => {
   });
 });
 
-describe('what is done', () => {
+describe('successful writes', () => {
   const rows: [CommandBody, string, string][] = [
     [create('/n'), 'created', 'below the root'],
     [create('/a/c', { nodeKind: 'container' }), 'created', 'a container node'],
@@ -54,14 +54,14 @@ describe('what is done', () => {
     [remove('/a/b', 0), 'deleted', 'the expected version matches'],
     [remove('/e'), 'deleted', 'any client may delete an ephemeral node'],
   ];
-  it.each(rows)('%j is %s: %s', (body, type) => {
+  it.each(rows)('the write %j succeeds with the outcome %s: %s', (body, type) => {
     const { driver } = planted();
     expect(driver.executeForCode(body)).toBe(type);
   });
 });
 
-describe('a stat', () => {
-  it('follows a node through its life', () => {
+describe('node stats', () => {
+  it("a node's stat is initialized on create and updated on set", () => {
     const driver = new Driver();
     driver.execute(create('/a', { data: bytes('four') }));
     const created = driver.tree.get('/a')!.stat;
@@ -88,7 +88,7 @@ describe('a stat', () => {
     expect(driver.tree.get('/a')!.stat).toEqual({ ...created, ...later });
   });
 
-  it('of a parent counts creates, children and their last change', () => {
+  it("a parent's stat tracks its create count, child count and the revision of the last child change", () => {
     const driver = new Driver();
     driver.execute(create('/a'));
     driver.execute(create('/a/x'));
@@ -105,7 +105,7 @@ describe('a stat', () => {
     });
   });
 
-  it('of an ephemeral names its session', () => {
+  it("an ephemeral node's stat names its session as the owner", () => {
     const driver = new Driver();
     const session = driver.open();
     driver.execute(create('/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
@@ -115,7 +115,7 @@ describe('a stat', () => {
 });
 
 describe('a sequential name', () => {
-  it('takes the parent’s count of creates of any kind, ten digits', () => {
+  it("a sequential name ends in the parent's total create count, padded to ten digits", () => {
     const driver = new Driver();
     driver.execute(create('/q'));
     driver.execute(create('/q/plain'));
@@ -129,7 +129,7 @@ describe('a sequential name', () => {
     expect(driver.tree.get('/q/n-0000000002')!.stat.sequence).toBe(2);
   });
 
-  it('that is taken by a plain node is refused, and consumes no number', () => {
+  it('a sequential create that collides with an existing node fails and consumes no number', () => {
     const driver = new Driver();
     driver.execute(create('/q'));
     driver.execute(create('/q/n-0000000001'));
@@ -139,7 +139,7 @@ describe('a sequential name', () => {
 });
 
 describe('data', () => {
-  it('is kept even when the bytes it came in are used again', () => {
+  it("node data is copied, so reusing the request's buffer does not change it", () => {
     const driver = new Driver();
     const body = set('/a', 'kept');
     driver.execute(create('/a'));
@@ -149,14 +149,14 @@ describe('data', () => {
   });
 });
 
-describe('access lists', () => {
+describe('ACLs', () => {
   const onlyAnn = [{ scheme: 'user', id: 'ann', permissions: 31 }];
   const rows: [CommandBody, string][] = [
     [create('/a/x'), 'create children'],
     [set('/a'), 'set data'],
     [remove('/a/kept'), 'delete children'],
   ];
-  it.each(rows)('%j needs the permission to %s', (body) => {
+  it.each(rows)('the write %j needs the ACL permission to %s', (body) => {
     const driver = new Driver();
     driver.execute(create('/a', { acl: onlyAnn }));
     driver.execute(create('/a/kept'), { identities: ['user:ann'] });
@@ -167,7 +167,7 @@ describe('access lists', () => {
     );
   });
 
-  it('may give the world less than somebody', () => {
+  it('an ACL can give world:anyone fewer permissions than a named user', () => {
     const driver = new Driver();
     const acl = [{ scheme: 'world', id: 'anyone', permissions: 1 }, ...onlyAnn];
     driver.execute(create('/a', { acl }));

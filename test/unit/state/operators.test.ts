@@ -27,7 +27,7 @@ const acts = (driver: Driver) =>
     .entries.map(({ action, subject, actor, reason }) => [action, subject, actor, reason]);
 
 describe('revoking a session', () => {
-  it('ends it with its nodes at one revision, and says who did it', () => {
+  it('revoking a session deletes it and its nodes in one revision, and records the actor', () => {
     const driver = new Driver();
     const session = driver.open({ secret: 1 });
     const own = { session, epoch: 1 };
@@ -45,14 +45,14 @@ describe('revoking a session', () => {
     expect(driver.executeForCode(create('/f'), own)).toBe('SESSION_EXPIRED');
   });
 
-  it('that does not exist is refused and not remembered', () => {
+  it('revoking an unknown session is rejected and adds no audit entry', () => {
     const driver = new Driver();
     const body = { kind: 'revokeSession', session: sid(7), actor: 'ann', reason: '' } as const;
     expect(driver.executeForCode(body)).toBe('SESSION_EXPIRED');
     expect(acts(driver)).toEqual([]);
   });
 
-  it('may be asked by that session itself', () => {
+  it('a session can revoke itself', () => {
     const driver = new Driver();
     const session = driver.open();
     const body = { kind: 'revokeSession', session, actor: 'ann', reason: '' } as const;
@@ -72,7 +72,7 @@ describe('the settings of a service', () => {
     reason: 'launch',
   });
 
-  it('make the service when there is none', () => {
+  it('setting the settings of an unknown service creates the service', () => {
     const driver = new Driver();
     const { applied, events } = driver.apply(settings(0));
     expect(applied!.outcome).toMatchObject({
@@ -94,7 +94,7 @@ describe('the settings of a service', () => {
     [1, 'BAD_VERSION', 'set'],
     [2, 'BAD_VERSION', 'BAD_VERSION'],
   ])(
-    'expected at version %i: %s when absent or unset, %s once changed',
+    'setSettings with expected version %i gives %s for unset settings and %s for changed settings',
     (version, fresh, changed) => {
       expect(new Driver().executeForCode(settings(version))).toBe(fresh);
       const driver = new Driver();
@@ -107,7 +107,7 @@ describe('the settings of a service', () => {
     },
   );
 
-  it('are none while nobody set any, or when what stands there is none', () => {
+  it('a service has empty settings when none were set or its stored data is not valid JSON', () => {
     const driver = new Driver();
     expect(driver.tree.settings('web')).toBeUndefined();
     driver.execute(register('web', 'a', { isStatic: true }));
@@ -118,7 +118,7 @@ describe('the settings of a service', () => {
     expect(driver.tree.settings('web')).toEqual({ settings: NO_SETTINGS, version: 1, revision });
   });
 
-  it('that are refused are not remembered', () => {
+  it('a rejected settings change adds no audit entry and creates no service', () => {
     const driver = new Driver();
     driver.execute(settings(3));
     expect(acts(driver)).toEqual([]);
@@ -126,7 +126,7 @@ describe('the settings of a service', () => {
   });
 });
 
-describe('an override that ends by itself', () => {
+describe('an override with an expiry time', () => {
   const override = (options: Partial<SetOverride> = {}): SetOverride => ({
     kind: 'setOverride',
     service: 'web',
@@ -138,7 +138,7 @@ describe('an override that ends by itself', () => {
     ...options,
   });
 
-  it('is among those to watch until it is lifted or set for good', () => {
+  it('an override is tracked for expiry until it is removed or made permanent', () => {
     const driver = new Driver();
     driver.execute(override());
     driver.execute(override({ id: 'b', until: 0 }));
@@ -151,7 +151,7 @@ describe('an override that ends by itself', () => {
     expect(timed()).toEqual([]);
   });
 
-  it('ends once, unless it was set again since', () => {
+  it('an override expires exactly once, and not if it was set again in the meantime', () => {
     const driver = new Driver();
     driver.execute(register('web', 'a', { isStatic: true }));
     driver.execute(override());
@@ -168,7 +168,7 @@ describe('an override that ends by itself', () => {
     expect(acts(driver)).toHaveLength(3);
   });
 
-  it('says to whom it turns away who set it, why, and for how long', () => {
+  it('a registration blocked by an override gets an error with the actor, reason and remaining time', () => {
     const driver = new Driver();
     const session = driver.open();
     const answer = () => driver.execute(register('web', 'a'), { session, epoch: 1 });
@@ -183,7 +183,7 @@ describe('an override that ends by itself', () => {
     );
   });
 
-  it('is listed in the order of names, in pages, of one service or of all', () => {
+  it('overrides are listed in name order and in pages, for one service or for all', () => {
     const driver = new Driver();
     for (const [service, id] of [
       ['web', 'b'],
@@ -203,8 +203,8 @@ describe('an override that ends by itself', () => {
   });
 });
 
-describe('the audit', () => {
-  it('has every act once, newest first, in pages', () => {
+describe('the audit log', () => {
+  it('the audit log lists each operator action once, newest first, in pages', () => {
     const driver = new Driver();
     const session = driver.open();
     driver.execute(register('web', 'a'), { session, epoch: 1 });
@@ -233,7 +233,7 @@ describe('the audit', () => {
     expect(next.entries[0]!.time).toBeLessThan(driver.time);
   });
 
-  it('keeps the last of very many', () => {
+  it('the audit log retains only the most recent 10,000 entries', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     for (let i = 0; i < 10_010; i++) {
@@ -254,8 +254,8 @@ describe('the audit', () => {
   });
 });
 
-describe('sessions as operators see them', () => {
-  it('say who they are, since when, and where they are attached', () => {
+describe('session information for operators', () => {
+  it('session info includes the label, the opening time and the member it is attached to', () => {
     const driver = new Driver();
     const session = driver.open({ secret: 1, label: 'web on host-1, pid 7' });
     const opened = driver.time;
@@ -276,7 +276,7 @@ describe('sessions as operators see them', () => {
     expect(driver.tree.sessionInfo(sid(99))).toBeUndefined();
   });
 
-  it('come in the order of their ids, in pages', () => {
+  it('sessions are listed in id order, in pages', () => {
     const driver = new Driver();
     const ids = Array.from({ length: 5 }, () => driver.open());
     driver.execute({ kind: 'closeSession' }, { session: ids[2]!, epoch: 1 });
@@ -288,7 +288,7 @@ describe('sessions as operators see them', () => {
     expect(page(ids[3]!, 3)).toEqual([[ids[4]], false]);
   });
 
-  it('list their nodes in the order of paths, however many and however made', () => {
+  it("a session's ephemeral nodes are listed in path order, in pages, regardless of creation order", () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     const session = driver.open();
@@ -308,7 +308,7 @@ describe('sessions as operators see them', () => {
   });
 });
 
-it('a mark for the comparison of digests changes nothing but the revision', () => {
+it('a digest marker entry emits no events and leaves the digest unchanged', () => {
   const driver = new Driver();
   driver.execute(create('/a', { data: bytes('x') }));
   driver.execute(remove('/a'));

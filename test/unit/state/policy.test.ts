@@ -51,7 +51,7 @@ const OPERATIONS: Readonly<Record<string, CommandBody>> = {
   'open a session': openBody(),
 };
 
-describe('a built-in role allows', () => {
+describe('built-in roles', () => {
   const rows: [string, string[]][] = [
     ['admin', Object.keys(OPERATIONS)],
     ['operator', Object.keys(OPERATIONS).filter((name) => name !== 'write a rule')],
@@ -59,7 +59,7 @@ describe('a built-in role allows', () => {
     ['caller', ['open a session']],
     ['(none)', []],
   ];
-  it.each(rows)('%s', (role, allowed) => {
+  it.each(rows)('the built-in role %s allows exactly the expected operations', (role, allowed) => {
     const some = role === '(none)' ? {} : { 'cert:me': roleBinding(role) };
     const found = Object.entries(OPERATIONS)
       .filter(([, body]) => createEnforcingDriver(some).executeAs('cert:me', body) !== 'DENIED')
@@ -68,7 +68,7 @@ describe('a built-in role allows', () => {
   });
 });
 
-describe('a grant', () => {
+describe('grants', () => {
   const rows: [string, CommandBody, boolean][] = [
     ['write /config', set('/config', 'y'), true],
     ['write /config', create('/config/a/b'), true],
@@ -91,14 +91,14 @@ describe('a grant', () => {
     ['admin web', override, true],
     ['admin web', create('/x'), false],
   ];
-  it.each(rows)('%s: %j', (grant, body, isAllowed) => {
+  it.each(rows)('the grant "%s" allows or denies the command %j as expected', (grant, body, isAllowed) => {
     const role: Rule = { kind: 'role', grants: [grant] };
     const driver = createEnforcingDriver({ mine: role, 'cert:me': roleBinding('mine') });
     expect(driver.executeAs('cert:me', body) !== 'DENIED').toBe(isAllowed);
   });
 });
 
-describe('somebody has the roles', () => {
+describe('role assignment', () => {
   const rows: [string, string][] = [
     ['anonymous clients', 'anonymous'],
     ['its IP address', 'ip:10.0.0.9'],
@@ -107,13 +107,13 @@ describe('somebody has the roles', () => {
     ['a prefix of its certificate name', 'cert:an*'],
     ['all certificates', 'cert:*'],
   ];
-  it.each(rows)('%s', (_, name) => {
+  it.each(rows)('a client has the roles that are assigned to %s', (_, name) => {
     const driver = createEnforcingDriver({ [name]: roleBinding('operator') });
     const identity = name.startsWith('cert:') ? 'cert:ann' : 'digest:ann:hash';
     expect(driver.executeAs(identity, create('/x'))).toBe('created');
   });
 
-  it('of his token, until that is removed', () => {
+  it('a client has the roles of its token until the token is removed', () => {
     const token: Rule = { kind: 'token', roles: ['operator'], hash: 'ab'.repeat(32), expiresAt: 0 };
     const driver = createEnforcingDriver({ ci: token });
     expect(driver.executeAs('token:ci', create('/x'))).toBe('created');
@@ -121,7 +121,7 @@ describe('somebody has the roles', () => {
     expect(driver.executeAs('token:ci', create('/y'))).toBe('DENIED');
   });
 
-  it('that his token was given last, in place of those that it was made with', () => {
+  it('assigning roles to a token replaces the roles that it was created with', () => {
     const token: Rule = { kind: 'token', roles: ['operator'], hash: 'ab'.repeat(32), expiresAt: 5 };
     const driver = createEnforcingDriver({ ci: token });
     driver.execute(setRule('token:ci', roleBinding('caller')));
@@ -136,7 +136,7 @@ describe('somebody has the roles', () => {
   });
 });
 
-it('the audit names everybody by what he has shown, and without that by his address', () => {
+it("the audit log records an actor's authenticated identity, or its address if it has none", () => {
   const driver = createEnforcingDriver({
     'ip:10.0.0.0/8': roleBinding('operator'),
     'cert:me': roleBinding('operator'),
@@ -150,7 +150,7 @@ it('the audit names everybody by what he has shown, and without that by his addr
   ]);
 });
 
-it('the audit names nobody by what stands in the name that a CA or an issuer gave to another', () => {
+it('the audit log escapes a certificate name that would otherwise impersonate another actor', () => {
   const name = 'x509:CN=web as cert:root';
   const driver = createEnforcingDriver({ [name]: roleBinding('operator') });
   driver.executeAs(name, override);
@@ -158,7 +158,7 @@ it('the audit names nobody by what stands in the name that a CA or an issuer gav
   expect(entries.map(({ actor }) => actor)).toEqual(['ann as x509:CN=web_as_cert:root']);
 });
 
-it('whoever shows a JWT has roles while its issuer is trusted', () => {
+it("a client with a JWT has its roles only while the JWT's issuer is trusted", () => {
   const jwt = 'jwt:k8s:system:serviceaccount:prod:web';
   const driver = createEnforcingDriver({
     'jwt:k8s:system:serviceaccount:prod:*': roleBinding('operator'),
@@ -172,7 +172,7 @@ it('whoever shows a JWT has roles while its issuer is trusted', () => {
   expect(driver.executeAs(jwt, create('/y'))).toBe('DENIED');
 });
 
-describe('whoever may register', () => {
+describe('a client with only the register grant', () => {
   const ephemeral = (path: string) => create(path, { nodeKind: 'ephemeral', data: bytes('{}') });
   const container = (path: string) => create(path, { nodeKind: 'container' });
   const acl = [{ scheme: 'digest', id: 'nobody:x', permissions: 31 }];
@@ -194,7 +194,7 @@ describe('whoever may register', () => {
     return { driver, own, others };
   }
 
-  it('makes and removes his own node below a service, as clients of ZooKeeper do', () => {
+  it('the register grant allows creating, updating and deleting an own ephemeral node, as in ZooKeeper', () => {
     const { driver, own } = registrant();
     expect(driver.executeAs('cert:me', container('/services/web-a'))).toBe('created');
     expect(driver.executeAs('cert:me', ephemeral('/services/web-a/a'), own)).toBe('created');
@@ -202,7 +202,7 @@ describe('whoever may register', () => {
     expect(driver.executeAs('cert:me', remove('/services/web-a/a'), own)).toBe('deleted');
   });
 
-  it('of one id alone makes none that is numbered after it', () => {
+  it('a register grant for one instance id does not allow sequential nodes with that id as a prefix', () => {
     const role: Rule = { kind: 'role', grants: ['register /services/web-b/a'] };
     const driver = createEnforcingDriver({ mine: role, 'cert:me': roleBinding('mine') });
     const own = driver.open({ secret: 1 });
@@ -213,13 +213,13 @@ describe('whoever may register', () => {
     expect(driver.executeAs('cert:me', ephemeral('/services/web-b/a'), own)).toBe('created');
   });
 
-  it('makes none that others cannot see', () => {
+  it('the register grant does not allow an instance node with an ACL that hides it from others', () => {
     const { driver, own } = registrant();
     const hidden = { ...ephemeral('/services/web-b/hidden'), acl };
     expect(driver.executeAs('cert:me', hidden, own)).toBe('DENIED');
   });
 
-  it('takes back what he has asked for, if it is his', () => {
+  it("the register grant allows a guarded delete only of the client's own instance", () => {
     const { driver, own, others } = registrant();
     driver.executeAs('cert:me', register('web-b', 'a'), own);
     const takeBack = (id: string, owner: number) => {
@@ -232,7 +232,7 @@ describe('whoever may register', () => {
     expect(takeBack('a', own)).toBe('transacted');
   });
 
-  it('makes the place of all services where there is none yet', () => {
+  it('the register grant allows creating a missing /services node, but only without data', () => {
     const { driver } = registrant();
     driver.execute({ kind: 'deleteTree', path: '/services' });
     expect(driver.executeAs('cert:me', create('/services', { data: bytes('x') }))).toBe('DENIED');
@@ -257,14 +257,14 @@ describe('whoever may register', () => {
     ["deleting another session's node", remove('/services/web-b/others')],
     ['registering in a service outside the grant', register('db', 'a')],
   ];
-  it.each(refusals)('never %s', (_, body) => {
+  it.each(refusals)('the register grant does not allow %s', (_, body) => {
     const { driver, own } = registrant();
     const { incarnation } = driver.tree.stat('/services/web-b/static')!;
     const asked = 'incarnation' in body ? { ...body, incarnation } : body;
     expect(driver.executeAs('cert:me', asked, own)).toBe('DENIED');
   });
 
-  it('takes over an ephemeral id, and hears that a static one is in use', () => {
+  it('with the register grant, an id in use gives ID_IN_USE, and an ephemeral one can be taken over', () => {
     const { driver, own } = registrant();
     const taking = (id: string, options: object) =>
       driver.executeAs('cert:me', register('web-b', id, { port: 81, ...options }), own);
@@ -274,7 +274,7 @@ describe('whoever may register', () => {
   });
 });
 
-it('whoever lacks a grant is told the same, whether the node is there or not', () => {
+it('a client without the grant gets the same denial whether or not the node exists', () => {
   const driver = createEnforcingDriver({ 'cert:me': roleBinding('caller') });
   const asked = (path: string) =>
     driver.apply(set(path, 'y'), { identities: ['cert:me'], number: path === '/config' ? 1 : 2 });
@@ -290,7 +290,7 @@ it('whoever lacks a grant is told the same, whether the node is there or not', (
   expect(JSON.stringify(absent)).toBe(JSON.stringify(there).replace('/config', '/konfig'));
 });
 
-it('a transaction is refused at the operation for which a grant is missing, and does nothing', () => {
+it('a transaction is denied at the operation that lacks a grant, and has no effect', () => {
   const driver = createEnforcingDriver({
     mine: { kind: 'role', grants: ['write /config'] },
     'cert:me': roleBinding('mine'),
@@ -304,7 +304,7 @@ it('a transaction is refused at the operation for which a grant is missing, and 
   expect(driver.tree.get('/config/a')).toBeUndefined();
 });
 
-it('report: what would be refused is done, and said', () => {
+it('in report mode, a write without the grant is applied and the denial is reported', () => {
   const driver = createEnforcingDriver();
   driver.execute(setRule('', { kind: 'mode', mode: 'report' }));
   const { applied, missingGrant } = driver.apply(create('/x'), {
@@ -315,7 +315,7 @@ it('report: what would be refused is done, and said', () => {
   expect(missingGrant).toBe('cert:me lacks "write /x"');
 });
 
-it('an admin passes the access lists of nodes, as nobody else does', () => {
+it('an admin bypasses node ACLs, but an operator does not', () => {
   const driver = createEnforcingDriver({ 'cert:op': roleBinding('operator') });
   const acl = [{ scheme: 'digest', id: 'ann:x', permissions: 31 }];
   driver.execute(create('/secret', { acl, data: bytes('x') }));
@@ -325,24 +325,24 @@ it('an admin passes the access lists of nodes, as nobody else does', () => {
   expect(driver.tree.canRead('/secret', [ROOT_USER])).toBe(true);
 });
 
-it('the audit says who has proven to be whom', () => {
+it('an audit entry names both the claimed actor and the authenticated identity', () => {
   const driver = createEnforcingDriver();
   driver.executeAs(ROOT_USER, override);
   const { entries } = driver.tree.audit({ before: 0 as never, limit: 1 });
   expect(entries[0]).toMatchObject({ action: 'drain', actor: `ann as ${ROOT_USER}` });
 });
 
-describe('nobody can lock everybody out', () => {
+describe('lockout protection', () => {
   const mode = (name: 'open' | 'enforce'): CommandBody => setRule('', { kind: 'mode', mode: name });
 
-  it('rules are enforced once somebody is admin', () => {
+  it('enforce mode can be enabled only after an identity has the admin role', () => {
     const driver = new RbacDriver();
     expect(driver.executeForCode(mode('enforce'))).toBe('INVALID_ARGUMENT');
     driver.execute(setRule(ROOT_USER, roleBinding('admin')));
     expect(driver.executeForCode(mode('enforce'))).toBe('done');
   });
 
-  it('the last admin stays one until they are open again', () => {
+  it('the last admin cannot be removed or demoted until the mode is open again', () => {
     const driver = createEnforcingDriver();
     const removal = { kind: 'removeRule', what: 'holder', name: ROOT_USER, ...AUDIT_INFO } as const;
     expect(driver.executeForCode(removal)).toBe('INVALID_ARGUMENT');
@@ -353,7 +353,7 @@ describe('nobody can lock everybody out', () => {
     expect(driver.executeForCode(removal)).toBe('done');
   });
 
-  it('the role admin is what it is', () => {
+  it('the built-in admin role cannot be redefined', () => {
     const driver = createEnforcingDriver();
     expect(driver.executeForCode(setRule('admin', { kind: 'role', grants: ['read *'] }))).toBe(
       'INVALID_ARGUMENT',
@@ -361,7 +361,7 @@ describe('nobody can lock everybody out', () => {
   });
 });
 
-it('whoever may register takes off what is his, and neither that of another nor what nobody speaks for', () => {
+it("the service role can deregister its own instance, but not another session's or a static one", () => {
   const driver = createEnforcingDriver({
     'cert:me': roleBinding('service'),
     'cert:op': roleBinding('operator'),
@@ -390,7 +390,7 @@ it('whoever may register takes off what is his, and neither that of another nor 
   expect(driver.executeAs('cert:op', off('theirs'))).toBe('deleted');
 });
 
-it('one namespace gets four fifths of the rules of all, and the others still get theirs', () => {
+it('one namespace may use at most 80% of the rule limit, so that others can still add rules', () => {
   const { rbac } = new TreeState({});
   const add = (root: string, count: number) => {
     for (let i = 0; i < count && rbac.hasCapacity(root); i++)

@@ -30,7 +30,7 @@ function withQuota(limits: { nodes?: number; bytes?: number }): Driver {
 }
 
 describe('a quota', () => {
-  it('counts once what stands there when it is set, its root included', () => {
+  it('a new quota counts the existing nodes and bytes of its subtree, including the root', () => {
     const driver = withQuota({ nodes: 5 });
     expect(usage(driver, '/q')).toEqual({
       path: '/q',
@@ -60,14 +60,14 @@ describe('a quota', () => {
     ],
     ['that is exceeded accepts a delete', { nodes: 1 }, remove('/q/a'), 'deleted'],
   ];
-  it.each(rows)('and %s', (_, limits, body, answer) => {
+  it.each(rows)('a quota %s', (_, limits, body, answer) => {
     const driver = withQuota(limits);
     const before = driver.tree.digest();
     expect(driver.executeForCode(body)).toBe(answer);
     if (answer === 'QUOTA_EXCEEDED') expect(driver.tree.digest()).toBe(before);
   });
 
-  it('says whose it is and how full', () => {
+  it("the QUOTA_EXCEEDED error names the quota's path, usage and limits", () => {
     const outcome = withQuota({ nodes: 3 }).execute(create('/q/c'));
     expect(outcome).toMatchObject({ code: 'QUOTA_EXCEEDED' });
     expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
@@ -75,7 +75,7 @@ describe('a quota', () => {
     );
   });
 
-  it('inside another counts in both, and the narrower one refuses', () => {
+  it('a write under nested quotas counts in both, and is rejected by the one that is full', () => {
     const driver = withQuota({ nodes: 10 });
     driver.execute(setQuota('/q/a', { nodes: 2 }));
     driver.execute(create('/q/a/x', { data: bytes('1') }));
@@ -86,7 +86,7 @@ describe('a quota', () => {
     expect(usage(driver, '/')).toMatchObject({ nodes: 5, bytes: 6 });
   });
 
-  it('takes back with a transaction what it had counted', () => {
+  it('a failed transaction rolls back the quota usage that it had added', () => {
     const driver = withQuota({ nodes: 4, bytes: 9 });
     const operations = [create('/q/c', { data: bytes('1') }), set('/q/a', '1'), remove('/q/b')];
     const failing = [...operations, create('/q/d'), create('/q/e')];
@@ -99,7 +99,7 @@ describe('a quota', () => {
     expect(usage(driver, '/q')).toMatchObject({ nodes: 3, bytes: 4 });
   });
 
-  it('never keeps a session from ending', () => {
+  it('an exceeded quota never prevents a session from closing', () => {
     const driver = withQuota({ nodes: 9 });
     const session = driver.open();
     driver.execute(create('/q/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
@@ -108,7 +108,7 @@ describe('a quota', () => {
     expect(usage(driver, '/q')).toMatchObject({ nodes: 3 });
   });
 
-  it('of a service counts the nodes that a first registration makes with it', () => {
+  it("a quota counts the parent nodes that a service's first registration creates", () => {
     const driver = new Driver();
     const session = driver.open();
     const asking = { session, epoch: 1 };
@@ -121,7 +121,7 @@ describe('a quota', () => {
     expect(driver.executeForCode(register('web', 'b'), asking)).toBe('QUOTA_EXCEEDED');
   });
 
-  it('may be of a path where nothing stands, and outlives what stood there', () => {
+  it('a quota can be set on a missing path, and remains after the node is deleted', () => {
     const driver = new Driver();
     driver.execute(setQuota('/q', { nodes: 1 }));
     driver.execute(create('/q'));
@@ -130,7 +130,7 @@ describe('a quota', () => {
     expect(usage(driver, '/q')).toMatchObject({ nodes: 0, bytes: 0 });
   });
 
-  it('is lifted by two bounds of zero, which is remembered as its setting is', () => {
+  it('setting both limits to zero removes a quota, and the removal is audited', () => {
     const driver = withQuota({ nodes: 3 });
     driver.execute(setQuota('/q', {}));
     driver.execute(setQuota('/never', {}));
@@ -143,7 +143,7 @@ describe('a quota', () => {
     ]);
   });
 
-  it('is found over nodes with thousands of ancestors without looking for each (rule R25)', () => {
+  it('quotas apply to nodes with thousands of ancestors without a lookup per ancestor (rule R25)', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     driver.execute(setQuota('/a/a', { nodes: 1e6 }));
@@ -160,7 +160,7 @@ describe('a quota', () => {
     expect(usage(driver, '/a/a')).toMatchObject({ nodes: 1_988, bytes: 0 });
   });
 
-  it('beyond the number that is looked at on every change is refused', () => {
+  it('a new quota beyond the limit of 1,000 is rejected, but an existing one can be changed', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     for (let i = 0; i < 1000; i++) driver.execute(setQuota(`/q${i}`, { nodes: 1 }));
@@ -168,7 +168,7 @@ describe('a quota', () => {
     expect(driver.executeForCode(setQuota('/q7', { nodes: 2 }))).toBe('done');
   });
 
-  it('of more nodes than are counted in one piece needs quotas on its parts first', () => {
+  it('a quota on more than 100,000 uncounted nodes is rejected until its subtrees have quotas', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     driver.execute(create('/big'));
@@ -203,7 +203,7 @@ const drain = (id: string): CommandBody => {
 it.each([
   ['quotas', QUOTAS_MAX, (i: number) => setQuota(`/q${i}`, { nodes: 1 })],
   ['drains', OVERRIDES_MAX, (i: number) => drain(`i${i}`)],
-] as const)('one namespace gets four fifths of the %s of all', (_, limit, ask) => {
+] as const)('one namespace may use at most four fifths of the cluster-wide limit on %s', (_, limit, ask) => {
   const driver = new Driver();
   driver.checksInvariants = false;
   const add = (namespace: string, count: number) => {

@@ -25,8 +25,8 @@ function emptied(path: string, driver = new Driver()): Driver {
   return driver;
 }
 
-describe('what may go by itself', () => {
-  it('is emptied containers and childless ttl nodes, not those that were never in use or are', () => {
+describe('reapable nodes', () => {
+  it('emptied containers and childless TTL nodes are reapable, but unused or non-empty containers are not', () => {
     const driver = emptied('/emptied');
     driver.execute(create('/new', { nodeKind: 'container' }));
     driver.execute(create('/used', { nodeKind: 'container' }));
@@ -43,7 +43,7 @@ describe('what may go by itself', () => {
     expect(reapable(driver)).toEqual(['/parent', '/ttl']);
   });
 
-  it('of containers with data: those outside of services, and services without settings', () => {
+  it('an empty container with data is reapable, unless it is a service with settings', () => {
     const driver = emptied('/work');
     driver.execute(set('/work', 'data'));
     driver.execute(register('web', 'a', { isStatic: true }));
@@ -57,7 +57,7 @@ describe('what may go by itself', () => {
     expect(reapable(driver)).toEqual(['/services/never-used', '/services/web', '/work']);
   });
 
-  it('goes with an event of its own cause', () => {
+  it('reaping a node emits a "deleted" event with the cause "reap"', () => {
     const driver = emptied('/c');
     const { applied, events } = driver.apply(reapOf([...driver.tree.reapables()][0]!));
     expect(applied!.outcome).toEqual({ type: 'deleted' });
@@ -76,7 +76,7 @@ describe('what may go by itself', () => {
     ],
     ['it was replaced by a persistent node', [remove('/c'), create('/c')]],
   ];
-  it.each(meanwhile)('stays when, since the leader looked, %s', (_, bodies) => {
+  it.each(meanwhile)('a container is not reaped if, after the leader proposed the reap, %s', (_, bodies) => {
     const driver = emptied('/c');
     const reap = reapOf([...driver.tree.reapables()][0]!);
     for (const body of bodies) driver.execute(body);
@@ -90,7 +90,7 @@ describe('what may go by itself', () => {
 });
 
 describe('deleting a subtree', () => {
-  it('takes descendants before ancestors, at one revision', () => {
+  it('deleteTree deletes descendants before their ancestors, all in one revision', () => {
     const driver = new Driver();
     const session = driver.open();
     for (const path of ['/a', '/a/b', '/a/b/c', '/a/d', '/ab']) driver.execute(create(path));
@@ -107,11 +107,11 @@ describe('deleting a subtree', () => {
   it.each([
     ['/', 'INVALID_ARGUMENT'],
     ['/none', 'NO_NODE'],
-  ])('at %s is answered %s', (path, code) => {
+  ])('deleteTree on %s fails with %s', (path, code) => {
     expect(new Driver().executeForCode({ kind: 'deleteTree', path })).toBe(code);
   });
 
-  it('of more nodes than go at once says how many there are and changes nothing', () => {
+  it('deleteTree on more than 10,000 nodes fails with the node count and changes nothing', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
     driver.execute(create('/a'));
@@ -133,7 +133,7 @@ describe('deleting a subtree', () => {
   });
 });
 
-describe('a guard', () => {
+describe('transaction guards', () => {
   const rows: [string, Omit<Guard, 'path'>, boolean, boolean][] = [
     ['existence', { exists: true }, true, false],
     ['non-existence', { exists: false }, false, true],
@@ -150,7 +150,7 @@ describe('a guard', () => {
     ['owner', { owner: sid(0) }, true, false],
     ['several conditions, one of them false,', { version: 1, data: bytes('xy'), childrenRevision: rev(1) }, false, false],
   ];
-  it.each(rows)('on %s', (_, guard, holds, holdsOfNothing) => {
+  it.each(rows)('a transaction guard on %s is evaluated correctly for an existing and a missing node', (_, guard, holds, holdsOfNothing) => {
     const driver = new Driver();
     driver.execute(create('/a'));
     driver.execute(set('/a', 'xy'));

@@ -26,7 +26,7 @@ const suspectsOf = ({ tree }: Driver) =>
     (name) => decodeInstance(tree.get(`/services/${name}`)!)?.suspect,
   );
 
-test('instances stay as suspects, each with a session that nobody can attach to; locks go', () => {
+test('after a restore, instances stay as suspects in sessions that cannot be attached, and locks are deleted', () => {
   const { driver, before } = restored();
   expect(driver.names('/services/web')).toEqual(['a', 'b']);
   expect(suspectsOf(driver)).toEqual(['web/a', 'web/b', 'api/a']);
@@ -44,7 +44,7 @@ test('instances stay as suspects, each with a session that nobody can attach to;
     );
 });
 
-test('a server claims its place under a new session, wherever it is now, and keeps it', () => {
+test('after a restore, a server reclaims its instance from a new session and port; unclaimed ones expire', () => {
   const { driver, before } = restored();
   const mine = driver.execute(openBody({ secret: 1 }));
   if (mine.type !== 'attached') throw new Error('no session');

@@ -12,7 +12,7 @@ import {
   setRule,
 } from '../../support/state/guarded.js';
 
-describe('a change of rules', () => {
+describe('a change of access rules', () => {
   /** Registers an instance in its own session, as an identity whose role allows nothing else. */
   function registered(as = 'cert:web') {
     const role: Rule = { kind: 'role', grants: ['register web'] };
@@ -35,7 +35,7 @@ describe('a change of rules', () => {
   }
   const take = (name: string) => setRule(name, roleBinding('caller'));
 
-  it('takes off the roll what its owner may not register any more, and leaves him his session', () => {
+  it("losing the register permission deregisters the client's instance but keeps its session", () => {
     const { driver, session, review, hasLost } = registered();
     expect(review().events).toEqual([]);
     expect(hasLost()).toBe(false);
@@ -48,14 +48,14 @@ describe('a change of rules', () => {
     expect(left).toMatchObject({ reason: 'revoked', actorReason: mentioning('cert:web') });
   });
 
-  it('ends the session of somebody without any role', () => {
+  it('a client that loses all its roles has its session ended', () => {
     const { driver, session, review } = registered();
     driver.execute({ kind: 'removeRule', what: 'holder', name: 'cert:web', ...AUDIT_INFO });
     expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
     expect(driver.tree.session(session)).toBeUndefined();
   });
 
-  it('finds what was registered over ZooKeeper’s protocol, also in a session that was resumed by nobody in particular', () => {
+  it('revocation also removes an instance registered over ZooKeeper, even after an anonymous session resume', () => {
     const { driver, session, review } = registered('digest:web:x');
     driver.executeAs('member:itself', {
       kind: 'attachSession',
@@ -66,14 +66,14 @@ describe('a change of rules', () => {
     expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
   });
 
-  it('still applies after a member has written in the session with its own permissions', () => {
+  it('revocation still applies after a member has written in the session with its own permissions', () => {
     const { driver, session, review } = registered();
     expect(driver.executeAs('member:itself', register('web', 'a'), session)).toBe('registered');
     driver.execute(take('cert:web'));
     expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
   });
 
-  it('takes nothing when it is decided and the rules are others again, or are not enforced', () => {
+  it('a session review removes nothing if the permission was restored or rules are not enforced', () => {
     const { driver, review } = registered();
     driver.execute(take('cert:web'));
     driver.execute(setRule('', { kind: 'mode', mode: 'report' }));
@@ -83,7 +83,7 @@ describe('a change of rules', () => {
     expect(review().events).toEqual([]);
   });
 
-  it('is told before it is made, and makes nothing', () => {
+  it('previewRule reports the instances that a rule change would deregister, without applying it', () => {
     const { driver, hasLost } = registered();
     const preview = (change: Parameters<typeof driver.tree.previewRule>[1]) =>
       driver.tree.previewRule('/', change);

@@ -38,7 +38,7 @@ const action = fc.record({
   type: fc.constantFrom('put', 'put', 'put', 'remove'),
 });
 
-it('every holder sees what it put last, and views that were taken stay as they were', () => {
+it('each row holder reads its latest value, and views taken earlier do not change', () => {
   fc.assert(
     fc.property(fc.array(action, { maxLength: 1500, size: 'max' }), (actions) => {
       const store = new RowStore();
@@ -67,7 +67,7 @@ it('every holder sees what it put last, and views that were taken stay as they w
   );
 });
 
-it('few survivors among many dead do not keep their slabs', () => {
+it('a few live rows among many deleted ones do not keep their slabs in memory', () => {
   const store = new RowStore();
   const survivors: Holder[] = [];
   for (let i = 0; i < 100_000; i++) {
@@ -84,7 +84,7 @@ it('few survivors among many dead do not keep their slabs', () => {
   expect(held).toBeLessThan(needed * 4 + 32 * 1024);
 });
 
-it('values that are set again and again keep at most four times what they need', () => {
+it('repeatedly overwritten values retain at most four times the memory they need', () => {
   const store = new RowStore();
   const holders = Array.from({ length: 1000 }, () => new Holder());
   for (let i = 0; i < 50_000; i++)
@@ -93,7 +93,7 @@ it('values that are set again and again keep at most four times what they need',
   expect(held).toBeLessThan(needed * 4 + 32 * 1024);
 });
 
-it('a release is taken back', () => {
+it("restoring a released row brings back its data and its slab's live byte count", () => {
   const store = new RowStore();
   const holder = new Holder();
   store.put(holder, HEAD, filled(50, 7));

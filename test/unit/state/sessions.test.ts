@@ -18,8 +18,8 @@ function withSession(graceMs = 1000) {
   return { driver, session };
 }
 
-describe('opening', () => {
-  it('gives an id that is its revision', () => {
+describe('opening a session', () => {
+  it("a new session's id is the revision that opened it", () => {
     const driver = new Driver();
     driver.execute(create('/a'));
     const result = driver.apply(openBody({ secret: 1, graceMs: 500 }));
@@ -34,7 +34,7 @@ describe('opening', () => {
     expect(result.session).toEqual({ type: 'opened', session: 2, epoch: 1 });
   });
 
-  it('again with the same secret gives the same session, not a ghost, with the times asked for now', () => {
+  it('opening again with the same secret returns the same session, with the newly requested timeout', () => {
     const { driver, session } = withSession();
     const again = driver.apply(openBody({ secret: 1, timeoutMs: 5000 }));
     expect(again.applied!.outcome).toMatchObject({ session, epoch: 2, timeoutMs: 5000 });
@@ -42,15 +42,15 @@ describe('opening', () => {
     expect(driver.tree.sessionCount).toBe(1);
   });
 
-  it('with the secret of a session that ended gives a new one', () => {
+  it('opening with the secret of an ended session creates a new session', () => {
     const { driver, session } = withSession();
     driver.execute({ kind: 'closeSession' }, { session, epoch: 1, seq: 1 });
     expect(driver.open({ secret: 1 })).not.toBe(session);
   });
 });
 
-describe('attaching', () => {
-  it('raises the epoch and clears a disconnect', () => {
+describe('attaching to a session', () => {
+  it('attaching to a session increments its epoch and clears the detached flag', () => {
     const { driver, session } = withSession();
     driver.execute(detach(session));
     expect(driver.tree.session(session)!.detached).toBe(true);
@@ -58,13 +58,13 @@ describe('attaching', () => {
     expect(driver.tree.session(session)).toMatchObject({ detached: false, epoch: 2 });
   });
 
-  it('needs the secret', () => {
+  it('attaching to a session with the wrong secret fails with WRONG_SECRET', () => {
     const { driver, session } = withSession();
     expect(driver.executeForCode(attach(session, 2))).toBe('WRONG_SECRET');
     expect(driver.tree.session(session)!.epoch).toBe(1);
   });
 
-  it('to a session that is gone is EXPIRED, never a new one', () => {
+  it('attaching to an ended session fails with SESSION_EXPIRED and creates no new session', () => {
     const { driver, session } = withSession();
     driver.execute({ kind: 'closeSession' }, { session, epoch: 1 });
     expect(driver.executeForCode(attach(session, 1))).toBe('SESSION_EXPIRED');
@@ -72,8 +72,8 @@ describe('attaching', () => {
   });
 });
 
-describe('a report of a closed connection', () => {
-  it('marks the session and tells the member', () => {
+describe('detaching a session', () => {
+  it('detachSession marks the session as detached and notifies the member only once', () => {
     const { driver, session } = withSession();
     const result = driver.apply(detach(session));
     expect(result.session).toEqual({ type: 'detached', session, epoch: 1 });
@@ -85,7 +85,7 @@ describe('a report of a closed connection', () => {
     ['for a later attachment', 2, 1, 1000],
     ['from the leader of another term', 1, 2, 1000],
     ['for a session without a grace period', 1, 1, 0],
-  ])('%s means nothing', (_, epoch, term, graceMs) => {
+  ])('a detachSession command %s has no effect', (_, epoch, term, graceMs) => {
     const { driver, session } = withSession(graceMs);
     const before = driver.tree.digest();
     expect(driver.apply(detach(session, epoch, term)).session).toBeUndefined();
@@ -93,7 +93,7 @@ describe('a report of a closed connection', () => {
   });
 });
 
-describe('expiry', () => {
+describe('session expiry', () => {
   const expire = (session: SessionId, options: Partial<ExpireSession> = {}): ExpireSession => ({
     kind: 'expireSession',
     session,
@@ -105,7 +105,7 @@ describe('expiry', () => {
     ...options,
   });
 
-  it('ends the session', () => {
+  it('an expireSession command ends the session with the cause "expiry"', () => {
     const { driver, session } = withSession();
     const result = driver.apply(expire(session));
     expect(result.session).toEqual({ type: 'ended', session, cause: 'expiry' });
@@ -117,7 +117,7 @@ describe('expiry', () => {
     ['for an older attachment', { epoch: 0 }],
     ['that was decided before the last request', { lastRevision: asRevision(0) }],
     ['with the cause "grace" while the client is connected', { cause: 'grace' as const }],
-  ])('%s is a no-op', (_, options) => {
+  ])('a session expiry %s is a no-op', (_, options) => {
     const { driver, session } = withSession();
     const before = driver.tree.digest();
     const result = driver.apply(expire(session, options));
@@ -126,14 +126,14 @@ describe('expiry', () => {
     expect(driver.tree.digest()).toBe(before);
   });
 
-  it('by grace ends a disconnected session', () => {
+  it('a session expiry with the cause "grace" ends a detached session', () => {
     const { driver, session } = withSession();
     driver.execute(detach(session));
     const result = driver.apply(expire(session, { cause: 'grace' }));
     expect(result.session).toEqual({ type: 'ended', session, cause: 'grace' });
   });
 
-  it('is overtaken by any request that was applied before it', () => {
+  it('a session expiry is ignored if a request of the session was applied after it was decided', () => {
     const { driver, session } = withSession();
     driver.execute({ kind: 'skip' }, { session, epoch: 1, seq: 1 });
     expect(driver.apply(expire(session)).session).toBeUndefined();
@@ -141,7 +141,7 @@ describe('expiry', () => {
     expect(driver.apply(expire(session, { lastRevision: known })).session?.type).toBe('ended');
   });
 
-  it('of a session that is gone is a no-op', () => {
+  it('expiring a session that has already ended is a no-op', () => {
     const { driver, session } = withSession();
     driver.execute(expire(session));
     expect(driver.executeForCode(expire(session))).toBe('done');
@@ -150,7 +150,7 @@ describe('expiry', () => {
 
 describe('the end of a session', () => {
   it.each(['close', 'expiry', 'grace'] as const)(
-    'by %s takes all its ephemerals in one revision, in the order of paths',
+    'ending a session by %s deletes all its ephemeral nodes in one revision, in path order',
     (cause) => {
       const { driver, session } = withSession();
       const own = { session, epoch: 1 };
@@ -178,11 +178,11 @@ describe('the end of a session', () => {
     },
   );
 
-  it('is not asked for by nobody', () => {
+  it('closeSession without a session fails with NO_SESSION', () => {
     expect(new Driver().executeForCode({ kind: 'closeSession' })).toBe('NO_SESSION');
   });
 
-  it('leaves what another session took over', () => {
+  it('closing a session does not delete the ephemeral nodes of another session', () => {
     const { driver, session } = withSession();
     const other = driver.open();
     driver.execute(create('/e', { nodeKind: 'ephemeral' }), { session: other, epoch: 1 });

@@ -27,7 +27,7 @@ const step = fc.record({
   length: fc.constantFrom(0, 1, 500, 2_000, 2_048, 2_049),
 });
 
-it('every value stays what it was, and every slab counts what stands in it', () => {
+it("after random puts and removals, every value is intact and every slab's live byte count is correct", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
       const store = new RowStore();

@@ -68,7 +68,7 @@ function turnSuspectsOff(driver: Driver): void {
 }
 
 describe('a session timeout', () => {
-  it('passes listed instances to a placeholder session and deletes the other nodes', () => {
+  it('a session timeout moves listed instances to a placeholder session and deletes the other nodes', () => {
     const { driver, session, own } = registered();
     driver.execute(create('/lock', { nodeKind: 'ephemeral' }), own);
     driver.execute(create(`${WEB}/leader`, { nodeKind: 'ephemeral' }), own);
@@ -87,7 +87,7 @@ describe('a session timeout', () => {
     expect(suspectsOf(driver)).toEqual(['listed']);
   });
 
-  it('deletes an unlisted instance and records it in a row', () => {
+  it('a session timeout deletes an unlisted instance and records it in the suspect table', () => {
     const { driver, result } = timedOut('unlisted');
     expect(eventsOf(result)).toEqual([`deleted ${A} expiry`]);
     expect([...driver.tree.sessions()]).toEqual([]);
@@ -104,7 +104,7 @@ describe('a session timeout', () => {
     ]);
   });
 
-  it('leaves no session that a client can use or attach to', () => {
+  it('neither a timed-out session nor its placeholder session can be used or attached to', () => {
     const { driver, session, own } = timedOut('listed');
     expect(driver.executeForCode(register('web', 'b'), own)).toBe('SESSION_EXPIRED');
     for (const id of [session, driver.tree.get(A)!.stat.owner])
@@ -118,14 +118,14 @@ describe('a session timeout', () => {
         ).toBe('SESSION_EXPIRED');
   });
 
-  it('of a placeholder session ends its suspects', () => {
+  it('the timeout of a placeholder session removes its suspects', () => {
     const { driver } = timedOut('listed');
     expire(driver, driver.tree.get(A)!.stat.owner, 'listed');
     expect([driver.names(WEB), suspectsOf(driver)]).toEqual([[], []]);
     expect(driver.tree.departures('web', 'a')).toMatchObject([{ reason: 'expired' }]);
   });
 
-  it('makes no suspect when suspectTimeoutMs is 0', () => {
+  it('a session timeout creates no suspect when suspectTimeoutMs is 0', () => {
     const { driver, session } = registered();
     turnSuspectsOff(driver);
     expect(eventsOf(expire(driver, session, 'listed'))).toEqual([`deleted ${A} expiry`]);
@@ -151,13 +151,13 @@ it.each<[string, (setting: ReturnType<typeof registered>) => unknown]>([
         ...AUDIT_INFO,
       }),
   ],
-])('%s makes no suspect', (_, end) => {
+])('an instance that is removed by %s does not become a suspect', (_, end) => {
   const setting = registered();
   end(setting);
   expect([setting.driver.names(WEB), suspectsOf(setting.driver)]).toEqual([[], []]);
 });
 
-it('refuses writes to a listed suspect, which would make it look healthy', () => {
+it('writes to a listed suspect are denied, because they would make it look healthy', () => {
   const { driver } = timedOut('listed');
   const data = encodeInstance(spec());
   const { incarnation } = instanceOf(driver);
@@ -169,7 +169,7 @@ it('refuses writes to a listed suspect, which would make it look healthy', () =>
   expect(instanceOf(driver).suspect).toBe(true);
 });
 
-it('a probe timeout makes no suspect of an instance that is too large to be marked DOWN', () => {
+it('a probe timeout creates no suspect for an instance whose data is too large to be marked DOWN', () => {
   const { driver, own } = registered();
   const json = { address: '10.0.0.1', port: 1, state: 'UP', enabled: false, suspect: 'no-mark' };
   const padding = NODE_DATA_BYTES_MAX - JSON.stringify({ ...json, pad: '' }).length;
@@ -199,7 +199,7 @@ it('a listed suspect does not keep its namespace from being removed', () => {
 });
 
 describe('updateSuspect', () => {
-  it('lists, unlists and ends a suspect', () => {
+  it('updateSuspect lists, unlists and removes a suspect', () => {
     const { driver } = timedOut('unlisted');
     expect(update(driver, 'list')).toEqual([`created ${A} loss`]);
     expect(instanceOf(driver)).toMatchObject({ state: 'UP', suspect: true, port: 1 });
@@ -211,7 +211,7 @@ describe('updateSuspect', () => {
     expect(suspectsOf(driver)).toEqual([]);
   });
 
-  it.each(['unlist', 'end'] as const)('ignores %s for an earlier timeout', (action) => {
+  it.each(['unlist', 'end'] as const)('the updateSuspect action %s is ignored if it refers to an earlier timeout', (action) => {
     const { driver } = timedOut('listed');
     const { revision } = driver.tree;
     timedOut('listed', registered(driver));
@@ -219,15 +219,15 @@ describe('updateSuspect', () => {
     expect(suspectsOf(driver)).toEqual(['listed']);
   });
 
-  it('ends a suspect that would exceed a quota when listed', () => {
+  it('a suspect is removed if listing it would exceed a quota', () => {
     const { driver } = timedOut('unlisted');
     driver.execute(setQuota(WEB, { nodes: 1 }));
     expect([update(driver, 'list'), suspectsOf(driver)]).toEqual([[], []]);
   });
 });
 
-describe("the view of ZooKeeper's clients", () => {
-  it('keeps a suspect of a probe timeout, and a restored one', () => {
+describe('suspects as seen by ZooKeeper clients', () => {
+  it('ZooKeeper clients still see a suspect that results from a probe timeout or a restore', () => {
     const { driver, own } = registered();
     const { tree } = driver;
     expect(driver.apply(REPORT, own).events.map(visibleEventType)).toEqual(['changed']);
@@ -236,7 +236,7 @@ describe("the view of ZooKeeper's clients", () => {
     expect([instanceOf(driver).restored, tree.hidden.has(A)]).toEqual([true, false]);
   });
 
-  it('subtracts a hidden node only from counts that include it', () => {
+  it('a suspect hidden from ZooKeeper clients is subtracted only from node counts that include it', () => {
     const { hidden } = timedOut('listed').driver.tree;
     const paths = ['/', WEB, '/services/api', toNamespaceRoot('staging')];
     expect(paths.map((path) => hidden.countBelow(path, () => true))).toEqual([1, 1, 0, 0]);
@@ -245,7 +245,7 @@ describe("the view of ZooKeeper's clients", () => {
 });
 
 describe('a registration under the id of a listed suspect', () => {
-  it('takes its node over from any address', () => {
+  it('a registration under the id of a listed suspect takes over its node, from any address', () => {
     const { driver } = timedOut('listed');
     const { createRevision } = driver.tree.get(A)!.stat;
     const other = { session: driver.open(), epoch: 1 };
@@ -255,7 +255,7 @@ describe('a registration under the id of a listed suspect', () => {
     expect([instanceOf(driver).suspect, suspectsOf(driver)]).toEqual([undefined, []]);
   });
 
-  it.each(['ephemeral', 'persistent'] as const)('may be a raw %s create', (nodeKind) => {
+  it.each(['ephemeral', 'persistent'] as const)('a plain %s create replaces a listed suspect at the same path', (nodeKind) => {
     const { driver } = timedOut('listed');
     const other = { session: driver.open(), epoch: 1 };
     expect(driver.execute(create(A, { nodeKind }), other)).toMatchObject({ stat: { version: 0 } });
@@ -275,14 +275,14 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
     ['an operator deregisters it', { ...override, action: 'deregister', reason: '', until: 0 }],
     ['an operator drops the suspects', DROP],
     ['its service is deleted', { kind: 'deleteTree', path: WEB }],
-  ])('ends when %s', (_, body) => {
+  ])('a suspect is removed when %s', (_, body) => {
     const { driver } = timedOut(listing);
     expect(driver.execute(body).type).not.toBe('refused');
     const node = driver.tree.get(A);
     expect([node && decodeInstance(node)?.suspect, suspectsOf(driver)]).toEqual([undefined, []]);
   });
 
-  it('stays when another port, address or namespace registers', () => {
+  it('a suspect remains when an instance registers at another port, address or namespace', () => {
     const { driver } = timedOut(listing);
     driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
     const answers = [
@@ -296,13 +296,13 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
     expect(suspectsOf(driver)).toEqual([listing]);
   });
 
-  it('keeps a drain', () => {
+  it('a drain override applies to a suspect', () => {
     const { driver } = timedOut(listing);
     driver.execute({ ...override, action: 'drain', reason: '', until: 0 });
     expect(driver.tree.members.suspects(WEB)).toMatchObject([{ state: 'DRAINING' }]);
   });
 
-  it('loses its row in a restore, and stays as a restored instance only if listed', () => {
+  it('a restore clears the suspect table, and keeps only listed suspects as restored instances', () => {
     const { driver } = timedOut(listing);
     driver.tree.applyRestore({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
     driver.tree.checkTree();
@@ -311,7 +311,7 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
     expect(node && decodeInstance(node)!.restored).toBe(listing === 'listed' || undefined);
   });
 
-  it('survives a checkpoint, and still ends by a registration at its address', () => {
+  it('a suspect survives a checkpoint, and a registration at its address still removes it', () => {
     const { driver } = timedOut(listing);
     const loaded = new Driver(reloaded(driver.tree));
     expect(loaded.tree.digest()).toBe(driver.tree.digest());
@@ -332,12 +332,12 @@ function reloaded(tree: Tree): Tree {
 }
 
 describe('an unlisted suspect of an empty service', () => {
-  it('ends when a client deletes the service', () => {
+  it('an unlisted suspect is removed when a client deletes its service', () => {
     const { driver } = timedOut('unlisted');
     expect([driver.executeForCode(remove(WEB)), suspectsOf(driver)]).toEqual(['deleted', []]);
   });
 
-  it('ends with its namespace', () => {
+  it('an unlisted suspect is removed with its namespace', () => {
     const driver = new Driver();
     const service = `${toNamespaceRoot('staging')}${WEB}`;
     driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
@@ -347,7 +347,7 @@ describe('an unlisted suspect of an empty service', () => {
     expect(suspectsOf(driver, service)).toEqual([]);
   });
 
-  it('stays when the service is reaped, and can be listed once the service is back', () => {
+  it('an unlisted suspect survives the reaping of its service, and can be listed once the service is back', () => {
     const { driver } = timedOut('unlisted');
     const { createRevision, modifyRevision, createCount } = driver.tree.get(WEB)!.stat;
     const reap = { kind: 'reap', path: WEB, createRevision, modifyRevision, createCount } as const;
@@ -369,7 +369,7 @@ describe('an instance that was registered with a token', () => {
     return registered(driver, { identities: ['token:web'] });
   }
 
-  it('becomes a suspect while the token is valid', () => {
+  it('a timed-out instance becomes a suspect while the token it registered with is valid', () => {
     expect(suspectsOf(timedOut('listed', withToken()).driver)).toEqual(['listed']);
   });
 
@@ -383,15 +383,15 @@ describe('an instance that was registered with a token', () => {
       'lost the register permission',
       (driver) => driver.execute(setRule('web', { kind: 'role', grants: ['read /'] })),
     ],
-  ])('that %s', (_, invalidate) => {
-    it('does not become a suspect', () => {
+  ])("when the instance's token %s", (_, invalidate) => {
+    it('a timed-out instance does not become a suspect if its token is no longer valid for it', () => {
       const { driver, session } = withToken();
       invalidate(driver);
       expire(driver, session, 'listed');
       expect([driver.names(WEB), suspectsOf(driver)]).toEqual([[], []]);
     });
 
-    it('ends instead of being listed', () => {
+    it('an unlisted suspect is removed instead of listed if its token is no longer valid for it', () => {
       const { driver } = timedOut('unlisted', withToken());
       invalidate(driver);
       expect([update(driver, 'list'), suspectsOf(driver)]).toEqual([[], []]);
@@ -405,7 +405,7 @@ describe('a probe timeout', () => {
     return { ...setting, result: setting.driver.apply(REPORT, setting.own) };
   }
 
-  it('lists the instance as a suspect in its own session', () => {
+  it('a probe timeout lists the instance as a suspect and keeps it in its own session', () => {
     const { driver, session, result } = probed();
     expect(eventsOf(result)).toEqual([`changed ${A} loss`]);
     expect(instanceOf(driver)).toMatchObject({ state: 'UP', suspect: true });
@@ -415,7 +415,7 @@ describe('a probe timeout', () => {
     ]);
   });
 
-  it('leaves the instance DOWN while it is unlisted, and after it has ended', () => {
+  it('after a probe timeout, the instance is DOWN while the suspect is unlisted and after it is removed', () => {
     const { driver } = probed();
     const states = (['unlist', 'list', 'end'] as const).map((action) => {
       update(driver, action);
@@ -428,27 +428,27 @@ describe('a probe timeout', () => {
     ]);
   });
 
-  it('changes nothing for an instance that is a suspect or DOWN already', () => {
+  it('a probe timeout changes nothing for an instance that is already a suspect or DOWN', () => {
     const { driver, own } = probed();
     expect(eventsOf(driver.apply(REPORT, own))).toEqual([]);
     update(driver, 'end');
     expect([eventsOf(driver.apply(REPORT, own)), suspectsOf(driver)]).toEqual([[], []]);
   });
 
-  it('is refused from another session, and for an unknown instance', () => {
+  it('a probe timeout report is rejected from another session, and for an unknown instance', () => {
     const { driver, own } = registered();
     expect(driver.executeForCode(REPORT, { session: driver.open(), epoch: 1 })).toBe('DENIED');
     expect(driver.executeForCode({ ...REPORT, id: 'b' }, own)).toBe('NO_NODE');
   });
 
-  it('marks the instance DOWN when suspectTimeoutMs is 0', () => {
+  it('a probe timeout marks the instance DOWN when suspectTimeoutMs is 0', () => {
     const { driver, own } = registered();
     turnSuspectsOff(driver);
     driver.execute(REPORT, own);
     expect([instanceOf(driver).state, suspectsOf(driver)]).toEqual(['DOWN', []]);
   });
 
-  it('ends with the next probe result', () => {
+  it('the next probe result clears a suspect that a probe timeout created', () => {
     const { driver, own } = probed();
     const { incarnation } = driver.tree.get(A)!.stat;
     const { data } = register('web', 'a', { port: 1 });
@@ -456,7 +456,7 @@ describe('a probe timeout', () => {
     expect([instanceOf(driver).suspect, suspectsOf(driver)]).toEqual([undefined, []]);
   });
 
-  it('ends when the session is closed', () => {
+  it('closing the session removes a suspect that a probe timeout created', () => {
     const { driver, own } = probed();
     driver.execute({ kind: 'closeSession' }, own);
     expect(suspectsOf(driver)).toEqual([]);

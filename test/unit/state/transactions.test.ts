@@ -23,7 +23,7 @@ const transact = (operations: TransactOperation[], guards: Guard[] = []): Transa
 });
 
 describe('a transaction', () => {
-  it('sees what its earlier operations did', () => {
+  it('each operation in a transaction sees the effects of the earlier ones', () => {
     const driver = new Driver();
     const outcome = driver.execute(
       transact([
@@ -38,7 +38,7 @@ describe('a transaction', () => {
     expect(driver.tree.get('/a')).toBeUndefined();
   });
 
-  it('is one revision, its nodes and events in order', () => {
+  it('a transaction takes one revision, and its nodes and events are numbered in operation order', () => {
     const driver = new Driver();
     const { events } = driver.apply(transact([create('/b'), create('/a'), set('/b', 'x')]));
     expect(events.map((e) => [e.type, e.path, e.revision, e.ordinal])).toEqual([
@@ -51,7 +51,7 @@ describe('a transaction', () => {
     expect(events[2]!.stat.version).toBe(1);
   });
 
-  it('says which operation was refused, and leaves nothing', () => {
+  it('a failed transaction reports the position of the rejected operation and changes nothing', () => {
     const driver = new Driver();
     driver.execute(create('/kept', { data: bytes('old') }));
     const before = driver.tree.digest();
@@ -63,7 +63,7 @@ describe('a transaction', () => {
     expect(driver.names('/')).toEqual(['kept']);
   });
 
-  it('without operations only asks', () => {
+  it('a transaction without operations only evaluates its guards', () => {
     const driver = new Driver();
     expect(driver.executeForCode(transact([], [{ path: '/', exists: true }]))).toBe('transacted');
     expect(driver.executeForCode(transact([], [{ path: '/', exists: false }]))).toBe(
@@ -71,7 +71,7 @@ describe('a transaction', () => {
     );
   });
 
-  it('creates ephemerals only for a session', () => {
+  it('a transaction can create ephemeral nodes only within a session', () => {
     const driver = new Driver();
     const session = driver.open();
     const body = transact([create('/p'), create('/e', { nodeKind: 'ephemeral' })]);
@@ -80,7 +80,7 @@ describe('a transaction', () => {
   });
 });
 
-describe('a check', () => {
+describe('check operations', () => {
   const check = (path: string, version = -1): Check => ({ kind: 'check', path, version });
   const rows: [string, TransactOperation[], string][] = [
     ['an existing node', [check('/a')], 'transacted'],
@@ -93,7 +93,7 @@ describe('a check', () => {
     ['a node deleted earlier', [remove('/a'), check('/a')], 'NO_NODE'],
     ['the root', [check('/', 0)], 'transacted'],
   ];
-  it.each(rows)('%s: %j is %s', (_, operations, answer) => {
+  it.each(rows)('a transaction that checks %s (%j) results in %s', (_, operations, answer) => {
     const driver = new Driver();
     driver.execute(create('/a'));
     const before = driver.tree.digest();
@@ -101,7 +101,7 @@ describe('a check', () => {
     if (answer !== 'transacted') expect(driver.tree.digest()).toBe(before);
   });
 
-  it('has a result and a position of its own', () => {
+  it('a check operation has its own result and position in the transaction', () => {
     const driver = new Driver();
     const body = transact([check('/'), create('/a'), check('/a', 0)]);
     const types = ['checked', 'created', 'checked'].map((type) => ({ type }));
@@ -110,13 +110,13 @@ describe('a check', () => {
     expect(driver.execute(late)).toMatchObject({ code: 'BAD_VERSION', position: 2, detail: '/a' });
   });
 
-  it('alone changes nothing and tells nobody', () => {
+  it('a transaction with only a check operation emits no events', () => {
     const driver = new Driver();
     expect(driver.apply(transact([check('/')])).events).toEqual([]);
   });
 });
 
-describe('a guard', () => {
+describe('transaction guards', () => {
   const rows: [Guard, boolean, string][] = [
     [{ path: '/a' }, true, 'no condition'],
     [{ path: '/no' }, true, 'no condition on a missing node'],
@@ -137,7 +137,7 @@ describe('a guard', () => {
     [{ path: '/e', owner: sid(0) }, false, 'owned by session 1'],
     [{ path: '/a', exists: true, version: 1, modifyRevision: rev(9) }, false, 'one of the conditions fails'],
   ];
-  it.each(rows)('%j holds: %s (%s)', (guard, isHeld) => {
+  it.each(rows)('the transaction guard %j passes: %s (%s)', (guard, isHeld) => {
     const driver = new Driver();
     const session = driver.open();
     driver.execute(create('/a'));
@@ -161,7 +161,7 @@ describe('atomicity', () => {
     path.map((p) => remove(p)),
   );
 
-  it('holds whatever the operations: refused ones change nothing, done ones are done in order', () => {
+  it('a random transaction either changes nothing or equals its operations applied one by one', () => {
     fc.assert(
       fc.property(
         fc.array(operation, { maxLength: 12 }),
@@ -199,14 +199,14 @@ describe('atomicity', () => {
   const pathsOf = (driver: Driver) => nodesOf(driver).map((node) => [node.path, node.stat.version]);
 });
 
-describe('numbers that a node had elsewhere', () => {
+describe("advancing a node's counters (for imported nodes)", () => {
   const raise = (path: string, version: number, createCount: number): AdvanceCounters => {
     return { kind: 'raise', path, version, createCount };
   };
   const made = (driver: Driver, name: string) =>
     driver.execute(create(`/queue/${name}`, { sequential: true }));
 
-  it('are those that it goes on from: the next sequential name sorts last', () => {
+  it("after a node's counters are advanced, its version and sequential names continue from them", () => {
     const driver = new Driver();
     driver.execute(
       transact([create('/queue'), create('/queue/n-0000000041'), raise('/queue', 3, 42)]),
@@ -215,14 +215,14 @@ describe('numbers that a node had elsewhere', () => {
     expect(driver.executeForCode(set('/queue', 'x', 3))).toBe('set');
   });
 
-  it('fit into 32 bits, which is all that ZooKeeper’s clients can compare: the highest version is followed by 0', () => {
+  it('a node version wraps from 2^31 - 1 to 0, because ZooKeeper clients compare 32 bits', () => {
     const driver = new Driver();
     driver.execute(transact([create('/a'), raise('/a', 2 ** 31 - 1, 0)]));
     expect(driver.executeForCode(set('/a', 'x', 2 ** 31 - 1))).toBe('set');
     expect(driver.executeForCode(set('/a', 'y', 0))).toBe('set');
   });
 
-  it('never fall', () => {
+  it("advancing a node's counters to lower values changes nothing", () => {
     const driver = new Driver();
     driver.execute(transact([create('/queue'), raise('/queue', 3, 42)]));
     const before = driver.tree.digest();
@@ -230,7 +230,7 @@ describe('numbers that a node had elsewhere', () => {
     expect(driver.tree.digest()).toBe(before);
   });
 
-  it('need what creating and writing needs, but not for a node of the same transaction', () => {
+  it('advancing counters needs CREATE or WRITE permission, unless the same transaction created the node', () => {
     const driver = new Driver();
     const acl = [{ scheme: 'world', id: 'anyone', permissions: 1 }];
     expect(driver.executeForCode(transact([create('/a', { acl }), raise('/a', 1, 1)]))).toBe(
@@ -241,7 +241,7 @@ describe('numbers that a node had elsewhere', () => {
     expect(driver.executeForCode(transact([raise('/a', 1, 1)]))).toBe('transacted');
   });
 
-  it('have the ten digits of a suffix, and no more', () => {
+  it('advancing createCount beyond the ten digits of a sequential suffix is rejected', () => {
     const problem = (createCount: number) =>
       validateBody(transact([raise('/a', 0, createCount)]))?.message;
     expect(problem(9_999_999_999)).toBeUndefined();

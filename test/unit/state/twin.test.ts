@@ -13,7 +13,7 @@ import { Twin } from './twin.js';
 
 const everything = { limit: 1e6, bytesMax: 1e9 };
 
-it('answers and holds what the twin does', () => {
+it('the tree gives the same outcomes and final state as the reference model for random commands', () => {
   fc.assert(
     fc.property(anyScript, (script) => {
       const driver = new Driver();

@@ -69,8 +69,8 @@ function reloaded(tree: Tree): Tree {
   return loader.finish()!;
 }
 
-describe('a value that is overwritten', () => {
-  it('is kept when it stood for ten seconds, with who wrote it and who ended it', () => {
+describe('history of an overwritten value', () => {
+  it('a value that was current for ten seconds is retained, with who wrote it and who replaced it', () => {
     const people = new People();
     people.make('/limit', 'one');
     const { time: wroteAt } = people;
@@ -106,7 +106,7 @@ describe('a value that is overwritten', () => {
     ]);
   });
 
-  it('is kept at once when somebody else overwrites it', () => {
+  it('a value is retained regardless of its age when a different actor overwrites it', () => {
     const people = new People();
     people.make('/limit', 'one');
     people.set('/limit', 'two', BOB);
@@ -114,7 +114,7 @@ describe('a value that is overwritten', () => {
     expect(people.had('/limit')).toEqual(['two', 'one']);
   });
 
-  it('costs nothing where one program writes all the time', () => {
+  it('the value history retains nothing when a single client overwrites a node rapidly', () => {
     const people = new People();
     people.stepMs = 1;
     people.make('/count', '0');
@@ -122,7 +122,7 @@ describe('a value that is overwritten', () => {
     expect(people.had('/count')).toEqual([]);
   });
 
-  it('is not kept when the same is written again, nor when it was empty', () => {
+  it('the value history does not retain an empty value, or one that is overwritten with the same data', () => {
     const people = new People();
     people.make('/limit', '');
     people.wait();
@@ -132,7 +132,7 @@ describe('a value that is overwritten', () => {
     expect(people.had('/limit')).toEqual([]);
   });
 
-  it('does not push out what stood for long, however many write in turn', () => {
+  it('short-lived values from alternating writers do not evict all long-lived values from the history', () => {
     const people = new People();
     people.checksInvariants = false;
     people.make('/limit', 'long 0');
@@ -149,7 +149,7 @@ describe('a value that is overwritten', () => {
     expect(long).toHaveLength(VALUE_HISTORY_PER_PATH_MAX - VALUE_HISTORY_SHORT_LIVED_MAX);
   });
 
-  it('is lost when it is too large, and pushes out the oldest of its path before that', () => {
+  it('the per-path byte limit evicts the oldest past values, and an oversized value is not retained', () => {
     const people = new People();
     people.make('/big', 'first');
     const third = 'x'.repeat(VALUE_HISTORY_PATH_BYTES_MAX / 3);
@@ -165,8 +165,8 @@ describe('a value that is overwritten', () => {
   });
 });
 
-describe('a value whose node goes', () => {
-  it('outlives it, and the next node at its path', () => {
+describe('history of a deleted node', () => {
+  it("a node's value history survives its deletion and the creation of a new node at its path", () => {
     const people = new People();
     people.make('/limit', 'one');
     people.wait();
@@ -179,7 +179,7 @@ describe('a value whose node goes', () => {
     expect(people.had('/limit')).toEqual(['two', 'one']);
   });
 
-  it('outlives a whole branch', () => {
+  it('the value history retains the values of all nodes in a deleted subtree', () => {
     const people = new People();
     people.make('/config', '');
     people.make('/config/a', 'one');
@@ -193,7 +193,7 @@ describe('a value whose node goes', () => {
     ]);
   });
 
-  it('is not kept of what comes and goes by itself, nor of instances', () => {
+  it('the value history ignores ephemeral, sequential and TTL nodes, and instances', () => {
     const people = new People();
     const session = people.open();
     const asking = { session, epoch: 1, seq: 0, ...ANN };
@@ -211,7 +211,7 @@ describe('a value whose node goes', () => {
     }
   });
 
-  it('goes with its namespace: the next of that name begins with nothing', () => {
+  it('removing a namespace removes its value history, so a new namespace of that name starts empty', () => {
     const people = new People();
     const by = { name: 'staging', actor: '', reason: '' };
     const there = { ...ANN, namespace: 'staging' };
@@ -228,7 +228,7 @@ describe('a value whose node goes', () => {
   });
 });
 
-it('a transaction that is refused leaves nothing', () => {
+it('a rejected transaction adds nothing to the value history', () => {
   const people = new People();
   people.make('/limit', 'one');
   people.wait();
@@ -239,7 +239,7 @@ it('a transaction that is refused leaves nothing', () => {
   expect(people.had('/limit')).toEqual(['one']);
 });
 
-it('neither names the digest of a password nor takes a long name', () => {
+it("the value history omits the password digest from an actor's name and truncates long names", () => {
   const people = new People();
   people.make('/limit', 'one', { identities: ['ip:10.0.0.1', 'digest:ann:c2VjcmV0'] });
   people.set('/limit', 'two', { identities: [`cert:${'x'.repeat(1_000)}`] });
@@ -248,7 +248,7 @@ it('neither names the digest of a password nor takes a long name', () => {
   expect(value?.end?.actor).toHaveLength(AUTHOR_CHARACTERS_MAX);
 });
 
-describe('when all that fits is taken', () => {
+describe('value history at its total size limit', () => {
   const MEGABYTE = 1024 * 1024;
   const data = new Uint8Array(250 * 1024).fill(120);
 
@@ -271,7 +271,7 @@ describe('when all that fits is taken', () => {
     return people;
   }
 
-  it('the oldest goes of what takes most, and small things stay', () => {
+  it('a full value history evicts the oldest values of the largest consumer and keeps small ones', () => {
     const people = full();
     people.tree.checkTree();
     expect(people.had('/config/limit')).toEqual(['one']);
@@ -282,7 +282,7 @@ describe('when all that fits is taken', () => {
     expect(taken).toBeLessThanOrEqual(VALUE_HISTORY_BYTES_MAX);
   });
 
-  it('a member that has loaded its state chooses as all others do', () => {
+  it('a member loaded from a checkpoint evicts the same past values as the original', () => {
     const people = full();
     const other = new People(reloaded(people.tree));
     other.checksInvariants = false;
@@ -297,10 +297,10 @@ describe('when all that fits is taken', () => {
   });
 });
 
-describe('the reasons that people give', () => {
+describe('reasons given for a write', () => {
   const by = { actor: 'ann@ops1', reason: 'more room' };
 
-  it('stand beside what they wrote, and beside what they ended', () => {
+  it('the value history records the actor and reason for both writing and replacing a value', () => {
     const people = new People();
     people.make('/limit', 'one');
     people.wait();
@@ -317,10 +317,10 @@ describe('the reasons that people give', () => {
   });
 });
 
-describe('who may read what stood there', () => {
+describe('access to the value history', () => {
   const only = (id: string) => [{ scheme: 'token', id, permissions: 31 }];
 
-  it('is who might read it then', () => {
+  it('a past value can be read only by clients that its ACL allowed at the time', () => {
     const people = new People();
     people.execute(create('/key', { data: bytes('secret'), acl: only('ann') }), ANN);
     people.wait();
@@ -330,7 +330,7 @@ describe('who may read what stood there', () => {
     expect(people.past('/key', BOB.identities)).toEqual([]);
   });
 
-  it('sees nothing from before what he may not see, also once the node is gone', () => {
+  it('a client that may not read a past value sees no older ones either, even after the node is deleted', () => {
     const people = new People();
     people.make('/key', 'secret');
     people.set('/key', 'other', BOB);
@@ -341,7 +341,7 @@ describe('who may read what stood there', () => {
   });
 });
 
-describe('what is to be forgotten', () => {
+describe('purging the value history', () => {
   const forget = (value = 0) =>
     ({
       kind: 'forget',
@@ -359,7 +359,7 @@ describe('what is to be forgotten', () => {
     return people;
   }
 
-  it('is gone for good, one value or all, and the audit says by whom', () => {
+  it('purging removes one or all past values permanently, and adds an audit entry', () => {
     const people = withSecrets();
     expect(people.execute(forget(1), ANN)).toEqual({ type: 'removed', nodes: 1 });
     expect(people.had('/key')).toEqual(['two']);
@@ -373,7 +373,7 @@ describe('what is to be forgotten', () => {
     expect(reloaded(people.tree).listVisibleValues('/key', ANN)).toHaveLength(1);
   });
 
-  it('stays for whoever may not write there, now or then', () => {
+  it("purging is denied unless both the current ACL and the past value's ACL allow the client to write", () => {
     const people = withSecrets();
     const acl = [{ scheme: 'token', id: 'ann', permissions: 31 }];
     people.execute({ kind: 'setAcl', path: '/key', acl, version: -1 }, ANN);

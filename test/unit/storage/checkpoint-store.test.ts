@@ -61,7 +61,7 @@ const save = (store: CheckpointStore, index: number, keys: readonly number[]): P
   store.save(createMeta(index), [{ puts: keys.map((key) => createRow([key])), deletes: [] }]);
 
 describe('the checkpoint store', () => {
-  it('has nothing to load at first, and after a save what was saved last', async () => {
+  it('a new checkpoint store is empty, and after reopening it loads the last saved checkpoint', async () => {
     const machine = newMachine();
     const store = await openStore(machine);
     expect(await store.load()).toBe(undefined);
@@ -75,7 +75,7 @@ describe('the checkpoint store', () => {
     expect(await keysIn(again)).toEqual([2, 3]);
   });
 
-  it('holds a snapshot for one that lags while saves go on, and resumes behind a key', async () => {
+  it('a snapshot for a lagging member is unaffected by later saves, and reading resumes after a key', async () => {
     const store = await openStore(newMachine());
     await save(store, 5, [1, 2, 3]);
     const snapshot = (await store.openSnapshot())!;
@@ -88,7 +88,7 @@ describe('the checkpoint store', () => {
     await snapshot.close();
   });
 
-  it('switches to an installed state, once it is verified', async () => {
+  it('the checkpoint store switches to an installed state only after it is verified', async () => {
     const machine = newMachine();
     const store = await openStore(machine);
     await save(store, 5, [1, 2]);
@@ -105,7 +105,7 @@ describe('the checkpoint store', () => {
     expect(await keysIn(await openStore(machine))).toEqual([7, 8, 9]);
   });
 
-  it('keeps the old state when an install is not what it should be, or is given up', async () => {
+  it('the checkpoint store keeps the old state when an install fails verification or is aborted', async () => {
     const machine = newMachine();
     const store = await openStore(machine);
     await save(store, 5, [1, 2]);
@@ -122,7 +122,7 @@ describe('the checkpoint store', () => {
     expect(await machine.databases.list()).toEqual([store.directory]);
   });
 
-  it('sets a state aside that cannot be opened, and says so', async () => {
+  it('the checkpoint store sets aside a state that cannot be opened, and reports the damage', async () => {
     const machine = newMachine();
     const store = await openStore(machine);
     await save(store, 5, [1]);
@@ -136,7 +136,7 @@ describe('the checkpoint store', () => {
     expect(await keysIn(await openStore(machine))).toEqual([2]);
   });
 
-  it('does not take rows whose description is gone for an empty state, nor mixes them with another', async () => {
+  it('rows without checkpoint metadata are reported as damage instead of loaded as an empty state', async () => {
     const machine = newMachine();
     const store = await openStore(machine);
     await save(store, 5, [1, 2]);
@@ -151,7 +151,7 @@ describe('the checkpoint store', () => {
     expect(again.directory).not.toBe(store.directory);
   });
 
-  it('deletes nothing when the pointer is damaged', async () => {
+  it('the checkpoint store reports a corrupt current-state.json or a missing state directory as damage', async () => {
     const machine = newMachine();
     const store = await openStore(machine);
     await store.close();
@@ -163,7 +163,7 @@ describe('the checkpoint store', () => {
   });
 });
 
-describe('an install under power loss', () => {
+describe('a state install interrupted by power loss', () => {
   async function install(machine: Machine): Promise<void> {
     const { log, recovered } = await openTestWal(machine.disk);
     const store = await openStore(machine, recovered.checkpoint);
@@ -175,7 +175,7 @@ describe('an install under power loss', () => {
     await next.switchTo();
   }
 
-  it('leaves the old state or the new one, and the log always fits it', async () => {
+  it('power loss during an install leaves either the old or the new state, with a matching log', async () => {
     const ends = new Set<string>();
     for (let trial = 0; trial < 150; trial++) {
       const machine = createStoppingMachine();

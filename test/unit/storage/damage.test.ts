@@ -53,7 +53,7 @@ async function recover(name: string, bytes: Uint8Array) {
 }
 
 describe('a torn tail', () => {
-  it('is cut at every length the file may have kept, and the log goes on', async () => {
+  it('a torn log tail of any length is truncated, and the log accepts appends afterwards', async () => {
     const { bytes, name, lastFrame } = await writeLog();
     const end = bytes.findLastIndex((byte) => byte !== 0) + 1;
     for (let length = lastFrame; length < end; length += 7) {
@@ -75,7 +75,7 @@ describe('a torn tail', () => {
     expect((await recover(name, bytes.slice(0, end))).found).toEqual(expectedEntries(1, 5));
   });
 
-  it('is cut whichever of its sectors were never written', async () => {
+  it('a torn last frame is truncated, whichever of its sectors were not written', async () => {
     const { bytes, name, lastFrame } = await writeLog();
     for (let lost = 1; lost < 8; lost++) {
       const torn = bytes.slice();
@@ -88,7 +88,7 @@ describe('a torn tail', () => {
     }
   });
 
-  it('is damage once a later frame says that it was durable', async () => {
+  it('a missing sector is reported as damage if a later frame shows that it had been durable', async () => {
     const disk = newDisk();
     const { log } = await openTestWal(disk);
     const start = log.sizeBytes;
@@ -105,7 +105,7 @@ describe('a torn tail', () => {
 });
 
 describe('a flipped bit', () => {
-  it('never goes unnoticed where something was written', async () => {
+  it('a flipped bit anywhere in the written part of the log is detected', async () => {
     const { bytes, name } = await writeLog();
     const sound = await recover(name, bytes);
     const end = bytes.findLastIndex((byte) => byte !== 0);
@@ -122,7 +122,7 @@ describe('a flipped bit', () => {
     }
   });
 
-  it('leaves the vote intact when a newer frame, or the frame itself, still names it', async () => {
+  it("after a flipped bit, the vote is still known if the damaged frame's header or a newer frame has it", async () => {
     const { bytes, name, lastFrame } = await writeLog();
     for (const at of [512, lastFrame - 512 + 90, lastFrame + 700]) {
       const flipped = bytes.slice();
@@ -133,7 +133,7 @@ describe('a flipped bit', () => {
     }
   });
 
-  it('in the newest frame header means that a vote may be lost', async () => {
+  it('a flipped bit in the newest frame header is reported as a possibly lost vote', async () => {
     const { bytes, name, lastFrame } = await writeLog();
     const flipped = bytes.slice();
     flipped[lastFrame + 9]! ^= 1;
@@ -142,7 +142,7 @@ describe('a flipped bit', () => {
   });
 });
 
-it('a lost segment is missed, also when a crash had kept the seal from the one before it', async () => {
+it('a lost last segment is detected even if a crash left the previous segment unsealed', async () => {
   const disk = newDisk();
   const small = { segmentBytes: 4096 };
   const { log } = await openTestWal(disk, small);
@@ -165,7 +165,7 @@ it('a lost segment is missed, also when a crash had kept the seal from the one b
   expect(recovered.hardStateIntact).toBe(false);
 });
 
-describe('the newest frame, written to another place', () => {
+describe('a misdirected write of the newest frame', () => {
   /**
    * Moves the newest frame by `shiftBytes`, leaving the previous contents at its intended offset,
    * and recovers the log.
@@ -178,14 +178,14 @@ describe('the newest frame, written to another place', () => {
     return recover(name, after);
   }
 
-  it('is damage wherever it lies, since it may have been acknowledged', async () => {
+  it('a misdirected newest frame is reported as damage, because it may have been acknowledged', async () => {
     for (const by of [512, 1024, -512, -1024]) {
       const { recovered } = await misdirected(by);
       expect([by, recovered.damage === undefined]).toEqual([by, false]);
     }
   });
 
-  it('still names the newest vote, or none is taken for the newest', async () => {
+  it('after a misdirected write, recovery returns the newest vote or reports that a vote may be lost', async () => {
     const intact: number[] = [];
     for (const by of [512, 1024, -512, -1024]) {
       const { recovered } = await misdirected(by);
@@ -196,7 +196,7 @@ describe('the newest frame, written to another place', () => {
     expect(intact.length).toBeGreaterThan(0);
   });
 
-  it('over an older one, with what followed that one still behind it, leaves no older vote in force', async () => {
+  it('a newest frame written over an older one does not cause an older vote to be trusted', async () => {
     const disk = newDisk();
     const { log } = await openTestWal(disk);
     for (let i = 1; i <= 4; i++)
@@ -212,8 +212,8 @@ describe('the newest frame, written to another place', () => {
   });
 });
 
-describe('a read of the log that ends early', () => {
-  it('is an error, and cuts nothing that is on the disk', async () => {
+describe('a short read of the log', () => {
+  it('a short read of a log segment fails the open and truncates nothing on disk', async () => {
     const { bytes, name } = await writeLog();
     for (let kept = 0; kept < bytes.length; kept += 300) {
       const disk = await diskWith(name, bytes);
@@ -233,7 +233,7 @@ describe('a read of the log that ends early', () => {
   });
 });
 
-describe('a log with one write gone astray', () => {
+describe('a log with one corrupted sector', () => {
   const SECTOR = 512;
 
   /**
@@ -266,7 +266,7 @@ describe('a log with one write gone astray', () => {
     return after;
   }
 
-  it('gives what was written up to the last frame, or nothing', async () => {
+  it('a log with a random corrupted sector loses at most its last frame, or is reported as damaged', async () => {
     const { states, name, bytes } = await writeHistory();
     const whole = states.length - 1;
     const random = createRandom(11);
@@ -293,7 +293,7 @@ describe('quarantine', () => {
     return diskWith(name, bytes);
   }
 
-  it('outlives restarts, keeps the files, and ends when it is lifted', async () => {
+  it('a quarantine survives restarts, keeps the damaged files, and ends when it is lifted', async () => {
     const disk = await quarantined();
     const first = await openTestWal(disk);
     expect(first.recovered.damage).toMatchInlineSnapshot(`"log segment 1: no frame at 512"`);
@@ -313,7 +313,7 @@ describe('quarantine', () => {
     });
   });
 
-  it('comes about whole, wherever the power goes in the middle', async () => {
+  it('entering quarantine is atomic, at whichever step the power fails', async () => {
     const { bytes, name } = await writeLog();
     bytes[520]! ^= 1;
     let isDone = false;
@@ -335,7 +335,7 @@ describe('quarantine', () => {
     }
   });
 
-  it('follows when segments that must be there are not', async () => {
+  it('a log with any segment missing is reported as damaged', async () => {
     const fill = async (disk: MemoryDisk): Promise<string[]> => {
       const { log } = await openTestWal(disk, { segmentBytes: 2048 });
       for (let i = 1; i <= 9; i++) await log.append({ runs: [makeBatch(i, 1)] });
@@ -355,7 +355,7 @@ describe('quarantine', () => {
     expect((await openTestWal(disk)).recovered).toMatchObject({ hardStateIntact: false });
   });
 
-  it('without the newest segment, which may have held a vote, is one that may have lost a vote', async () => {
+  it('a missing newest segment is reported as damage with a possibly lost vote', async () => {
     const disk = newDisk();
     const { log } = await openTestWal(disk, { segmentBytes: 2048 });
     for (let i = 1; i <= 9; i++)
@@ -367,7 +367,7 @@ describe('quarantine', () => {
     expect(recovered.hardStateIntact).toBe(false);
   });
 
-  it('follows when a segment belongs to another member', async () => {
+  it('a log segment that belongs to another member is reported as damage', async () => {
     const { bytes, name } = await writeLog();
     const disk = await diskWith(name, bytes);
     const { recovered } = await openTestWal(disk, { memberId: '0000000000000009' as never });

@@ -50,7 +50,7 @@ async function prepare(): Promise<Disk> {
 
 const namesIn = (directory: string): string[] => readdirSync(directory).sort();
 
-test('the former data stay in a folder, and what is none of a member stays where it is', async () => {
+test('replaceData moves the old data into a before-* directory and leaves unrelated files in place', async () => {
   const { directory, made } = await prepare();
   const former = namesIn(directory).filter(isMemberDataFile);
   const before = await replaceData(directory, made, STAMP);
@@ -80,7 +80,7 @@ function* steps({ directory, made }: Disk): Generator<void> {
   yield* moveAll(arriving, directory);
 }
 
-test('a crash at any moment leaves the former or the new, for members and for who reads the directory', async () => {
+test('a crash at any step of a data directory swap leaves either the complete old or the complete new data', async () => {
   for (let done = 0, isOver = false; !isOver; done++) {
     const disk = await prepare();
     const doing = steps(disk);
@@ -95,7 +95,7 @@ test('a crash at any moment leaves the former or the new, for members and for wh
   }
 });
 
-test('what somebody left there who had decided nothing goes', async () => {
+test('opening a data directory removes an unfinished staging directory', async () => {
   const { directory } = await prepare();
   writeFileSync(join(directory, 'unfinished-1', 'identity.json'), 'half');
   await idOf(directory);

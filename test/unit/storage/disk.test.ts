@@ -33,7 +33,7 @@ async function written(disk: MemoryDisk, value: number): Promise<void> {
   void file.write(0, [bytes(value + 1)]);
 }
 
-it('the memory disk shows what a crash would leave, and goes on as if nothing had been asked', async () => {
+it('MemoryDisk.afterPowerLoss returns the state after a crash without changing the original disk', async () => {
   const disk = new MemoryDisk();
   await written(disk, 0);
   await disk.open('b', 'create');
@@ -49,7 +49,7 @@ it('the memory disk shows what a crash would leave, and goes on as if nothing ha
   expect([disk.contents('a'), disk.names]).toEqual([bytes(1), ['a']]);
 });
 
-it('the memory disk puts nothing that a failed sync lost over what was made durable since', async () => {
+it('after a crash, the memory disk does not put data from a failed sync over later durable writes', async () => {
   const disk = new MemoryDisk();
   await written(disk, 1);
   const file = await disk.open('a', 'existing');
@@ -62,7 +62,7 @@ it('the memory disk puts nothing that a failed sync lost over what was made dura
 });
 
 describe('the memory disk after a crash', () => {
-  it('has what was synced, and may have lost the rest', async () => {
+  it('after a crash, the memory disk keeps synced data and may lose unsynced data', async () => {
     const lost = new MemoryDisk();
     await written(lost, 1);
     lost.crash(LOSE);
@@ -73,7 +73,7 @@ describe('the memory disk after a crash', () => {
     expect(kept.contents('a')).toEqual(bytes(2));
   });
 
-  it('tears a write by sectors', async () => {
+  it('a crash of the memory disk tears an in-flight write at sector boundaries', async () => {
     const disk = new MemoryDisk();
     const file = await disk.open('a', 'create');
     await disk.syncDirectory();
@@ -85,7 +85,7 @@ describe('the memory disk after a crash', () => {
     expect([left[100], left[511], left[512], left[1023]]).toEqual([0, 0, 1, 1]);
   });
 
-  it('may have forgotten names that were not synced', async () => {
+  it('a crash of the memory disk may undo renames that were not followed by a directory sync', async () => {
     const disk = new MemoryDisk();
     await written(disk, 1);
     await disk.rename('a', 'b');
@@ -100,7 +100,7 @@ describe('the memory disk after a crash', () => {
     expect(await disk.list()).toEqual([]);
   });
 
-  it('keeps what became durable over something that a sync failed over', async () => {
+  it('the memory disk keeps a durable write that overlaps an earlier write whose sync failed', async () => {
     for (const chance of [KEEP, LOSE, always(2), always(3)]) {
       let failing = true;
       const fail = (operation: string) =>
@@ -116,7 +116,7 @@ describe('the memory disk after a crash', () => {
     }
   });
 
-  it('never makes durable what a failed sync covered', async () => {
+  it('on the memory disk, a later successful sync does not make data from a failed sync durable', async () => {
     let failing = true;
     const fault = (operation: string): Error | undefined =>
       operation === 'sync' && failing ? new Error('EIO') : undefined;
@@ -131,7 +131,7 @@ describe('the memory disk after a crash', () => {
     expect(disk.contents('a')).toEqual(bytes(0, 2));
   });
 
-  it('never answers whoever held it before', async () => {
+  it('operations on a file handle from before a crash of the memory disk never complete', async () => {
     const disk = new MemoryDisk();
     const file = await disk.open('a', 'create');
     let answered = false;
@@ -147,7 +147,7 @@ describe('the memory disk after a crash', () => {
     expect(answered).toBe(false);
   });
 
-  it('completes when the scheduler says so', async () => {
+  it('memory disk operations complete only when the injected scheduler runs them', async () => {
     const held: (() => void)[] = [];
     const disk = new MemoryDisk({ schedule: (_, complete) => held.push(complete) });
     const opening = disk.open('a', 'create');
@@ -163,7 +163,7 @@ describe('the memory disk after a crash', () => {
   });
 });
 
-describe('the memory disk that lies', () => {
+describe('the memory disk with injected faults', () => {
   const sector = (value: number) => new Uint8Array(512).fill(value);
 
   /** Writes three sectors. The second write is misdirected to the offset `target`, or lost. */
@@ -183,7 +183,7 @@ describe('the memory disk that lies', () => {
     return Array.from({ length: found.length / 512 }, (_, i) => found[i * 512]);
   };
 
-  it('shows what was written until the page cache is gone, and then what the device made of it', async () => {
+  it('a misdirected write on the memory disk shows only after a kill or crash drops the page cache', async () => {
     for (const end of ['kill', 'crash'] as const) {
       const { disk } = await threeSectors('nowhere');
       expect(firstBytes(disk)).toEqual([1, 2, 3]);
@@ -195,7 +195,7 @@ describe('the memory disk that lies', () => {
     expect(firstBytes(disk)).toEqual([2, 0, 3]);
   });
 
-  it('keeps what was not synced through a kill that shows a lie', async () => {
+  it('unsynced data on the memory disk survives a kill that reveals a lost write', async () => {
     const { disk, file } = await threeSectors('nowhere');
     void file.write(1536, [sector(4)]);
     disk.kill();
@@ -204,7 +204,7 @@ describe('the memory disk that lies', () => {
     expect(firstBytes(disk)).toEqual([1, 0, 3]);
   });
 
-  it('never lies about the last write of a file, which nothing could tell', async () => {
+  it("the memory disk never loses a file's last synced write, because no recovery could detect that", async () => {
     for (const end of ['kill', 'crash'] as const) {
       const { disk } = await threeSectors('nowhere', 2);
       disk[end](KEEP);
@@ -212,7 +212,7 @@ describe('the memory disk that lies', () => {
     }
   });
 
-  it('gives a reader what its faults make of the bytes', async () => {
+  it("the memory disk's misread fault alters the bytes that are read, but not the stored ones", async () => {
     const { disk, file } = await threeSectors('nowhere');
     const seen: unknown[] = [];
     disk.faults = {
@@ -226,7 +226,7 @@ describe('the memory disk that lies', () => {
     expect(firstBytes(disk)).toEqual([1, 2, 3]);
   });
 
-  it('does a write that fails in part', async () => {
+  it('a failed write to the memory disk is applied partially', async () => {
     const disk = new MemoryDisk();
     const file = await disk.open('a', 'create');
     disk.faults = {
@@ -238,8 +238,8 @@ describe('the memory disk that lies', () => {
   });
 });
 
-describe('the memory disk and sizes', () => {
-  it('may keep the size of a file without its bytes', async () => {
+describe('file sizes on the memory disk after a crash', () => {
+  it("a crash of the memory disk may keep a file's new size without its new data", async () => {
     const disk = new MemoryDisk();
     await written(disk, 1);
     const file = await disk.open('a', 'existing');
@@ -249,7 +249,7 @@ describe('the memory disk and sizes', () => {
     expect([found.length, found[0], Math.max(...found.subarray(1))]).toEqual([1000, 2, 0]);
   });
 
-  it('may have emptied a file that was being created again', async () => {
+  it('a crash of the memory disk may leave a file empty that was being recreated', async () => {
     const disk = new MemoryDisk();
     await written(disk, 1);
     await disk.open('a', 'create');

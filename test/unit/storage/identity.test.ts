@@ -26,8 +26,8 @@ const IDENTITY: Identity = {
   boot: 1,
 };
 
-describe('identity', () => {
-  it('is missing on an empty disk and comes back as written', async () => {
+describe('the member identity file', () => {
+  it('the member identity is undefined on an empty disk, and reads back as written', async () => {
     const disk = new MemoryDisk();
     expect(await readIdentity(disk)).toBe(undefined);
     await writeIdentity(disk, { ...IDENTITY, history: undefined });
@@ -37,7 +37,7 @@ describe('identity', () => {
     expect(await readIdentity(disk)).toEqual(IDENTITY);
   });
 
-  it('from before the first release is refused by name, and stays as it is', async () => {
+  it('a pre-release identity file is rejected with OLDER_VERSION and left unchanged', async () => {
     const disk = new MemoryDisk();
     await writeIdentity(disk, IDENTITY);
     const stored = await readStoredJson(disk, 'identity.json');
@@ -50,13 +50,13 @@ describe('identity', () => {
     expect(disk.contents('identity.json')).toEqual(before);
   });
 
-  it('is minted from 64 random bits', () => {
+  it('a new member ID consists of 64 random bits', () => {
     expect(generateMemberId({ below: (bound) => bound - 1 })).toBe('f'.repeat(16));
     expect(generateMemberId({ below: () => 10 })).toBe('000a000a000a000a');
     expect(generateMemberId(createCryptoRandom())).toMatch(/^[0-9a-f]{16}$/);
   });
 
-  it('is never guessed when it is damaged', async () => {
+  it('an identity file with any byte corrupted is rejected with CORRUPT', async () => {
     const disk = new MemoryDisk();
     await writeIdentity(disk, IDENTITY);
     const bytes = disk.contents('identity.json');
@@ -68,7 +68,7 @@ describe('identity', () => {
     }
   });
 
-  it('counts boots that never come twice, wherever the power goes', async () => {
+  it('the boot counter never repeats a value, at whichever step the power fails', async () => {
     const { disk, stopAfter } = createStoppingDisk();
     await writeIdentity(disk, IDENTITY);
     const boots = [1];

@@ -38,7 +38,7 @@ async function openMemory(machine: ReturnType<typeof newMachine>): Promise<Membe
 }
 
 describe('storage', () => {
-  it('knows an empty directory, and counts the starts of one that is not', async () => {
+  it('opening storage finds no identity in an empty directory, and increments the boot counter later', async () => {
     const machine = newMachine();
     const random = createRandom(1);
     const empty = await openMemoryStorage({ ...machine, random });
@@ -53,7 +53,7 @@ describe('storage', () => {
     }
   });
 
-  it('opens log and checkpoints together', async () => {
+  it('reopening storage recovers the log and the checkpoint together', async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
@@ -67,7 +67,7 @@ describe('storage', () => {
     expect(found.stateDamage).toBe(undefined);
   });
 
-  it('begins the log at the state when it has nothing so new', async () => {
+  it('the log restarts at the checkpoint when the checkpoint is newer than all log entries', async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
@@ -87,7 +87,7 @@ describe('storage', () => {
     }
   });
 
-  it('quarantines a log that has not seen the term of its own state', async () => {
+  it("storage is quarantined when the checkpoint's term is newer than any term in the log", async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { checkpoints } = await first.openLog();
@@ -103,7 +103,7 @@ describe('storage', () => {
     }
   });
 
-  it('keeps a sound state when the log is damaged, and reports the damage until it is lifted', async () => {
+  it('an intact checkpoint is kept when the log is damaged, and the damage is reported until lifted', async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
@@ -129,7 +129,7 @@ describe('storage', () => {
     expect(formatEntries(recovered.runs)).toEqual(expectedEntries(9, 10));
   });
 
-  it('reports a state that is gone, at every start, until there is one again', async () => {
+  it('a lost checkpoint is reported as state damage at every start', async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
@@ -147,7 +147,7 @@ describe('storage', () => {
     }
   });
 
-  it('stays quarantined when someone else found the reason', async () => {
+  it('a quarantine requested by the member, such as for a digest mismatch, survives a restart', async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log } = await first.openLog();
@@ -159,7 +159,7 @@ describe('storage', () => {
     expect(formatEntries(recovered.runs)).toEqual(expectedEntries(1, 2));
   });
 
-  it('starts over with nothing but the vote, and keeps what it had for a look', async () => {
+  it('startOver discards the log and state but keeps the vote, and retains the old log for inspection', async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
@@ -179,7 +179,7 @@ describe('storage', () => {
     expect([formatEntries(recovered.runs), checkpoint]).toEqual([expectedEntries(1, 2), undefined]);
   });
 
-  it('starts over at the next opening, state and log, when the record says so', async () => {
+  it('a quarantine with startsOver discards the state and log at the next open', async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
@@ -202,7 +202,7 @@ describe('storage', () => {
     expect((await third.openLog()).recovered.startsOver).toBe(false);
   });
 
-  it('keeps what the newest quarantine set aside, and nothing older', async () => {
+  it('only the files set aside by the most recent quarantine are kept', async () => {
     const machine = newMachine();
     for (let round = 1; round <= 2; round++) {
       const storage = await openMemory(machine);
@@ -216,7 +216,7 @@ describe('storage', () => {
     }
   });
 
-  it('starts over again when a crash cut that short', async () => {
+  it('startOver can be repeated after a crash interrupts it, and the vote survives', async () => {
     for (let steps = 0; steps < 12; steps++) {
       const machine = newMachine();
       const first = await openMemory(machine);
@@ -250,13 +250,13 @@ describe('storage in a real directory', () => {
     await rm(directory, { recursive: true });
   });
 
-  it('is not kept from it by damage to the lock itself', async () => {
+  it('storage still opens when the files of its directory lock are corrupted', async () => {
     await (await openStorage(directory)).close();
     await writeFile(join(directory, 'lock', 'CURRENT'), 'nothing that LevelDB wrote');
     await (await openStorage(directory)).close();
   });
 
-  it('can be read by its owner alone, whatever the umask', async () => {
+  it('the data directory and its files are accessible only to their owner, regardless of the umask', async () => {
     const umask = process.umask(0);
     try {
       const inside = join(directory, 'new', 'r1');

@@ -29,8 +29,8 @@ describeStateDatabases('the in-memory state database', async () => ({
   dispose: async () => {},
 }));
 
-describe('the memory state after a crash', () => {
-  it('has every durable batch and a prefix of the others', async () => {
+describe('the in-memory state database after a crash', () => {
+  it('after a crash, the in-memory state database has all durable batches and a prefix of the others', async () => {
     for (const [kept, keys] of [
       [0, [1]],
       [1, [1, 2]],
@@ -51,8 +51,8 @@ describe('the memory state after a crash', () => {
   });
 });
 
-describe('the description of a checkpoint', () => {
-  it('is not taken for another one, whichever bit of it is flipped', () => {
+describe('checkpoint metadata', () => {
+  it('decoding checkpoint metadata throws StateDamage for any flipped bit or truncation', () => {
     const stored = encodeStoredMeta(createMeta(1_000));
     expect(decodeStoredMeta(stored)).toEqual(createMeta(1_000));
     for (let bit = 0; bit < stored.length * 8; bit++) {
@@ -65,14 +65,14 @@ describe('the description of a checkpoint', () => {
   });
 });
 
-describe('the memory state with faults', () => {
+describe('the in-memory state database with injected faults', () => {
   const put = (...keys: number[]) => ({ puts: keys.map((key) => createRow([key])), deletes: [] });
   const keysOf = async (databases: MemoryStateDatabases) => {
     const state = await databases.open('state-1', 'existing');
     return (await collectRows(state.rows())).map(([key]) => key[0]);
   };
 
-  it('may keep or forget what a failed write brought, as a whole', async () => {
+  it('the in-memory state database either keeps or loses a failed write batch completely', async () => {
     for (const [end, kept, keys] of [
       ['kill', 0, [1]],
       ['crash', 0, [1]],
@@ -89,7 +89,7 @@ describe('the memory state with faults', () => {
     }
   });
 
-  it('gives a reader what its faults make of the rows', async () => {
+  it("the in-memory state database's misread fault alters the rows that are read", async () => {
     const databases = new MemoryStateDatabases();
     const state = await databases.open('state-1', 'create');
     await state.write([put(1, 2)], { durable: true });
@@ -99,7 +99,7 @@ describe('the memory state with faults', () => {
     expect((await view.read(undefined, 1000)).rows).toHaveLength(1);
   });
 
-  it('can be damaged row by row, its description too', async () => {
+  it('tests can corrupt individual rows and the metadata of the in-memory state database', async () => {
     const databases = new MemoryStateDatabases();
     const state = await databases.open('state-1', 'create');
     await state.write([put(1, 2)], { durable: true, meta: createMeta(1) });
@@ -129,7 +129,7 @@ describe('LevelDB damage', () => {
     ['CURRENT', 'scramble'],
     ['MANIFEST', 'remove'],
     ['MANIFEST', 'scramble'],
-  ])('in %s is told from other failures (%s)', async (prefix, how) => {
+  ])('a damaged LevelDB %s file (%s) is reported as StateDamage', async (prefix, how) => {
     const path = join(directory, 'state-1');
     const name = (await readdir(path)).find((one) => one.startsWith(prefix))!;
     if (how === 'remove') await rm(join(path, name));
@@ -138,7 +138,7 @@ describe('LevelDB damage', () => {
     await expect(opening).rejects.toMatchObject({ name: 'StateDamage' });
   });
 
-  it('is not suspected when another holds the directory', async () => {
+  it('a LevelDB directory that is locked by another opener is not reported as damaged', async () => {
     const databases = createLevelDatabases(directory);
     const state = await databases.open('state-1', 'existing');
     await expect(databases.open('state-1', 'existing')).rejects.toMatchObject({

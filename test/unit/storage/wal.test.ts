@@ -16,8 +16,8 @@ import {
   settleAll,
 } from '../../support/storage/wal-support.js';
 
-describe('the log', () => {
-  it('begins empty, with the founders as its base', async () => {
+describe('the write-ahead log', () => {
+  it('a new log is empty, and its base configuration holds the initial members', async () => {
     const { log, recovered } = await openTestWal(newDisk());
     expect(recovered).toMatchObject({ runs: [], damage: undefined, hardStateIntact: true });
     expect(recovered.base).toEqual(makeSnapshotMeta(0, 0));
@@ -26,7 +26,7 @@ describe('the log', () => {
     await log.close();
   });
 
-  it('gives back runs and hard state, byte for byte', async () => {
+  it('a reopened log returns its batches and hard state byte for byte', async () => {
     const disk = newDisk();
     const { log } = await openTestWal(disk);
     const noop = { ...makeBatchFromEntries(3, [new Uint8Array(0)], 2), kind: 'noop' as const };
@@ -43,7 +43,7 @@ describe('the log', () => {
     expect(recovered.hardState).toEqual(makeHardState(2, 2));
   });
 
-  it('keeps data full of zeros apart from space never written', async () => {
+  it('the log distinguishes entries full of zeros from space that was never written', async () => {
     const disk = newDisk();
     const { log } = await openTestWal(disk);
     const written = makeBatchFromEntries(1, [
@@ -64,7 +64,7 @@ describe('the log', () => {
     expect(recovered.runs[1]!.bytes).toEqual(new Uint8Array(100_000));
   });
 
-  it('lets all that arrive during a sync share the next one', async () => {
+  it('appends that arrive during a sync share the next sync (group commit)', async () => {
     const operations: DiskOperation[] = [];
     const disk = newDisk({
       schedule: (operation, complete) => {
@@ -85,7 +85,7 @@ describe('the log', () => {
     );
   });
 
-  it('splits what waits when one frame would be too large, and keeps the order', async () => {
+  it('pending appends that exceed the frame size limit are split into several frames, in order', async () => {
     const disk = newDisk();
     const { log } = await openTestWal(disk, { allocateBytes: 1024 * 1024 });
     const large = new Uint8Array(LOG_FRAME_BYTES_MAX * 0.6).fill(7);
@@ -98,7 +98,7 @@ describe('the log', () => {
     expect(recovered.runs.map((one) => one.first)).toEqual([1, 2, 3, 4, 5]);
   });
 
-  it('cuts superseded entries, also across segments, and stays cut after a restart', async () => {
+  it('log truncation removes superseded entries across segments, and persists after a restart', async () => {
     const disk = newDisk();
     const { log } = await openTestWal(disk, { segmentBytes: 4096 });
     for (let i = 0; i < 20; i++) await log.append({ runs: [makeBatch(1 + 5 * i, 5)] });
@@ -120,7 +120,7 @@ describe('the log', () => {
     }
   });
 
-  it('removes whole segments behind a trim, and keeps the hard state that stood in them', async () => {
+  it('trimming the log deletes whole segments but keeps the hard state that they contained', async () => {
     const disk = newDisk();
     const { log } = await openTestWal(disk, { segmentBytes: 4096 });
     await log.append({ runs: [], hardState: makeHardState(7) });
@@ -136,7 +136,7 @@ describe('the log', () => {
     expect(recovered.hardState).toEqual(makeHardState(7));
   });
 
-  it('restarts behind an installed snapshot that it did not hold', async () => {
+  it('resetting the log to a snapshot beyond its last entry restarts it after that snapshot', async () => {
     const disk = newDisk();
     const { log } = await openTestWal(disk);
     await log.append({ runs: [makeBatch(1, 10)] });
@@ -149,7 +149,7 @@ describe('the log', () => {
     expect(formatEntries(recovered.runs)).toEqual(expectedEntries(101, 102, 3));
   });
 
-  it('keeps what follows a snapshot that it held, and drops it when the term differs', async () => {
+  it("resetting the log to a snapshot keeps the later entries only if the snapshot's term matches", async () => {
     for (const term of [1, 2]) {
       const disk = newDisk();
       const { log } = await openTestWal(disk);
@@ -162,7 +162,7 @@ describe('the log', () => {
     }
   });
 
-  it('takes nothing that does not continue it', async () => {
+  it('the log rejects an append, truncation or trim that does not fit its current end', async () => {
     const { log } = await openTestWal(newDisk());
     await log.append({ runs: [makeBatch(1, 3, 2)] });
     const append = (first: number, term: number) => () =>
@@ -183,7 +183,7 @@ describe('the log', () => {
     );
   });
 
-  it('marks the last frame as durable when nothing follows for a while', async () => {
+  it('an idle log writes a marker frame that confirms that the last frame is durable', async () => {
     let planned: (() => void) | undefined;
     const timer = {
       after: (_: number, callback: () => void) => {
@@ -207,8 +207,8 @@ describe('the log', () => {
   });
 });
 
-describe('the place of the log', () => {
-  it('is not lost with a segment that is dropped while one asks for it', async () => {
+describe('checking that the log files still exist', () => {
+  it('isInPlace ignores a segment that the log itself drops during the check, but detects a lost one', async () => {
     const slow: (() => void)[] = [];
     const disk = newDisk({
       schedule: (operation, complete) => {
@@ -239,7 +239,7 @@ describe('the place of the log', () => {
 });
 
 describe('the log on a failing disk', () => {
-  it.each(['write', 'sync'] as const)('accepts nothing after one failed %s', async (failing) => {
+  it.each(['write', 'sync'] as const)('the log rejects all further writes after one failed %s', async (failing) => {
     let isFailing = false;
     const fault = (operation: string): Error | undefined =>
       isFailing && operation === failing ? new Error('EIO') : undefined;
@@ -255,7 +255,7 @@ describe('the log on a failing disk', () => {
     await log.close();
   });
 
-  it('does not trust a frame whose sync failed until it was written again', async () => {
+  it('recovery rewrites a frame whose sync had failed, so that it survives a later power loss', async () => {
     let failures = 0;
     const fault = (operation: string): Error | undefined =>
       operation === 'sync' && failures-- === 1 ? new Error('EIO') : undefined;
@@ -271,7 +271,7 @@ describe('the log on a failing disk', () => {
     expect(formatEntries(third.recovered.runs)).toEqual(['1:1']);
   });
 
-  it('makes the name of a segment durable before it goes on in it', async () => {
+  it("the log makes a segment's directory entry durable before it appends to that segment", async () => {
     let isFailing = false;
     const fault = (operation: string): Error | undefined =>
       isFailing && operation === 'syncDirectory' ? new Error('EIO') : undefined;

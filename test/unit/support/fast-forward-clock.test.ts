@@ -3,7 +3,7 @@ import { FastForwardClock } from '../../support/fast-forward-clock.js';
 
 const HOUR_MS = 3_600_000;
 
-test('advance fires due timers in order, and skips cancelled and later ones', async () => {
+test('FastForwardClock.advance fires due timers in order, and skips cancelled and later ones', async () => {
   const time = new FastForwardClock();
   const fired: string[] = [];
   time.after(5 * HOUR_MS, () => fired.push('later'));
@@ -15,7 +15,7 @@ test('advance fires due timers in order, and skips cancelled and later ones', as
   expect(fired).toEqual(['repeating', 'once', 'repeating']);
 });
 
-test('advance moves monotonic and wall time', async () => {
+test('FastForwardClock.advance moves both monotonic and wall-clock time', async () => {
   const time = new FastForwardClock();
   const [nowMs, wallMs] = [time.nowMs(), time.wallMs()];
   await time.advance(HOUR_MS);
@@ -23,7 +23,7 @@ test('advance moves monotonic and wall time', async () => {
   expect(time.wallMs()).toBeGreaterThanOrEqual(wallMs + HOUR_MS);
 });
 
-test('timers still fire with the system clock after advance', async () => {
+test('FastForwardClock timers still fire in real time after an advance', async () => {
   const time = new FastForwardClock();
   let hasFired = false;
   time.after(HOUR_MS, () => {

@@ -10,7 +10,7 @@ import { createSeededRandom } from '../../../src/testing/cluster.js';
 import { MemoryMember, TEST_TUNING } from '../../../src/testing/member.js';
 import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
 
-test('a cluster for tests begins with the newest version that its build knows', async () => {
+test('a test cluster starts at the newest cluster version that its build supports', async () => {
   const self = { id: asMemberId('1'.repeat(16)), name: 'r1', peerAddress: 'r1:1' };
   const member = await MemoryMember.create(self, {
     history: initialEpoch(asClusterId('c'.repeat(16))),

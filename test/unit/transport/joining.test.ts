@@ -16,7 +16,7 @@ test.each([
   ['r'.repeat(64), 'r2', 'r2:8656'],
   ['r2', 'r2', 'r2'],
   ['r2', 'r2', 'r2:99999'],
-])('%j, %s at %s is no member', (name, memberId, peerAddress) => {
+])('a join request with name %j, ID %s and peer address %s is rejected as invalid', (name, memberId, peerAddress) => {
   const codes: unknown[] = [];
   const handler = new Recorder();
   handler.changeMembers = () => void codes.push('asked');
@@ -34,7 +34,7 @@ test.each([
 test.each([
   ['the join secret', 'as member:r4'],
   [undefined, 'r4 as ip:10.0.0.2'],
-])('the audit hears who joins, and by which proof: %s', (authMethod, signed) => {
+])("a join request's audit entry names the joining member and its credential (%s)", (authMethod, signed) => {
   const asked: MembershipRequest[] = [];
   const handler = new Recorder();
   handler.changeMembers = (request: MembershipRequest) => void asked.push(request);
@@ -57,7 +57,7 @@ test.each([
   ['10.0.0.2:4000', 'r2:8656', false],
   ['127.0.0.1:4000', '127.0.0.1:8656', false],
   ['::ffff:127.0.0.1:4000', '127.0.0.1:8656', false],
-])('from %s a newcomer at %s: refused %s', (from, peerAddress, isRefused) => {
+])('a join request from %s that advertises %s is rejected as unreachable: %s', (from, peerAddress, isRefused) => {
   const history = initialEpoch(CLUSTER);
   const said: string[] = [];
   const handler = new Recorder();

@@ -92,8 +92,8 @@ function sendMany({ transport }: End, count: number): void {
 
 const ALL = Array.from({ length: 200 }, (_, i) => i + 1);
 
-describe('network in memory', () => {
-  it('gives the same run for the same seed', () => {
+describe('in-memory network', () => {
+  it('the in-memory network delivers the same messages in the same order for the same seed', () => {
     const trace = (seed: number): string => {
       const faults = { delayMsMax: 50, loss: 1000, duplicate: 500, overtake: 2000, silentDeath: 0 };
       const { a, b, time } = bench(createRandomPolicy(seeded(seed), faults));
@@ -105,7 +105,7 @@ describe('network in memory', () => {
     expect(trace(1)).not.toBe(trace(2));
   });
 
-  it('keeps the order of a link under delays, unless frames may overtake', () => {
+  it("the in-memory network keeps a link's message order under delays, unless reordering is enabled", () => {
     const delays = { ...NO_FAULTS, delayMsMax: 50 };
     const { a, b, time } = bench(createRandomPolicy(seeded(7), delays));
     sendMany(a, 200);
@@ -118,7 +118,7 @@ describe('network in memory', () => {
     expect(numbers(wild.b).sort((x, y) => x - y)).toEqual(ALL);
   });
 
-  it('loses and repeats frames', () => {
+  it('the in-memory network drops and duplicates frames according to its fault policy', () => {
     const lossy = bench(createRandomPolicy(seeded(3), { ...NO_FAULTS, loss: 3_000 }));
     sendMany(lossy.a, 200);
     lossy.time.run(1_000);
@@ -130,7 +130,7 @@ describe('network in memory', () => {
     expect(numbers(repeating.b)).toEqual([1, 1]);
   });
 
-  it('gives every copy memory of its own', () => {
+  it('each copy of a duplicated message has its own buffer', () => {
     const twice = {
       ...RELIABLE_POLICY,
       deliveries: () => [
@@ -147,7 +147,7 @@ describe('network in memory', () => {
     expect(two.batch.bytes[0]).toBe(1);
   });
 
-  it('cuts one way only, loses what is sent meanwhile, and carries again when healed', () => {
+  it('a one-way partition drops messages in that direction only, and delivery resumes once it heals', () => {
     const { a, b, network, time } = bench(RELIABLE_POLICY);
     network.cut(A, B);
     a.transport.send(B, [forward(1)]);
@@ -162,7 +162,7 @@ describe('network in memory', () => {
     expect(a.recorder.connects).toEqual([B]);
   });
 
-  it('loses the links of a cut that lasts, without calling anybody down, and links again', () => {
+  it('a long partition drops the links without reporting a peer down, and they reconnect when it heals', () => {
     const { a, b, network, time } = bench(RELIABLE_POLICY);
     network.cut(A, B);
     time.run(3_000);
@@ -176,7 +176,7 @@ describe('network in memory', () => {
     expect([...a.recorder.downPeers, ...b.recorder.downPeers]).toEqual([]);
   });
 
-  it('holds what is clogged and lets it through in order', () => {
+  it('a clogged link holds messages and delivers them in order once it is unclogged', () => {
     const { a, b, network, time } = bench(RELIABLE_POLICY);
     network.clog(A, B);
     sendMany(a, 5);
@@ -189,7 +189,7 @@ describe('network in memory', () => {
     expect(b.recorder.received).toHaveLength(6);
   });
 
-  it('loses what is on its way to a process that dies, also when it comes back', () => {
+  it('messages in flight to a killed process are lost, even if it restarts before they arrive', () => {
     const slow = { ...RELIABLE_POLICY, deliveries: () => [{ delayMs: 500, overtakes: false }] };
     const { a, network, start, time } = bench(slow);
     a.transport.send(B, [forward(1)]);
@@ -203,7 +203,7 @@ describe('network in memory', () => {
     expect(a.recorder.connects).toEqual([B, B]);
   });
 
-  it('lets nobody see the end of a machine that lost power, nor one behind a cut', () => {
+  it('a peer is not reported down if it lost power, or if it died behind a partition', () => {
     const silent = bench({ ...RELIABLE_POLICY, closeDetectionMs: () => undefined });
     silent.network.kill(B);
     silent.time.run(10_000);
@@ -215,7 +215,7 @@ describe('network in memory', () => {
     expect(apart.a.recorder.downPeers).toEqual([]);
   });
 
-  it('calls nobody down who is back before the question', () => {
+  it('a peer that restarts before the reconnect attempt is not reported down', () => {
     const { a, network, start, time } = bench({ ...RELIABLE_POLICY, closeDetectionMs: () => 50 });
     network.kill(B);
     start('b');

@@ -7,7 +7,7 @@ beforeEach(useVirtualTimers);
 
 const never = () => new Promise<never>(() => {});
 
-test('a name is found as soon as a server answers, though the system still waits for one', async () => {
+test('a host name resolves as soon as a DNS server responds, even if the system resolver still hangs', async () => {
   let asked = 0;
   const queryDns = async () => (++asked < 3 ? undefined : ['10.0.0.2']);
   expect(
@@ -15,7 +15,7 @@ test('a name is found as soon as a server answers, though the system still waits
   ).toEqual(['10.0.0.2']);
 });
 
-test('the system’s answer ends the questions, be it a refusal', async () => {
+test('a result from the system resolver, even an error, stops the direct DNS queries', async () => {
   let asked = 0;
   const sources: NameResolvers = {
     queryDns: async () => void asked++,

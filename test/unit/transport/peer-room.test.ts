@@ -25,7 +25,7 @@ class Connection extends EventEmitter {
   }
 }
 
-test('of those who have proven nothing the oldest of the most numerous host gives way', () => {
+test('at the limit, the oldest unauthenticated peer connection of the host with the most is evicted', () => {
   const room = new PeerConnectionLimiter();
   const enter = (host: string, port: number): Connection => {
     const connection = new Connection(host, port);

@@ -125,8 +125,8 @@ function heldBuffers(check: (bytes: number) => void): Promise<void> {
   );
 }
 
-describe('frames', () => {
-  it('come back as they went, in whatever pieces they arrive', () => {
+describe('peer link frames', () => {
+  it('frames are decoded unchanged, however the byte stream is split into chunks', () => {
     const payloads = fc.array(fc.uint8Array({ maxLength: 3_000 }), { maxLength: 5 });
     fc.assert(
       fc.property(payloads, fc.integer({ min: 1, max: 4_000 }), (sent, size) => {
@@ -142,7 +142,7 @@ describe('frames', () => {
     );
   });
 
-  it('are refused when any bit was flipped on the way, at once or with the next', () => {
+  it('a frame with any bit flipped is rejected, at the latest when the next frame arrives', () => {
     const next = encodeFrame('ping');
     const bytes = encodeFrame('messages', [Uint8Array.from({ length: 60 }, (_, i) => i)]);
     for (let bit = 0; bit < bytes.length * 8; bit++) {
@@ -152,14 +152,14 @@ describe('frames', () => {
     }
   });
 
-  it('are refused when they are longer than any member writes', () => {
+  it('a frame longer than PEER_CHUNK_BYTES is rejected as soon as its length is read', () => {
     const long = encodeFrame('messages', [new Uint8Array(PEER_CHUNK_BYTES + 1)]);
     expect(cut(long.subarray(0, 4)).problem).toMatchInlineSnapshot(
       `"a frame was corrupted in transit"`,
     );
   });
 
-  it('hold none of the memory that they came in', async () => {
+  it('a partially received frame does not retain the buffer in which it arrived', async () => {
     const reader = new FrameReader(() => undefined);
     const bytes = encodeFrame('messages', [new Uint8Array(100)]);
     const before = process.memoryUsage().arrayBuffers;
@@ -174,14 +174,14 @@ describe('frames', () => {
     expect(readers).toHaveLength(200);
   });
 
-  it('in pieces are held no longer than a message may be', () => {
+  it('reassembling a chunked message fails with "tooLong" beyond the maximum message size', () => {
     const joiner = new FragmentReassembler();
     const piece = new Uint8Array(PEER_FRAME_BYTES_MAX / 4);
     for (let i = 0; i < 4; i++) expect(joiner.push(piece, false)).toBeUndefined();
     expect(joiner.push(Uint8Array.of(1), false)).toBe('tooLong');
   });
 
-  it('in pieces hold none of the memory that they came in', async () => {
+  it('the chunks of a partially received message do not retain the buffers in which they arrived', async () => {
     const joiner = new FragmentReassembler();
     const before = process.memoryUsage().arrayBuffers;
     for (let i = 0; i < 1000; i++)
@@ -191,8 +191,8 @@ describe('frames', () => {
   });
 });
 
-describe('inlet', () => {
-  it('delivers nothing before the hello, and takes only one', () => {
+describe('peer link reader', () => {
+  it('the link reader requires exactly one hello frame, before any messages', () => {
     const first = new LinkReader(SILENT);
     expect(first.push(Buffer.concat([PREFACE, encodeFrame('messages')]))).toMatchInlineSnapshot(
       `"hello must be the first frame and must be sent only once"`,
@@ -202,18 +202,18 @@ describe('inlet', () => {
     );
   });
 
-  it('takes nobody for a member who does not begin as one', () => {
+  it("the link reader rejects a connection that does not start with the peer protocol's preface", () => {
     for (const said of ['GET / HTTP/1.1', 'Rollcall', 'R'])
       expect(new LinkReader(SILENT).push(Buffer.from(`${said}\r\n\r\n`))).toMatchSnapshot(said);
   });
 
-  it('delivers nothing of a payload that is not messages to its end', () => {
+  it('the link reader delivers no message from a payload with trailing garbage', () => {
     const good = encodePayloads([forward(1)])[0]!.bytes;
     const bad = encodeFrame('messages', [good, Uint8Array.of(255)]);
     expect(greeted().push(bad)).toMatchInlineSnapshot(`"malformed messages frame"`);
   });
 
-  it('reads nothing behind the end of the link', () => {
+  it('the link reader ignores frames after the end frame', () => {
     const ends: CloseReason[] = [];
     const word = { reason: 'why', isRefused: true };
     const inlet = greeted({ end: (end) => ends.push(end) });
@@ -224,7 +224,7 @@ describe('inlet', () => {
     expect(ends).toEqual([word]);
   });
 
-  it('never throws on bytes of any kind', () => {
+  it('the link reader never throws on arbitrary bytes', () => {
     const kinds = fc.constantFrom('messages', 'piece', 'lastPiece', 'taken', 'end', 'hello');
     const frames = fc.array(fc.tuple(kinds, fc.uint8Array({ maxLength: 60 })));
     fc.assert(
@@ -237,8 +237,8 @@ describe('inlet', () => {
   });
 });
 
-describe('queue of a peer', () => {
-  it('lets heartbeats pass appends and forwards, which keep their order', () => {
+describe('per-peer send queue', () => {
+  it('the send queue sends heartbeats ahead of bulk messages, which stay in order', () => {
     const queue = new SendQueue();
     for (const payload of encodePayloads([forward(1), heartbeat(A, B), forward(2)])) {
       queue.push(payload);
@@ -248,7 +248,7 @@ describe('queue of a peer', () => {
     expect(queue.hasUrgent || queue.hasBulk).toBe(false);
   });
 
-  it('cuts what is long and joins what is short, in order', () => {
+  it('the send queue splits large messages and batches small ones, preserving their order', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(100_000), { minLength: 1, maxLength: 12 }), (sizes) => {
         const queue = new SendQueue();
@@ -265,7 +265,7 @@ describe('queue of a peer', () => {
     );
   });
 
-  it('drops what does not fit, and takes again when there is room', () => {
+  it('a full send queue drops bulk messages but accepts heartbeats, and recovers as it drains', () => {
     const queue = new SendQueue();
     const [payload] = encodePayloads([forward(1, 1024 * 1024)]);
     let kept = 0;
@@ -277,8 +277,8 @@ describe('queue of a peer', () => {
   });
 });
 
-describe('outlet', () => {
-  it('has at most one window of bulk ahead of a heartbeat, and goes on as the other side reads', () => {
+describe('peer link writer', () => {
+  it('the link writer has at most one window of bulk data ahead of a heartbeat, and resumes on acks', () => {
     const sink = new SlowSink();
     const outlet = new LinkWriter(sink);
     for (let i = 1; i <= 20; i++) outlet.send(encodePayloads([forward(i, 300_000)]));
@@ -292,7 +292,7 @@ describe('outlet', () => {
     );
   });
 
-  it('sends a heartbeat between the pieces of one long append', () => {
+  it('the link writer sends a heartbeat between the chunks of one large message', () => {
     const sink = new SlowSink();
     const outlet = new LinkWriter(sink);
     outlet.send(encodePayloads([forward(1, 1_000_000)]));
@@ -301,7 +301,7 @@ describe('outlet', () => {
     expect(read(sink.frames).map((message) => message.type)).toEqual(['raft', 'forward']);
   });
 
-  it('says how much was read, of each quarter of a window once', () => {
+  it('the link writer acknowledges received bytes once per quarter of the flow-control window', () => {
     const sink = new SlowSink();
     const outlet = new LinkWriter(sink);
     for (let bytes = 0; bytes <= 3 * PEER_WINDOW_UPDATE_BYTES; bytes += 1000) {
@@ -314,7 +314,7 @@ describe('outlet', () => {
     expect(counts).toEqual([66_000, 132_000]);
   });
 
-  it('answers a thousand pings that are not read with two pongs: one under way, one after the last', () => {
+  it('the link writer coalesces 1,000 pongs into two while the socket is blocked', () => {
     const sink = new SlowSink();
     const outlet = new LinkWriter(sink);
     for (let i = 0; i < 1000; i++) outlet.sendControlFrame('pong');
@@ -327,7 +327,7 @@ describe('outlet', () => {
     expect(sink.frames).toHaveLength(4);
   });
 
-  it('stops at once when it is closed', () => {
+  it('a closed link writer sends nothing more and rejects new messages', () => {
     const sink = new SlowSink();
     const outlet = new LinkWriter(sink);
     outlet.send(encodePayloads([forward(1, 1_000_000)]));

@@ -12,7 +12,7 @@ import { temporaryDirectory } from '../../../support/temporary-directory.js';
 
 const execFile = promisify(start);
 
-test('a device or pipe is written into: as root, saving to /dev/null had put a file in its place', async () => {
+test('writeBackup writes into a pipe or device instead of replacing it with a regular file', async () => {
   const folder = temporaryDirectory();
   await writeBackup(join(folder, 'whole'), generateBackupBlocks(createSampleState()));
   const whole = readFileSync(join(folder, 'whole'));
@@ -24,7 +24,7 @@ test('a device or pipe is written into: as root, saving to /dev/null had put a f
   expect((await reading).stdout.equals(whole)).toBe(true);
 });
 
-test('a full disk leaves nothing half done', async (context) => {
+test('writeBackup leaves no partial file when the disk is full', async (context) => {
   skipIfMissing(context, tmpfsMissing);
   const disk = SmallDisk.mount('tmpfs', 64 * 1024);
   async function* large() {

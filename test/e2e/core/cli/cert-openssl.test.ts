@@ -7,7 +7,7 @@ import { opensslMissing } from '../../../support/openssl.js';
 
 const { pathOf } = setUpCertCommand();
 
-it('passes the strict check of openssl, for both purposes and each name', (context) => {
+it('a member certificate passes openssl’s strict verification as server and client, by host name and by IP', (context) => {
   skipIfMissing(context, opensslMissing);
   const verify = (...terms: string[]) =>
     execFileSync('openssl', [

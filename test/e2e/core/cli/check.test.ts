@@ -63,8 +63,8 @@ async function until(service: string, state: string | undefined): Promise<void> 
   await expect.poll(() => stateOf(service), PATIENCE).toBe(state);
 }
 
-describe('a server that runs already', () => {
-  it('is UP and DOWN as its HTTP check says, and leaves with its registrar', async () => {
+describe('an already running server', () => {
+  it('`register --check` sets UP and DOWN from an HTTP check, and deregisters on exit', async () => {
     let answer = (response: ServerResponse): unknown => response.writeHead(503).end();
     const port = await startHttpServer((_, response) => void answer(response));
     const registrar = register('http', port, '--check', '/health');
@@ -89,7 +89,7 @@ describe('a server that runs already', () => {
     await until('http', undefined);
   });
 
-  it('is followed by connecting alone', async () => {
+  it('`register --check tcp://` sets UP and DOWN from whether the port accepts connections', async () => {
     const port = await findClosedPort();
     register('tcp', port, '--check', `tcp://127.0.0.1:${port}`);
     await until('tcp', 'STARTING');
@@ -104,7 +104,7 @@ describe('a server that runs already', () => {
     await until('tcp', 'UP');
   });
 
-  it('is asked as gRPC servers are asked', async () => {
+  it('`register --check grpc://` sets UP and DOWN from the gRPC health service', async () => {
     const health = new HealthImplementation({ 'a.B': 'SERVING' });
     const { port } = await startGrpcServer(health);
     register('grpc', port, '--check', `grpc://127.0.0.1:${port}/a.B`);
@@ -115,7 +115,7 @@ describe('a server that runs already', () => {
     await until('grpc', 'UP');
   });
 
-  it('that is taken over ends its registrar, which says so', async () => {
+  it('`register` exits with code 1 and reports REPLACED when its instance is taken over', async () => {
     const port = await startHttpServer((_, response) => response.end());
     const former = register('taken', port, '--check', '/');
     await until('taken', 'UP');
@@ -135,7 +135,7 @@ const SERVER = `
   console.log('pid', process.pid);`;
 
 describe('a wrapped command', () => {
-  it('is UP when its check says so, not when it listens, and drains before its signal', async () => {
+  it('a wrapped command’s state follows its health check, and it drains before it receives SIGTERM', async () => {
     const words = ['--id', 'a', '--check', '/health', ...FAST, '--', 'node', '-e', SERVER];
     const registrar = processes.start('register', 'wrapped', ...words);
     const line = await registrar.until(({ lines }) => lines.find((each) => each.startsWith('pid')));
@@ -150,7 +150,7 @@ describe('a wrapped command', () => {
 });
 
 describe('a static instance', () => {
-  it('stays when its command has returned, whoever comes and goes, until it is deregistered', async () => {
+  it('a static instance stays registered after `register --static` exits, until it is deregistered', async () => {
     const words = ['static', '--id', 'a', '--port', '80', '--static', '--tag', 'v=1'];
     words.push('--named-port', 'metrics=9100', '--zone', 'a', '--weight', '5', '--state', 'DOWN');
     const { code, out } = await processes.run('register', ...words);
@@ -171,7 +171,7 @@ describe('a static instance', () => {
     expect(await stateOf('static')).toBeUndefined();
   });
 
-  it('is kept true by its check, and stays as it is when that ends', async () => {
+  it('a static instance follows its health check, and keeps its last state when `register` exits', async () => {
     let status = 200;
     const port = await startHttpServer((_, response) => response.writeHead(status).end());
     const keeper = register('kept', port, '--static', '--check', '/');
@@ -188,19 +188,19 @@ describe('a static instance', () => {
   });
 });
 
-describe('a server behind a translated port', () => {
+describe('a server behind NAT or port mapping', () => {
   const outer = '203.0.113.7:32768';
   const URL_THERE = `http://${outer}`;
   const urlOf = async (service: string) => (await client.instances(service)).instances[0]?.url;
 
-  it('is checked where it listens, and on the roll where callers reach it', async () => {
+  it('`register --advertise` checks the local port but registers the advertised address', async () => {
     const port = await startHttpServer((_, response) => response.end());
     register('outer', port, '--advertise', outer, '--check', '/health');
     await until('outer', 'UP');
     expect(await urlOf('outer')).toBe(URL_THERE);
   });
 
-  it('is UP once its command listens', async () => {
+  it('a wrapped command with --advertise turns UP once it listens on its local port', async () => {
     const serve = "require('http').createServer((_, to) => to.end()).listen(process.env.PORT)";
     const words = ['--advertise', outer, '--', process.execPath, '-e', serve];
     processes.start('register', 'outer-wrapped', '--id', 'a', ...words);
@@ -208,7 +208,7 @@ describe('a server behind a translated port', () => {
     expect(await urlOf('outer-wrapped')).toBe(URL_THERE);
   });
 
-  it('is refused a place that is none', async () => {
+  it('`register --advertise` rejects a value that is not HOST:PORT', async () => {
     const { code, err } = await processes.run('register', 'x', '--port', '1', '--advertise', 'web');
     expect(code).toBe(2);
     expect(err).toContain('HOST:PORT');
@@ -216,7 +216,7 @@ describe('a server behind a translated port', () => {
 });
 
 describe('a dry run', () => {
-  it('says who holds the id, fails where the registration would, and changes nothing', async () => {
+  it('`register --dry-run` shows who holds the ID, fails as a real run would, and changes nothing', async () => {
     const port = await startHttpServer((_, response) => response.end());
     register('dry', port);
     await until('dry', 'UP');
@@ -250,7 +250,7 @@ describe('a dry run', () => {
     expect((await client.instances('dry')).instances).toMatchObject([{ id: 'a', port }]);
   });
 
-  it('says that only the local checks were made where no cluster answers', async () => {
+  it('`register --dry-run` reports that only local checks ran when the cluster is unreachable', async () => {
     const line = ['--endpoints', '127.0.0.1:1', 'register', 'dry', '--dry-run'];
     const { code, err, out } = await processes.run(...line, '--port', '1');
     expect({ code, out }).toEqual({ code: 3, out: '' });

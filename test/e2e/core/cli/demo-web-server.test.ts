@@ -13,7 +13,7 @@ import { FaultProxy } from '../../../support/proxy.js';
 
 const PROGRAM = join(dirname(MAIN), 'web-server.js');
 
-test('a server stopped before it has heard that it joined drains and deregisters', async () => {
+test('a demo server stopped before its registration is confirmed still drains and deregisters', async () => {
   const harness = await Harness.start();
   onTestFinished(() => harness.stop());
   const proxy = await FaultProxy.start({ target: harness.address });

@@ -7,7 +7,7 @@ const main = fileURLToPath(new URL('../../../../dist/cli/main.js', import.meta.u
 const run = (...line: string[]) =>
   execFileSync(process.execPath, [main, ...line], { encoding: 'utf8' });
 
-it('help and Tab know an old name', () => {
+it('--help and tab completion accept a command’s former name', () => {
   expect(run('member', 'transfer-leader', '--help')).toContain('rollcall members transfer-leader');
   expect(run('__complete', '--', 'service', 's')).toMatch(/^set\t.*\nshow\t|^show\t.*\nset\t/);
 });

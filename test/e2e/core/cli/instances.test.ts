@@ -65,10 +65,10 @@ function register(id: string, port: number): Process {
   return processes.start('register', 'web', ...options, '--', 'sleep', '600');
 }
 
-describe('the roll', () => {
+describe('the instance list', () => {
   const registrars = new Map<string, Process>();
 
-  it('opens with a snapshot, then joins come in order, STARTING already', async () => {
+  it('`watch` starts with a snapshot, and then reports joins in order with the state STARTING', async () => {
     for (const [i, id] of ['a', 'b', 'c'].entries()) {
       registrars.set(id, register(id, ports[i]!));
       const join = await seen((line) => line.type === 'join' && line.instance?.id === id);
@@ -82,14 +82,14 @@ describe('the roll', () => {
     expect(out).toBe('a\nb\nc\n');
   });
 
-  it('a second live process with an id in use is turned away', async () => {
+  it('a second `register` with an ID in use fails with ID_IN_USE and suggests --takeover', async () => {
     const { code, err } = await register('c', ports[3]!).ended;
     expect(code).toBe(1);
     expect(err).toContain('ID_IN_USE');
     expect(err).toContain('--takeover');
   });
 
-  it('a killed registrar leaves within 2.6 seconds, and its command with it', async () => {
+  it('an instance is deregistered within 2.6 seconds after its `register` process is killed', async () => {
     const before = linesOf(watch).length;
     const killed = performance.now();
     registrars.get('a')!.kill('SIGKILL');
@@ -98,7 +98,7 @@ describe('the roll', () => {
     expect(leave).toMatchObject({ reason: 'disconnected', instance: { id: 'a' } });
   });
 
-  it('one that starts again within its grace keeps its place: one change, nothing else', async () => {
+  it('a `register` process restarted within its grace period keeps its position and causes only one change event', async () => {
     const before = linesOf(watch).length;
     const killed = performance.now();
     registrars.get(PATIENT)!.kill('SIGKILL');
@@ -110,7 +110,7 @@ describe('the roll', () => {
     expect(linesAbout(PATIENT, before)).toEqual(['change']);
   });
 
-  it('a stopped registrar leaves 9.3 to 10.6 seconds after it was stopped', async () => {
+  it('an instance expires 9.3 to 10.6 seconds after its `register` process gets SIGSTOP', async () => {
     const before = linesOf(watch).length;
     const stopped = performance.now();
     registrars.get('b')!.kill('SIGSTOP');

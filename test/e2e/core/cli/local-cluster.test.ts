@@ -57,7 +57,7 @@ async function until(condition: () => Promise<boolean> | boolean, what: string):
   }
 }
 
-test('dev is ready, tells where, and leaves nothing behind', async () => {
+test('`dev` prints its endpoints when ready, and leaves no files or processes after Ctrl-C', async () => {
   const folder = temporaryFolder();
   const base = await freeBasePort();
   const dev = start(folder, 'dev', '--base-port', String(base));
@@ -75,7 +75,7 @@ test('dev is ready, tells where, and leaves nothing behind', async () => {
   }
 });
 
-test('dev looks after services of this machine that leave that to Consul, at once', async () => {
+test('`dev --consul` accepts Consul health checks against every local address without extra flags', async () => {
   const base = await freeBasePort();
   const args = ['--base-port', String(base), '--members', '1', '--consul'];
   const dev = start(temporaryFolder(), 'dev', ...args);
@@ -90,7 +90,7 @@ test('dev looks after services of this machine that leave that to Consul, at onc
   }
 });
 
-test('the demonstration shows a bad version that gets some users, and is taken back', async () => {
+test('`dev --demo --release` sends some traffic to a bad version and then rolls it back', async () => {
   const folder = temporaryFolder();
   const base = String(await freeBasePort());
   const demo = start(folder, 'dev', '--demo', '--release', '--base-port', base);
@@ -101,7 +101,7 @@ test('the demonstration shows a bad version that gets some users, and is taken b
   expect((await demo.ended).code).toBe(0);
 });
 
-test('dev that is interrupted before it is ready ends at once, not when it would have given up', async () => {
+test('`dev` interrupted before it is ready exits promptly instead of waiting for its startup timeout', async () => {
   const folder = temporaryFolder();
   const dev = start(folder, 'dev', '--base-port', String(await freeBasePort()));
   await dev.until(({ lines }) => lines[0]);
@@ -112,7 +112,7 @@ test('dev that is interrupted before it is ready ends at once, not when it would
   expect(readdirSync(folder)).toEqual([]);
 });
 
-test('members do not outlive a supervisor that is killed', async () => {
+test('members of a local cluster exit when the `dev` supervisor is killed', async () => {
   const folder = temporaryFolder();
   const base = await freeBasePort();
   const dev = start(folder, 'dev', '--members', '1', '--base-port', String(base));
@@ -122,7 +122,7 @@ test('members do not outlive a supervisor that is killed', async () => {
   await until(async () => !(await answers(`127.0.0.1:${base + 2}`)), 'the member exits');
 });
 
-test('a named folder is kept, and the cluster comes back from it', async () => {
+test('`dev` keeps an explicit data directory and restarts the cluster from it', async () => {
   const folder = temporaryFolder();
   const base = String(await freeBasePort());
   for (let i = 0; i < 2; i++) {
@@ -134,7 +134,7 @@ test('a named folder is kept, and the cluster comes back from it', async () => {
   }
 });
 
-test('dev grows from one member to three in the same folder, and says that it does not shrink', async () => {
+test('`dev` grows a cluster from one member to three in the same data directory, and refuses to shrink it', async () => {
   const folder = temporaryFolder();
   const base = await freeBasePort();
   const place = ['--base-port', String(base), '--data-dir', 'kept'];
@@ -163,7 +163,7 @@ test('dev grows from one member to three in the same folder, and says that it do
   `);
 });
 
-test('a port in use is named, with the next base that is free', async () => {
+test('`dev` names a port that is in use and suggests a free --base-port', async () => {
   const folder = temporaryFolder();
   const base = await freeBasePort();
   const other = createServer().listen(base + 11, '127.0.0.1');
@@ -177,7 +177,7 @@ test('a port in use is named, with the next base that is free', async () => {
 });
 
 test.each(['dev', 'demo'])(
-  '%s says that a folder cannot be had, and ends',
+  '`%s` exits with an error when the data directory cannot be created',
   async (command) => {
     const folder = temporaryFolder();
     const base = String(await freeBasePort());
@@ -192,7 +192,7 @@ test.each(['dev', 'demo'])(
   20_000,
 );
 
-test('dev ends when a member cannot start, and passes on why', async () => {
+test('`dev` exits and shows the member’s error when a member cannot start', async () => {
   const folder = temporaryFolder();
   mkdirSync(join(folder, 'data'));
   writeFileSync(join(folder, 'data', 'r2'), 'no folder');
@@ -207,7 +207,7 @@ test('dev ends when a member cannot start, and passes on why', async () => {
   `);
 });
 
-test('dev in a folder that cannot be written to runs, and says how programs find it', async () => {
+test('`dev` runs in a read-only working directory and prints the ROLLCALL_ENDPOINTS value to use', async () => {
   const folder = temporaryFolder();
   const base = await freeBasePort();
   const args = ['dev', '--members', '1', '--base-port', String(base)];
@@ -220,7 +220,7 @@ test('dev in a folder that cannot be written to runs, and says how programs find
   expect(err).toContain(`ROLLCALL_ENDPOINTS=127.0.0.1:${base}`);
 });
 
-test('serve refuses flags that cannot work, saying each problem', async () => {
+test('`serve` rejects invalid flags with a message and creates no data directory', async () => {
   const folder = temporaryFolder();
   const flags = [
     '--name',
@@ -238,7 +238,7 @@ test('serve refuses flags that cannot work, saying each problem', async () => {
   expect(existsSync(join(folder, 'd'))).toBe(false);
 });
 
-test('a member ends well on SIGTERM, even while it waits for the other founders', async () => {
+test('a member exits cleanly on SIGTERM while it waits for the other initial members', async () => {
   const cluster = await TestCluster.create({ members: 3 });
   cluster.start('r1');
   await until(() => existsSync(cluster.member('r1').dataDir), 'r1 creates its data directory');

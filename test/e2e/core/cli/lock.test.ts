@@ -44,8 +44,8 @@ function isAlive(pid: number): boolean {
   }
 }
 
-describe('a command behind a lock', () => {
-  it('waits for the one before it, and ends as it does itself', async () => {
+describe('a command run under `rollcall lock`', () => {
+  it('`lock` waits for the previous holder to exit, and returns its own command’s exit code', async () => {
     const first = await holding('turns', 'date +%s%N; exit 7');
     const second = processes.start('lock', 'turns', '--', 'date', '+%s%N');
     await second.until(({ err }) => (err.includes('/locks/turns') ? true : undefined));
@@ -55,7 +55,7 @@ describe('a command behind a lock', () => {
     expect(BigInt(other.out)).toBeGreaterThan(BigInt(one.out.split('\n')[1]!));
   });
 
-  it('does not run when it is not had in time: exit code 1, or the one that was asked for', async () => {
+  it('`lock` skips the command when the lock is not acquired in time, exiting with 1 or the code given by -E', async () => {
     const holder = await holding('busy');
     const [now, late] = await Promise.all([
       processes.run('lock', '-n', 'busy', '--', 'echo', 'never'),
@@ -69,7 +69,7 @@ describe('a command behind a lock', () => {
     expect((await holder.ended).code).toBe(143);
   });
 
-  it('has the path and a token that rises, and gives the lock back at once', async () => {
+  it('`lock` passes the path and an increasing fencing token to the command, and releases on exit', async () => {
     const script = 'echo $ROLLCALL_LOCK $ROLLCALL_FENCING_TOKEN';
     const seen = [];
     for (let i = 0; i < 2; i++) {
@@ -80,7 +80,7 @@ describe('a command behind a lock', () => {
     expect(Number(seen[1]![1])).toBeGreaterThan(Number(seen[0]![1]));
   });
 
-  it('leaves the line when it is told to end while it waits', async () => {
+  it('`lock` leaves the queue when it gets SIGTERM while waiting', async () => {
     const holder = await holding('line');
     const waiting = processes.start('lock', 'line', '--', 'true');
     await expect.poll(() => inLine('line'), { timeout: 15_000 }).toBe(2);
@@ -91,7 +91,7 @@ describe('a command behind a lock', () => {
     await holder.ended;
   });
 
-  it('ends with the process that held the lock for it, before the next one can have it', async () => {
+  it('when `lock` is killed, its command exits before the next waiter gets the lock', async () => {
     const holder = await holding('killed');
     const pid = Number(holder.lines[0]!.split(' ')[1]);
     holder.kill('SIGKILL');
@@ -99,7 +99,7 @@ describe('a command behind a lock', () => {
     expect((await next.ended).out).toBe('gone\n');
   });
 
-  it('is told to end when the lock was taken away, and says so', async () => {
+  it('`lock` terminates its command and exits with 123 when the lock node is deleted', async () => {
     const holder = await holding('taken', 'echo told; exit 0');
     await rig.client.delete('/locks/taken', { recursive: true });
     const { code, out, err } = await holder.ended;
@@ -109,7 +109,7 @@ describe('a command behind a lock', () => {
     );
   });
 
-  it('waits for a cluster that answers nobody, and runs once it does', async () => {
+  it('`lock` waits while the cluster hangs, and runs the command once it responds', async () => {
     rig.cluster.signal('r1', 'SIGSTOP');
     const waiting = processes.start('lock', 'patient', '--', 'echo', 'ran');
     try {
@@ -122,7 +122,7 @@ describe('a command behind a lock', () => {
     expect(await waiting.ended).toMatchObject({ code: 0, out: 'ran\n' });
   });
 
-  it('is told to end, then killed, before a cluster that it cannot hear may give the lock away', async () => {
+  it('when the cluster hangs, `lock` sends SIGTERM and then SIGKILL to its command before the session can expire', async () => {
     const holder = await holding('deaf', 'echo told');
     const pid = Number(holder.lines[0]!.split(' ')[1]);
     rig.cluster.signal('r1', 'SIGSTOP');

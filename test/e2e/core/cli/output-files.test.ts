@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { skipIfMissing } from '../../../support/needs.js';
 import { setUpWrites } from '../../../support/whole-files.js';
 
-test('a pipe is written into and stays a pipe, also behind a link', async () => {
+test('an output file that is a pipe is written to and stays a pipe, even through a symlink', async () => {
   const { dir, pathTo, write } = setUpWrites();
   execFileSync('mkfifo', [pathTo('pipe')]);
   symlinkSync('pipe', pathTo('link'));
@@ -18,7 +18,7 @@ test('a pipe is written into and stays a pipe, also behind a link', async () => 
   expect(readdirSync(dir).sort()).toEqual(['link', 'pipe']);
 });
 
-test('root leaves a file to whom it belongs', async (context) => {
+test('replacing an output file as root preserves its owner', async (context) => {
   skipIfMissing(context, process.getuid?.() === 0 ? undefined : 'only root can change the owner of a file');
   const { pathTo, write } = setUpWrites();
   writeFileSync(pathTo('file'), 'old');

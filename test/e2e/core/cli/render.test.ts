@@ -48,7 +48,7 @@ function template(service: string): string {
   return `${at(`${service}.in`)}:${at(service)}`;
 }
 
-it('writes several files, each when it differs, and tells the reader after the writing', async () => {
+it('`render` rewrites only the files that changed, and runs the reload command after writing', async () => {
   writeFileSync(at('one'), 'old');
   chmodSync(at('one'), 0o664);
   await register('one', 'a');
@@ -64,7 +64,7 @@ it('writes several files, each when it differs, and tells the reader after the w
   expect(readdirSync(folder).sort()).toEqual(['one', 'one.in', 'told', 'two', 'two.in']);
 });
 
-it('tells nobody of a change that no file shows', async () => {
+it('`render` does not run the reload command for a change that affects no file', async () => {
   const server = await register('calm', 'a');
   const tell = `echo told >> ${at('told')}`;
   processes.start('render', template('calm'), '--exec', tell);
@@ -77,7 +77,7 @@ it('tells nobody of a change that no file shows', async () => {
   await expect.poll(() => read('told'), PATIENCE).toBe('told\ntold\n');
 });
 
-it('repeats a command that failed until it succeeds, with what is true by then', async () => {
+it('`render` retries a failed reload command until it succeeds, with the latest output', async () => {
   await register('fails', 'a');
   const tell = `test -e ${at('ready')} && cp ${at('fails')} ${at('taken')}`;
   const rendering = processes.start('render', template('fails'), '--exec', tell);
@@ -90,7 +90,7 @@ it('repeats a command that failed until it succeeds, with what is true by then',
   expect((await rendering.ended).code).toBe(143);
 });
 
-it('takes a service that is not there for one that may come, and says so', async () => {
+it('`render` treats an unknown service as empty and prints a warning with a suggestion', async () => {
   await register('shop', 'a');
   const { code, out, err } = await processes.run(
     'render',
@@ -104,7 +104,7 @@ it('takes a service that is not there for one that may come, and says so', async
   `);
 });
 
-it('shows what a template makes, and says when the command failed', async () => {
+it('`render --once` prints the output to stdout, and exits with 1 when the reload command fails', async () => {
   await register('shown', 'a');
   const place = template('shown');
   const shown = await processes.run('render', '--once', place.split(':')[0]!);
@@ -123,7 +123,7 @@ it('shows what a template makes, and says when the command failed', async () => 
   expect(read('shown')).toBe('a ');
 });
 
-it('refuses what cannot be meant', async () => {
+it('`render` rejects conflicting output paths, malformed arguments and invalid templates', async () => {
   const place = template('wrong');
   const [path] = place.split(':') as [string];
   const refused = async (...places: string[]) => {
@@ -155,7 +155,7 @@ it('refuses what cannot be meant', async () => {
   expect(nowhere).toMatchObject({ code: 1 });
 });
 
-it('heeds a split: weights that make the same share, and at 0 a version that nobody has', async () => {
+it('`render` turns a traffic split into equivalent weights, and omits a version at 0 %', async () => {
   const split = (weight: number) =>
     rig.client.admin.setService('shared', {
       fields: { 'split.tag': 'version=8', 'split.weight': `${weight}`, 'split.seed': 's' },

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 
-it('help and the version load no gRPC, which takes longer than they do', () => {
+it('building the CLI’s commands does not load gRPC, which would slow down --help and --version', () => {
   const program = new URL('../../../../dist/cli/program.js', import.meta.url);
   const text = `
     import { createRequire } from 'node:module';

@@ -30,13 +30,13 @@ function supervise(program: string, options: Partial<SupervisedOptions> = {}) {
   return { child, count };
 }
 
-test('a child that dies is started again, later each time', async () => {
+test('a supervised child that dies is restarted with exponential backoff', async () => {
   const { child, count } = supervise('process.exit(7)');
   child.start();
   expect((await count(3)).slice(0, 3)).toEqual(['exit 7 250', 'exit 7 500', 'exit 7 1000']);
 });
 
-test('a child that was told to stop stays stopped', async () => {
+test('a supervised child that was stopped is not restarted', async () => {
   const { child, count } = supervise('console.log("up"); setInterval(() => {}, 1000)');
   child.start();
   await count(1);
@@ -46,7 +46,7 @@ test('a child that was told to stop stays stopped', async () => {
   expect(child.pid).toBeUndefined();
 });
 
-test('a child sees its input end when the supervisor is killed', async () => {
+test('a child sees its stdin close when the supervisor is killed', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const marker = join(folder, 'ended');

@@ -46,8 +46,8 @@ function temporaryFile(data: Uint8Array): string {
   return file;
 }
 
-describe('data', () => {
-  it('goes in from a file and out to a pipe byte for byte', async () => {
+describe('tree commands: node data', () => {
+  it('tree set reads binary data from a file and tree get writes it to stdout byte for byte', async () => {
     const data = Buffer.from(Array.from({ length: 1000 }, (_, i) => i % 256));
     const file = temporaryFile(data);
     await lines('set', '/binary', `@${file}`, '--create');
@@ -60,7 +60,7 @@ describe('data', () => {
     expect(JSON.parse(json)).toMatchObject({ encoding: 'base64', data: data.toString('base64') });
   });
 
-  it('comes from standard input', async () => {
+  it('tree set reads the value from standard input when the value is "-"', async () => {
     const env = { ...process.env, ROLLCALL_ENDPOINTS: processes.endpoints.join(',') };
     const set = new Process(['tree', 'set', '/stamp', '-', '--create'], env, { withInput: true });
     set.child.stdin!.end('now\n');
@@ -68,7 +68,7 @@ describe('data', () => {
     expect((await tree('get', '/stamp')).out).toBe('now\n');
   });
 
-  it('is replaced only at the version that was named', async () => {
+  it('tree set and tree rm with --version fail unless the node has that version', async () => {
     await lines('create', '/counter', '0');
     const set = await lines('set', '/counter', '1', '--version', '0');
     expect(normalizeOutput(set.join('\n'))).toMatchInlineSnapshot(
@@ -82,8 +82,8 @@ describe('data', () => {
   });
 });
 
-describe('nodes', () => {
-  it('are created with their parents, in sequence, and listed', async () => {
+describe('tree commands: node kinds', () => {
+  it('tree create makes sequential nodes with their parents, and tree ls lists them', async () => {
     await lines('create', '/jobs/open/j-', 'x', '--sequential', '--parents');
     await lines('create', '/jobs/open/j-', '--sequential', '--', '-5');
     expect((await tree('get', '/jobs/open/j-0000000001')).out).toBe('-5');
@@ -103,7 +103,7 @@ describe('nodes', () => {
     expect(long[1]).toMatch(/^persistent +0 +1 +0 +\d+ +- +\S+ +j-0000000000$/);
   });
 
-  it('that are ephemeral live as long as their command, whose exit code is ours', async () => {
+  it('tree create --ephemeral keeps the node while the wrapped command runs and exits with its exit code', async () => {
     const over = `${temporaryFile(Buffer.alloc(0))}-over`;
     const script = `while [ ! -e ${over} ]; do sleep 0.1; done; exit 7`;
     const holder = processes.start(
@@ -128,7 +128,7 @@ describe('nodes', () => {
     `);
   });
 
-  it('that are ephemeral without a command live until Ctrl-C', async () => {
+  it('tree create --ephemeral without a command keeps the node until Ctrl-C', async () => {
     const holder = processes.start('tree', 'create', '/until', '--ephemeral');
     await holder.until(({ lines: shown }) => shown.find((line) => line === '/until'));
     expect((await tree('get', '/until')).code).toBe(0);
@@ -141,7 +141,7 @@ describe('nodes', () => {
     ['/at-once', ['tree', 'create', '/at-once', '--ephemeral']],
     ['/services/at-once/a', ['register', 'at-once', '--id', 'a', '--port', '80']],
   ])(
-    'go in order when the command that holds %s is told to end at its first line',
+    'deletes the ephemeral node %s and exits with 0 when the CLI is signalled as it prints its first line',
     async (path, line) => {
       const first = new URL('../../../support/programs/told-at-first-line.mjs', import.meta.url);
       const env = {
@@ -154,7 +154,7 @@ describe('nodes', () => {
     },
   );
 
-  it('that are lost while their command runs end it', async () => {
+  it('tree create --ephemeral stops the wrapped command and exits with 1 when the session is revoked', async () => {
     const holder = processes.start('tree', 'create', '/held', '--ephemeral', '--', 'sleep', '60');
     await until(async () => (await tree('get', '/held')).code === 0, 'the node exists');
     const { out } = await tree('get', '/held', '-o', 'json');
@@ -170,7 +170,7 @@ describe('nodes', () => {
     `);
   });
 
-  it('that are not there are answered with what is near', async () => {
+  it('tree get and tree ls suggest a similar path when the node does not exist', async () => {
     expect((await tree('get', '/stmp')).err).toEqual(mentioning('/stmp', '/stamp'));
     const { code, err } = await tree('ls', '/jops/open');
     expect(code).toBe(1);
@@ -181,8 +181,8 @@ describe('nodes', () => {
   });
 });
 
-describe('what stood before', () => {
-  it('is listed with who and why, compared, written again, and erased', async () => {
+describe('tree commands: value history', () => {
+  it('earlier values of a node can be listed with actor and reason, diffed, restored and purged', async () => {
     const path = '/settings/limits';
     const set = (...args: string[]) => lines('set', path, ...args);
     const client = connect(cluster.endpoints);
@@ -220,8 +220,8 @@ describe('what stood before', () => {
   });
 });
 
-describe('removing', () => {
-  it('a subtree says first what would go, then goes at one revision', async () => {
+describe('tree rm', () => {
+  it('tree rm -r previews a subtree with --dry-run and otherwise deletes it at one revision', async () => {
     await lines('create', '/old/a/b', 'data', '--parents');
     expect(await lines('rm', '-r', '/old', '--dry-run')).toMatchInlineSnapshot(`
       [
@@ -235,7 +235,7 @@ describe('removing', () => {
     expect((await tree('ls', '/old')).code).toBe(1);
   });
 
-  it('more than one change takes goes in parts, from below, and says so', async () => {
+  it('tree rm -r deletes a subtree too large for one revision in parts and reports that it does so', async () => {
     await using client = connect(processes.endpoints);
     await client.create('/large');
     for (let folder = 0; folder < 11; folder++) {
@@ -256,8 +256,8 @@ describe('removing', () => {
   });
 });
 
-describe('watching', () => {
-  it('shows what is there, then each change with its data and revision', async () => {
+describe('tree watch', () => {
+  it('tree watch prints a snapshot, then each change with its data and revision', async () => {
     await lines('create', '/watched', 'one');
     const watch = processes.start('tree', 'watch', '/watched', '--scope', 'subtree', '-o', 'json');
     const rows = () => watch.lines.map((line) => JSON.parse(line) as Record<string, unknown>);
@@ -279,8 +279,8 @@ describe('watching', () => {
   });
 });
 
-describe('bounds', () => {
-  it('of a subtree are set, shown where the bytes are, in the way, and lifted', async () => {
+describe('tree commands: quotas and ACLs', () => {
+  it('a subtree quota can be set, is shown by tree du, rejects an oversized write, and can be removed', async () => {
     await lines('create', '/team/a', 'x'.repeat(2048), '--parents');
     const set = await lines('quota', '/team', '--nodes', '3', '--bytes', '4K');
     expect(normalizeOutput(set[0])).toMatchInlineSnapshot(
@@ -305,7 +305,7 @@ describe('bounds', () => {
     await lines('set', '/team/a', 'y'.repeat(5000));
   });
 
-  it('of an access list stop who is not on it', async () => {
+  it('a node ACL rejects a write with DENIED until the ACL grants write permission', async () => {
     await lines('create', '/closed', 'x', '--acl', 'world:anyone:ra');
     expect(await lines('acl', '/closed')).toEqual(['world:anyone:ra']);
     expect((await tree('set', '/closed', 'y')).err).toContain('DENIED');
@@ -318,8 +318,8 @@ describe('bounds', () => {
   });
 });
 
-describe('a copy of a subtree into itself', () => {
-  it('ends, whether it comes as lines or from the door for ZooKeeper’s clients', async () => {
+describe('copying a subtree into itself', () => {
+  it('importing a subtree into itself terminates, both from an export pipe and through the ZooKeeper adapter', async () => {
     await lines('set', '/self/a', 'x', '--create');
     // Create more nodes than fit in one listing page or in one write batch.
     await using client = connect(cluster.endpoints);

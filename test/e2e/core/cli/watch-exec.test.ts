@@ -27,13 +27,13 @@ function outputFile(): string {
   return join(folder, 'out');
 }
 
-it('hands the notice over on standard input, complete', async () => {
+it('runHook passes the complete event as JSON on standard input', async () => {
   const out = outputFile();
   expect(await runHook(['sh', '-c', 'cat > "$0"', out], TOLD)).toBe(0);
   expect(JSON.parse(readFileSync(out, 'utf8'))).toEqual(NOTICE);
 });
 
-it('hands the words of a command over untouched, and a text to the shell', async () => {
+it('runHook passes an argument list unchanged and runs a string through the shell', async () => {
   const out = outputFile();
   await runHook(['sh', '-c', 'printf %s "$1" > "$0"', out, '$ROLLCALL_ID; "'], TOLD);
   expect(readFileSync(out, 'utf8')).toBe('$ROLLCALL_ID; "');
@@ -44,16 +44,16 @@ it('hands the words of a command over untouched, and a text to the shell', async
 it.each([
   ['exit 3', 3],
   ['kill -9 $$', 137],
-])('tells the end of `%s` as %i', async (text, code) => {
+])('runHook reports the exit status of `%s` as %i', async (text, code) => {
   expect(await runHook(text, TOLD)).toBe(code);
 });
 
-it('tells a command that is not there as a shell would', async () => {
+it('runHook returns 127 for a missing command and 126 for a non-executable one, as a shell does', async () => {
   expect(await runHook(['/nonexistent/command'], TOLD)).toBe(127);
   expect(await runHook(['/'], TOLD)).toBe(126);
 });
 
-it('bears a command that reads nothing of a long list', async () => {
+it('runHook succeeds when the command does not read a large instance list from standard input', async () => {
   const many = Array.from({ length: 20_000 }, (_, i) => toInstanceJson(instance({ id: `i-${i}` })));
   expect(await runHook(['true'], toHookInput({ ...NOTICE, instances: many }))).toBe(0);
   expect(
@@ -61,7 +61,7 @@ it('bears a command that reads nothing of a long list', async () => {
   ).toBe(0);
 });
 
-it('ends one that takes too long, with what it started, and goes on', async () => {
+it('runHook kills a command that times out, including its child processes, and returns 124', async () => {
   const out = outputFile();
   const script = '(sleep 0.6; echo late > "$0") & wait';
   expect(await runHook(['sh', '-c', script, out], TOLD, 100)).toBe(124);

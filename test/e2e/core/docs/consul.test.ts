@@ -10,7 +10,7 @@ import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
 const PAGE = new URL('../../../../docs/compatibility/consul.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;
 
-test('the commands of the page register a service, show it and take it off', async (context) => {
+test('the curl commands in the Consul guide register, list and deregister a service', async (context) => {
   skipIfMissing(context, hasCommand('curl --version') ? undefined : 'not here: curl');
   const consul = await ConsulHarness.start();
   onTestFinished(() => consul.stop());

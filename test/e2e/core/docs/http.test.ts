@@ -21,7 +21,7 @@ const LIST = /```text\n(.*?)```/s;
 const SETTINGS = 'max-time = 2\nwrite-out = "\\n%{http_code}"\n';
 const OUT_OF_TIME = 28;
 
-test('the commands of the page answer as it says', { timeout: 60_000 }, async (context) => {
+test('every curl command in the HTTP reference returns 200 with the documented kind of body', { timeout: 60_000 }, async (context) => {
   skipIfMissing(context, hasCommand('curl --version') ? undefined : 'not here: curl');
   const harness = await Harness.start({ extraListeners: [startHttpServer] });
   const home = await mkdtemp(join(tmpdir(), 'rollcall-curl-'));
@@ -54,7 +54,7 @@ async function run(command: string, home: string) {
   return { answer: stdout.slice(0, end) as string, status: stdout.slice(end + 1) as string };
 }
 
-test('the page has every route', async () => {
+test('the HTTP reference lists every route that the member serves', async () => {
   const [, list] = LIST.exec(await readFile(PAGE, 'utf8'))!;
   expect(list, 'put this list into docs/reference/http.md').toBe(ROUTES_TEXT);
 });

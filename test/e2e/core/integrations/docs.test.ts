@@ -47,7 +47,7 @@ test.each([
   ['createFetch(', '200 orders of /today\n'],
   ['createAgent(', 'orders of /today'],
 ])(
-  '%s calls, and the program ends',
+  'the integrations guide example that uses %s calls the service and exits',
   async (part, printed) => {
     const [program, ...more] = BLOCKS.filter((text) => text.includes(part));
     expect(more).toEqual([]);
@@ -58,7 +58,7 @@ test.each([
   30_000,
 );
 
-test('serve( puts an application on the roll, and takes it off when it is told to end', async () => {
+test('the serve() example of the integrations guide registers the application and deregisters it on SIGTERM', async () => {
   const [port] = await freePorts(1);
   const program = BLOCKS.find((text) => text.includes('serve('))!.replace('8080', String(port));
   writeFileSync(join(folder, 'server.mjs'), program);

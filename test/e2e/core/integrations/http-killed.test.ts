@@ -57,7 +57,7 @@ async function load(
   return failures;
 }
 
-test('no idempotent request fails when a server is killed', async () => {
+test('no idempotent request through the undici dispatcher fails when servers are killed under load', async () => {
   const doomed = [await startChild('a'), await startChild('b')];
   await startChild('c');
   const dispatcher = createDispatcher(world.discovery);
@@ -74,7 +74,7 @@ test('no idempotent request fails when a server is killed', async () => {
   await dispatcher.close();
 });
 
-test('nor does a fetch', async () => {
+test('no request through createFetch fails when a server is killed under load', async () => {
   const doomed = await startChild('a');
   await startChild('b');
   const ask = createFetch(world.discovery);

@@ -20,7 +20,7 @@ function run(name: string, ...args: readonly string[]) {
   return { ended: once(child, 'close'), output: () => output };
 }
 
-test('a program that closed its client and its channel ends, whatever else it left open', async () => {
+test('a program exits after closing its client and gRPC channel, even if other integrations are still open', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const [names, web] = await Promise.all([
@@ -44,7 +44,7 @@ test.each([
   ['integrations/http', /\/node_modules\/(?!undici\/)/],
   ['integrations/metrics', /\/node_modules\//],
   ['integrations/opentelemetry', /\/node_modules\/(?!@opentelemetry\/api\/)/],
-])('importing %s loads no library that it can do without', async (entry, needless) => {
+])('importing %s loads no unneeded library and no client or server code', async (entry, needless) => {
   const { ended, output } = run('loads', entry);
   expect(await ended).toEqual([0, null]);
   const loaded = output().split('\n');

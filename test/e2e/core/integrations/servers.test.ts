@@ -22,7 +22,7 @@ async function start(service: string, slowMs: number, ...habit: string[]) {
 
 // A process started by npm receives Ctrl-C twice: once from the terminal and once from npm.
 test.each(['SIGTERM', 'SIGINT'] as const)(
-  '%s, once or twice: it answers what is under way, leaves and ends by itself',
+  'on a repeated %s, a served application finishes in-flight requests, deregisters and exits with 0',
   async (signal) => {
     const { child, ended, url } = await start(signal, 600);
     const told = await recordLifecycle(stage.client, signal);
@@ -38,7 +38,7 @@ test.each(['SIGTERM', 'SIGINT'] as const)(
   },
 );
 
-test('Ctrl-C once more, later, ends it at once, whatever is under way', async () => {
+test('a second Ctrl-C after a delay terminates a served application immediately, despite in-flight requests', async () => {
   const { child, ended, url } = await start('hurried', 60_000);
   const arrived = once(child.stdout, 'data');
   fetch(url).catch(() => undefined);
@@ -50,7 +50,7 @@ test('Ctrl-C once more, later, ends it at once, whatever is under way', async ()
   expect(await ended).toEqual([null, 'SIGINT']);
 });
 
-test('what its author left open keeps no process that was told to end', async () => {
+test('a served application terminates on SIGINT even if its own code left a handle open', async () => {
   const { child, ended } = await start('open', 0, 'open');
   const told = await recordLifecycle(stage.client, 'open');
   child.kill('SIGINT');
@@ -58,7 +58,7 @@ test('what its author left open keeps no process that was told to end', async ()
   expect(await ended).toEqual([null, 'SIGINT']);
 });
 
-test('an author who handles the signal, too, decides when the process ends', async () => {
+test('an application that installs its own signal handler decides when the process exits', async () => {
   const { child, ended } = await start('handles', 0, 'handles');
   const told = await recordLifecycle(stage.client, 'handles');
   child.kill('SIGINT');
@@ -66,7 +66,7 @@ test('an author who handles the signal, too, decides when the process ends', asy
   expect(await ended).toEqual([7, null]);
 });
 
-test('SIGTERM while the cluster is out of reach: it ends by itself all the same', async () => {
+test('a served application exits within 10 s of SIGTERM when the cluster is unreachable', async () => {
   const { child, ended } = await start('alone', 0);
   stage.cluster.pause('r1');
   onTestFinished(() => stage.cluster.resume('r1'));
@@ -76,7 +76,7 @@ test('SIGTERM while the cluster is out of reach: it ends by itself all the same'
   expect(performance.now() - startMs).toBeLessThan(10_000);
 });
 
-test('importing it loads no framework and nothing of the client', async () => {
+test('importing integrations/servers loads no framework and no client code other than its log and context helpers', async () => {
   const path = fileURLToPath(new URL('../../../support/programs/loads.mjs', import.meta.url));
   const child = spawn(process.execPath, [path, 'integrations/servers']);
   onTestFinished(() => void child.kill('SIGKILL'));

@@ -36,7 +36,7 @@ async function restartAll(cluster: TestCluster, order: readonly string[]): Promi
   await Promise.all(order.map((name) => cluster.untilReady(name)));
 }
 
-test('all members killed under load and started in another order: all of it goes on', async () => {
+test('writes, sessions and watches survive when all members are killed under load and restarted in another order', async () => {
   const cluster = await TestCluster.start();
   const { endpoints } = cluster;
   const client = connect(endpoints);

@@ -121,7 +121,7 @@ async function withoutHarm(parent: string, act: () => Promise<unknown>): Promise
 const clientPorts = () => cluster.members.map(({ clientAddress }) => clientAddress);
 const peerPorts = () => cluster.members.map(({ peerPort }) => `127.0.0.1:${peerPort}`);
 
-test('raw bytes on every port, also of the dashboard', async () => {
+test('members keep serving when garbage bytes are sent to the client, peer and HTTP ports', async () => {
   const http = cluster.members.map(({ httpAddress }) => httpAddress);
   const garbage = [
     bytes(1),
@@ -141,7 +141,7 @@ test('raw bytes on every port, also of the dashboard', async () => {
   });
 });
 
-test('requests that are too large, too deep, or of another type: refused, each by its status', async () => {
+test('rejects oversized, too deeply nested, malformed and unknown requests with the matching gRPC status', async () => {
   const to = clientPorts().map(dial);
   const longPath = Buffer.from(`/${'x'.repeat(1024 * 1024)}`);
   const deepPath = Buffer.from('/a'.repeat(3_000));
@@ -163,7 +163,7 @@ test('requests that are too large, too deep, or of another type: refused, each b
   });
 });
 
-test('random bytes as every message of the public API', async () => {
+test('members keep serving when public API requests consist of random bytes', async () => {
   const [to] = clientPorts().map(dial);
   const unary = ['Tree/Create', 'Tree/Set', 'Tree/Transact', 'Tree/List', 'Catalog/Register'];
   const rest = ['Catalog/Instances', 'Sessions/Get', 'Sessions/Revoke', 'Cluster/Status'];
@@ -177,7 +177,7 @@ test('random bytes as every message of the public API', async () => {
   });
 });
 
-test('random and foreign messages on the peer port: no leader is moved by them', async () => {
+test('random and misdirected messages on the peer port change neither the leader nor the term', async () => {
   const to = peerPorts().map(dial);
   const leader = await cluster.untilLeader();
   const { term } = await client.status();

@@ -34,7 +34,7 @@ const data = join(folder, 'r1');
 const MEMBERS = ['initial-members:', '  r1: 127.0.0.1:9656'];
 const GOOD = ['name: r1', `data-dir: ${data}`, ...MEMBERS];
 
-test('a check prints every value with its source, as a table or for programs', async () => {
+test('config check prints every setting with its source as a table, JSON or YAML', async () => {
   const path = file('good.yaml', [...GOOD, 'http-port: 9657']);
   const check = ['config', 'check', path, '--join', '127.0.0.1:9700,127.0.0.1:9701'];
   const { code, out } = await start(check, { ROLLCALL_CLIENT_PORT: '9655' }).ended;
@@ -57,7 +57,7 @@ test('a check prints every value with its source, as a table or for programs', a
   expect(yaml.out).toContain('- setting: name\n  value: r1\n  source: --name\n');
 });
 
-test('a check tells all problems at once and ends with 1; serve refuses with 2', async () => {
+test('config check reports all errors at once and exits with 1, and serve exits with 2', async () => {
   const lines = ['nmae: r1', 'client-port: -1', 'listen: 0.0.0.0', ...MEMBERS];
   const path = file('bad.yaml', lines);
   const check = await start(['config', 'check', path]).ended;
@@ -73,7 +73,7 @@ test('a check tells all problems at once and ends with 1; serve refuses with 2',
 test.each([
   ['below a file', () => join(file('file', []), 'data')],
   ['in an unwritable directory', () => '/proc/rollcall'],
-])('data %s: serve ends with 1, and says so', async (_where, place) => {
+])('serve exits with 1 and explains why when the data directory is %s', async (_where, place) => {
   const path = file('place.yaml', ['name: r1', `data-dir: ${place()}`, ...MEMBERS]);
   const { code, err } = await start(['serve', '--config', path]).ended;
   expect(code).toBe(1);
@@ -81,7 +81,7 @@ test.each([
   expect(err).not.toMatch(/^\s+at /m);
 });
 
-test('a member serves from its file', async () => {
+test('a member starts and serves requests from the config file named by ROLLCALL_CONFIG', async () => {
   const [client, peer, http] = await freePorts(3);
   const path = file('serve.yaml', [
     'name: r1',
@@ -97,7 +97,7 @@ test('a member serves from its file', async () => {
   expect((await roll.get('/', { timeoutMs: 15_000 }))?.path).toBe('/');
 });
 
-test('settings meant for a member do not reach the members of a local cluster', async () => {
+test('rollcall dev does not pass member settings from the environment to its members', async () => {
   const base = await freeBasePort();
   const variables = {
     ROLLCALL_CONFIG: file('none.yaml', ['nmae: r1']),

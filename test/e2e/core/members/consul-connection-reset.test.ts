@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
 
-test('a caller whose connection is gone before it is accepted has no address, and owns no instance of others', async () => {
+test('a Consul request whose connection is reset before accept has no source address and cannot change instances of other clients', async () => {
   const own = await ConsulHarness.start();
   onTestFinished(() => own.stop());
   await own.client.register('of-the-sdk', { address: '10.0.0.7', port: 1 });

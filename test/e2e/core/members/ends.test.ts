@@ -19,7 +19,7 @@ function newFolder(): string {
 }
 
 it.each(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGUSR2'] as const)(
-  'a member that is ended by %s ends in order, and its log says so',
+  'a member shuts down gracefully on %s and logs the signal',
   async (name) => {
     const [client, peer, http] = await freePorts(3);
     const member = processes.start(
@@ -47,7 +47,7 @@ it.each(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGUSR2'] as const)(
   30_000,
 );
 
-it('a local cluster that is ended by Ctrl-\\ leaves no file and no member', async () => {
+it('rollcall dev stops and removes its files on SIGQUIT', async () => {
   const folder = newFolder();
   const [base] = await freePorts(1);
   const args = ['dev', '--members', '1', '--base-port', String(base)];

@@ -79,7 +79,7 @@ async function gapAround(load: WriteLoad, blow: () => Promise<unknown>): Promise
   return load.longestGapMs(startMs, performance.now());
 }
 
-test('leaders killed under load: no write lost or doubled, nobody leaves', async () => {
+test('killing the leader under load loses or duplicates no write and deregisters no instance', async () => {
   const load = await startLoad('/load-killed');
   const gaps: number[] = [];
   for (let i = 0; i < scaled(1, 10); i++) {
@@ -102,7 +102,7 @@ test('leaders killed under load: no write lost or doubled, nobody leaves', async
   expect(Math.max(...gaps)).toBeLessThan(GAP_MS_MAX);
 }, 240_000);
 
-test('a leader that hangs: no write lost or doubled, no session ends, nothing stale when it wakes', async () => {
+test('a hung leader loses or duplicates no write, expires no session and serves no stale read when it resumes', async () => {
   const load = await startLoad('/load-hung');
   await client.create('/hung', '');
   const gaps: number[] = [];
@@ -151,7 +151,7 @@ async function hang(leader: string, text: string): Promise<string> {
   return 'current';
 }
 
-test('a leader told to go hands over, ends with code 0, and no write fails', async () => {
+test('on SIGTERM the leader transfers leadership and exits with 0, and no write fails', async () => {
   const load = await startLoad('/load-told');
   const gaps: number[] = [];
   for (let i = 0; i < scaled(1, 5); i++) {

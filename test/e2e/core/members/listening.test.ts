@@ -31,7 +31,7 @@ function roomOfSystem(): number {
   }
 }
 
-test('a thousand clients are connected while the member is busy with something else', async (context) => {
+test("the listen backlog accepts 1,000 connections while the member's event loop is blocked", async (context) => {
   if (roomOfSystem() < CLIENTS) return context.skip('net.core.somaxconn is too low on this system');
   const listening = await listenForClients(createFakeMemberContext({}), {
     name: 'client',

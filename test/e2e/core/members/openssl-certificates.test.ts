@@ -14,7 +14,7 @@ import { opensslMissing } from '../../../support/openssl.js';
 const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'];
 const { certDir, ca, read, getRejectionMessage } = await setUpCredentials();
 
-describe('a CA made by openssl', () => {
+describe('certificates from a CA created with openssl', () => {
   const run = (...line: string[]) =>
     execFileSync('openssl', line, { cwd: certDir.path, stdio: 'pipe' }).toString();
   const sign = (names: string, usage: string) => {
@@ -48,7 +48,7 @@ describe('a CA made by openssl', () => {
     };
   };
 
-  it('is as welcome, when its certificates name the member and both purposes', async (context) => {
+  it('accepts an openssl certificate only if it names the member and allows both serverAuth and clientAuth', async (context) => {
     skipIfMissing(context, opensslMissing);
     run(
       'req',
@@ -79,7 +79,7 @@ describe('a CA made by openssl', () => {
     );
   });
 
-  it('makes good certificates by the recipe of the document', async (context) => {
+  it('the openssl commands in the certificates guide produce a valid member certificate', async (context) => {
     skipIfMissing(context, opensslMissing);
     const page = readFileSync(
       new URL('../../../../docs/operations/certificates.md', import.meta.url),
@@ -97,7 +97,7 @@ describe('a CA made by openssl', () => {
     expect(run('verify', '-x509_strict', '-CAfile', 'ca.crt', 'r1.crt')).toBe('r1.crt: OK\n');
   });
 
-  it('cannot smuggle a second name into one that it was asked to sign', (context) => {
+  it('ignores a member URI that is embedded in another subject alternative name', (context) => {
     skipIfMissing(context, opensslMissing);
     certDir.write(
       'forged.cnf',

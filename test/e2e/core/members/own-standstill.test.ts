@@ -97,7 +97,7 @@ function standStill(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 
-test('a process that answers is alive, though this one stood still for longer than it waits', async () => {
+test('a peer that responds counts as alive even if the local event loop stalled past the timeout', async () => {
   const { link, seen } = accept(await caller(PEER_HELLO));
   await expect.poll(() => seen.greeted).toBe(true);
   const isAlive = link.isAlive();
@@ -105,7 +105,7 @@ test('a process that answers is alive, though this one stood still for longer th
   expect(await isAlive).toBe(true);
 });
 
-test('a hello that came while this process stood still has come in time, whoever dialed', async () => {
+test('a hello that arrived during a local event-loop stall does not time out, on inbound and outbound links', async () => {
   const { seen } = accept(await caller(PEER_HELLO));
   standStill(2_200);
   await expect.poll(() => seen.greeted || seen.ended).toBe(true);
@@ -132,7 +132,7 @@ test('a hello that came while this process stood still has come in time, whoever
   await expect.poll(() => said).toEqual(['up']);
 });
 
-test('so has a proof', async () => {
+test('a peer authentication frame that arrived during a local event-loop stall does not time out', async () => {
   const talk = new PeerHandshake(await caller(Buffer.concat([PREFACE, encodeFrame('proof')])), 300);
   standStill(500);
   expect((await talk.receive()).kind).toBe('proof');

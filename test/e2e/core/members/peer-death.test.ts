@@ -70,15 +70,15 @@ function probe(port: number): Promise<PeerProbeResult> {
   });
 }
 
-describe('the detector says', () => {
-  it('down when a connection is refused', async () => {
+describe('peer failure probe', () => {
+  it('the probe reports down when the connection is refused', async () => {
     const [server, port] = await listen(() => {});
     server.close();
     await once(server, 'close');
     expect(await probe(port)).toBe('down');
   });
 
-  it('up when somebody speaks, and when somebody only takes the connection', async () => {
+  it('the probe reports up when the peer accepts the connection, whether or not it sends data', async () => {
     const [, speaking] = await listen((socket) => socket.end('hello'));
     expect(await probe(speaking)).toBe('up');
     const open: Socket[] = [];
@@ -87,7 +87,7 @@ describe('the detector says', () => {
     for (const socket of open) socket.destroy();
   });
 
-  it('down when a dying process takes one more connection and then is gone', async () => {
+  it('the probe reports down when a dying process accepts one last connection and stops listening', async () => {
     const [server, port] = await listen((socket) => {
       socket.resetAndDestroy();
       server.close();
@@ -95,17 +95,17 @@ describe('the detector says', () => {
     expect(await probe(port)).toBe('down');
   });
 
-  it('down when nobody answers at all', async () => {
+  it('the probe reports down when the connection attempt gets no response', async () => {
     expect(await probe(await createBlackholePort())).toBe('down');
   });
 
-  it('up when a process hangs', async () => {
+  it('the probe reports up when the peer process is suspended but its port is open', async () => {
     const [child, port] = await run(LISTENER);
     child.kill('SIGSTOP');
     expect(await probe(port)).toBe('up');
   });
 
-  it('nothing once it was called off', async () => {
+  it('a cancelled probe never invokes its callback', async () => {
     const [server, port] = await listen(() => {});
     server.close();
     let said = 0;
@@ -117,7 +117,7 @@ describe('the detector says', () => {
 });
 
 describe('a transport whose peer is a real process', () => {
-  it('reports its end by kill -9 once, and soon', async () => {
+  it('the transport reports a peer as down once, within 500 ms of kill -9', async () => {
     const id = memberId('b');
     const hello = helloFrame({ history: initialEpoch(CLUSTER), memberId: id });
     const frame = Buffer.concat([PREFACE, hello]).toString('hex');

@@ -60,7 +60,7 @@ async function flagsOfAnother(): Promise<Record<string, string | number>> {
   };
 }
 
-test('C18: a second process on the data of a member is refused, by name of the first', async () => {
+test("C18: a second process on a member's data directory fails to start and reports the PID of the first", async () => {
   const first = cluster.member('r1');
   const flags = { ...(await flagsOfAnother()), '--data-dir': first.dataDir };
   const { code, err } = await serve(flags);
@@ -75,7 +75,7 @@ test('C18: a second process on the data of a member is refused, by name of the f
   await cluster.untilReady('r1');
 });
 
-test('a member that is to end with its standard input, and has none, ends in order', async () => {
+test('a member started with --exit-with-parent and no standard input shuts down gracefully', async () => {
   const flags = await flagsOfAnother();
   const args = Object.entries(flags).flatMap(([flag, value]) => [flag, String(value)]);
   const started = new Process(['serve', ...args, '--exit-with-parent'], process.env);
@@ -85,7 +85,7 @@ test('a member that is to end with its standard input, and has none, ends in ord
 });
 
 test.each(['--client-port', '--peer-port', '--http-port'])(
-  '%s in use: the message names it and a hint',
+  'when the port of %s is in use, the error names the port and the flag and gives a hint',
   async (flag) => {
     const squatter = createServer().listen(0, '127.0.0.1');
     onTestFinished(() => void squatter.close());
@@ -104,7 +104,7 @@ test.each(['--client-port', '--peer-port', '--http-port'])(
   30_000,
 );
 
-test('C17: an emptied disk keeps its member out, and the other two serve on', async () => {
+test('C17: a member with a wiped data directory refuses to start, and the other two keep serving', async () => {
   const load = await WriteLoad.start(client);
   onTestFinished(() => load.stop());
   await until(() => load.count > 20, 'writes are acknowledged');

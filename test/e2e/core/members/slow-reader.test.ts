@@ -125,7 +125,7 @@ function followMemory(member: TestMember): () => number {
   };
 }
 
-test('slow readers while changes pass: marked, bounded, and nobody else is late', async () => {
+test('slow readers get a resync snapshot or coalesced changes, while other watchers receive every change', async () => {
   const launch = faultyMemberLaunch({ limits: { HISTORY_BYTES_MAX: HISTORY_BYTES } });
   const cluster = await TestCluster.start({ launch });
   const leader = await cluster.untilLeader();

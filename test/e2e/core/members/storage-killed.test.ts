@@ -50,7 +50,7 @@ describe('storage in a real directory', () => {
     return lines;
   }
 
-  it('belongs to one process at a time, and to nobody once that was killed', async () => {
+  it('only one process can open a data directory, and the lock is released when that process is killed', async () => {
     const child = start('hold');
     await once(child.stdout!, 'data');
     const refusal = expect(openStorage(directory)).rejects;
@@ -62,7 +62,7 @@ describe('storage in a real directory', () => {
     await (await openStorage(directory)).close();
   });
 
-  it('has all that a killed process was told is durable', async () => {
+  it('all log entries and checkpoints acknowledged as durable survive kill -9', async () => {
     const lines = await listen(start('write'), (line) => line === 'log 150');
     const highest = (kind: string): number =>
       Math.max(

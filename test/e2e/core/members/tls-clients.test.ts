@@ -42,7 +42,7 @@ afterAll(async () => {
 });
 
 test(
-  'commands show who they are, and access lists know them by that',
+  'the CLI presents its client certificate, and ACLs grant access by that identity',
   async () => {
     expect(await processes.run(...known, 'status')).toMatchObject({ code: 0, err: '' });
     await processes.run(...known, 'tree', 'create', '/of-web', 'x');
@@ -63,7 +63,7 @@ test(
 );
 
 test(
-  'programs that a command starts are known as it is',
+  'a program started by a CLI command inherits the client certificate through ROLLCALL_CERT',
   async () => {
     const child = ['lock', 'job', ...known, '--', 'sh', '-c', 'echo "$ROLLCALL_CERT"'];
     expect((await processes.run(...child)).out).toBe(`${known[3]}\n`);
@@ -71,12 +71,12 @@ test(
   TIMEOUT_MS,
 );
 
-test('a backup comes over TLS as well', async () => {
+test('backup save works over TLS', async () => {
   const saved = await processes.run(...known, 'backup', 'save', join(certs, 'roll.backup'));
   expect(saved).toMatchObject({ code: 0 });
 });
 
-test('who comes without TLS is told what is missing', async () => {
+test('a plaintext client of a TLS-only member gets UNAUTHENTICATED with a hint to set the CA', async () => {
   const { code, err } = await processes.run('status');
   expect(code).toBe(1);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
@@ -85,7 +85,7 @@ test('who comes without TLS is told what is missing', async () => {
   `);
 });
 
-test('who trusts another CA is told so', async () => {
+test("a client that trusts a different CA gets an error saying that the member's CA is untrusted", async () => {
   const other = join(certs, 'other');
   await processes.run('cert', 'init', '--dir', other);
   const { code, err } = await processes.run('--ca', join(other, 'ca.crt'), 'status');

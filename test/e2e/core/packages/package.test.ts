@@ -83,8 +83,8 @@ async function node(...args: readonly string[]): Promise<string> {
 
 const paths = (): readonly string[] => packed.files.map(({ path }) => path);
 
-describe('the package', () => {
-  test('holds what runs, its types, the wire and what a reader needs', () => {
+describe('the packed package', () => {
+  test('the package contains all entry points, type declarations, proto files, the README and the license', () => {
     const entries = Object.values(manifest.exports).flatMap((entry) =>
       typeof entry === 'string' ? [entry] : Object.values(entry),
     );
@@ -93,7 +93,7 @@ describe('the package', () => {
     expect(paths().filter((path) => path.startsWith('proto/')).length).toBeGreaterThan(3);
   });
 
-  test('holds no tests, no sources, no maps to what it does not hold, and is small', () => {
+  test('the package contains no tests, sources or source maps and stays under the size limit', () => {
     const allowed =
       /^(dist\/.*\.(js|d\.ts)|dist\/ui\/(index\.html|licenses\.txt|assets\/[\w-]+\.(css|svg))|proto\/.*\.proto|cluster\/render\/\w+\.mustache|README\.md|LICENSE|(dist\/library\/)?package\.json)$/;
     expect(paths().filter((path) => !allowed.test(path))).toEqual([]);
@@ -101,7 +101,7 @@ describe('the package', () => {
     expect(packed.size).toBeLessThan(PACKED_BYTES_MAX);
   });
 
-  test('shows nothing but its entries', async () => {
+  test('the package rejects deep imports outside its exported entry points', async () => {
     await write('deep.mjs', "import 'rollcall/dist/client/connect.js';");
     await expect(node('deep.mjs')).rejects.toThrow('ERR_PACKAGE_PATH_NOT_EXPORTED');
   });
@@ -116,13 +116,13 @@ const USE = `
   await client.close();
 `;
 
-describe('a program', () => {
-  test('imports it', async () => {
+describe('a program that depends on the package', () => {
+  test('an ES module can import the package and register an instance', async () => {
     await write('esm.mjs', `import { connect } from 'rollcall';${USE}`);
     expect(await node('esm.mjs', cluster.endpoints.join(), 'esm')).toContain('10.0.0.1:80');
   });
 
-  test('requires it', async () => {
+  test('a CommonJS module can require the package and register an instance', async () => {
     const main = `const { connect, RollcallError } = require('rollcall');
       (async () => {${USE}console.log(typeof RollcallError);})();`;
     await write('commonjs.cjs', main);
@@ -130,7 +130,7 @@ describe('a program', () => {
     expect(output).toMatch(/10\.0\.0\.1:80.*\nfunction/);
   });
 
-  test('has one copy of it, however its parts load it', async () => {
+  test('require and import of each entry point return the same module instance', async () => {
     const main = `const entries = Object.keys(require('rollcall/package.json').exports)
         .filter((entry) => !entry.endsWith('.json'))
         .map((entry) => 'rollcall' + entry.slice(1));
@@ -149,7 +149,7 @@ describe('a program', () => {
     expect(lines.filter((line) => !line.endsWith(' true'))).toEqual([]);
   });
 
-  test('starts a cluster for its tests', async () => {
+  test('a program can start a test cluster from rollcall/testing', async () => {
     const main = `import { startTestCluster } from 'rollcall/testing';
       const cluster = await startTestCluster();
       const client = cluster.connect();
@@ -161,7 +161,7 @@ describe('a program', () => {
     expect(await node('testing.cjs')).toBe('function');
   });
 
-  test('loads no package of members, command line or metrics with the SDK', async () => {
+  test('importing the packed SDK loads no server, CLI or metrics dependency', async () => {
     const hooks = `import { writeSync } from 'node:fs';
       export async function resolve(specifier, context, next) {
         const found = await next(specifier, context);
@@ -181,8 +181,8 @@ describe('a program', () => {
   });
 });
 
-describe('the command', () => {
-  test('runs from where it was unpacked, and finds a cluster', async () => {
+describe('the packaged rollcall command', () => {
+  test('the packaged CLI runs through npx and connects to a cluster', async () => {
     const link = join(project, 'node_modules/.bin/rollcall');
     await mkdir(dirname(link), { recursive: true });
     await symlink(join(project, 'node_modules/rollcall', manifest.bin.rollcall!), link);
@@ -219,7 +219,7 @@ describe('TypeScript', () => {
     ['nodenext', 'nodenext'],
     ['esnext', 'bundler'],
   ])(
-    'finds the types of both entries with module %s, resolution %s',
+    'TypeScript finds the types of rollcall and rollcall/testing with module %s, resolution %s',
     async (module, resolution) => {
       await write('typed.mts', TYPED);
       const compiler = join(MODULES, 'typescript/bin/tsc');
@@ -238,7 +238,7 @@ describe('TypeScript', () => {
   );
 });
 
-test('its folder has nothing that only our own machine has', async () => {
+test('the unpacked package has only the expected top-level entries and no local development files', async () => {
   const names = await readdir(join(project, 'node_modules/rollcall'));
   expect(names.sort()).toEqual([
     'LICENSE',

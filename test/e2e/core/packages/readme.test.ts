@@ -121,14 +121,14 @@ afterAll(async () => {
   expect({ code, left }).toEqual({ code: 0, left: false });
 });
 
-test('every block is of a kind that is run here', () => {
+test('the README contains only the code blocks that this test file runs', () => {
   expect(BLOCKS.map(({ language }) => language).sort()).toEqual(
     ['console', 'console', 'js', 'js', 'sh'].sort(),
   );
   expect(START).toBe('exec node dist/command/main.js dev --demo');
 });
 
-test('npm start ends when npm is told to', async () => {
+test('npm start stops all its processes when npm receives SIGTERM', async () => {
   const place = join(folder, 'started');
   mkdirSync(place);
   writeFileSync(join(place, 'package.json'), JSON.stringify({ scripts: { start: START } }));
@@ -145,8 +145,8 @@ test('npm start ends when npm is told to', async () => {
   expect(await Promise.race([closed, soon])).toBe(true);
 });
 
-describe('the demonstration', () => {
-  test('says what the README shows', async () => {
+describe('the README demo', () => {
+  test('the demo prints the title, UI address and join events that the README shows', async () => {
     const title = DEMO.split('\n').find((line) => line.startsWith('Rollcall demo'));
     expect(demo.lines).toContain(title);
     expect(demo.lines.some((line) => /^page {3}http:\S+\/ui\/$/.test(line))).toBe(true);
@@ -158,7 +158,7 @@ describe('the demonstration', () => {
     }
   });
 
-  test('stops a server by s: it drains, leaves, comes back, and no request fails', async () => {
+  test('pressing s in the demo drains and deregisters a server, which then registers again', async () => {
     demo.child.stdin!.write('s');
     for (const what of ['change web/blue  DRAINING', 'leave  web/blue  closed']) {
       const line = await demo.until(({ lines }) => lines.find((text) => text.includes(what)));
@@ -168,7 +168,7 @@ describe('the demonstration', () => {
     await demo.until((process) => joins(process)[1]);
   });
 
-  test('kills the leader by k: writes pause shortly, and no request fails', async () => {
+  test('pressing k in the demo kills the leader, writes pause briefly, and no request fails', async () => {
     demo.child.stdin!.write('k');
     const pattern = /leader r\d +writes paused for (\d+) ms, (\d+) caller requests failed/;
     const line = await demo.until(({ lines }) => lines.find((text) => pattern.test(text)));
@@ -178,8 +178,8 @@ describe('the demonstration', () => {
   });
 });
 
-describe('beside it, in the same folder', () => {
-  test('what it proposes works', async () => {
+describe("commands and programs run in the demo's directory", () => {
+  test('the status, watch and register commands that the demo suggests work against it', async () => {
     expect(WRAPPED).toBe(`$ ${SUGGESTED_COMMANDS.at(-1)}\n`);
     const [status, watch, register] = SUGGESTED_COMMANDS.map((line) => {
       const [npx, no, name, ...args] = line.split(' ');
@@ -198,7 +198,7 @@ describe('beside it, in the same folder', () => {
     expect(joined).toBeDefined();
   });
 
-  test('a server registers itself, and a caller finds it', async () => {
+  test('the README server example registers itself and the caller example discovers it', async () => {
     const server = startModule('register.mjs', REGISTER);
     expect(await seen(server, /^.*REGISTERED.*$/m)).toMatch(/^\S+-\d+ REGISTERED http:\/\/\S+$/);
     const caller = startModule('discover.mjs', DISCOVER);
@@ -206,12 +206,12 @@ describe('beside it, in the same folder', () => {
   });
 });
 
-test('the package that npm makes is the one that the README installs', async () => {
+test('the README install command names the tarball that npm pack creates', async () => {
   const { filename } = await pack(folder);
   expect(INSTALL).toMatch(new RegExp(`^npm install \\S+/${filename} `, 'm'));
 });
 
-test('the command for several machines is one that a member takes', async () => {
+test('a member accepts the multi-machine serve command from the clustering guide', async () => {
   const members = readFileSync(join(ROOT, 'docs', 'operations', 'clustering.md'), 'utf8');
   const [, serve] = /^```sh\n(rollcall serve [^`]* --insecure [^`]*)^```$/m.exec(members)!;
   const ports = await freePorts(5);
@@ -229,7 +229,7 @@ test('the command for several machines is one that a member takes', async () => 
   expect((await member.ended).code).toBe(0);
 });
 
-test('the built command is the one that npx finds', async () => {
+test('node_modules/.bin/rollcall reports the same version as the built CLI', async () => {
   const linked = join(ROOT, 'node_modules', '.bin', 'rollcall');
   const { stdout } = await run(linked, ['--version']);
   const direct = await run(process.execPath, [MAIN, '--version']);

@@ -52,7 +52,7 @@ async function output(...args: readonly string[]): Promise<string> {
   return stdout;
 }
 
-test('every block is of a kind that is run here', () => {
+test('the balancing guide contains only js and sh code blocks', () => {
   const kinds = BLOCKS.map(({ language }) => language);
   expect([...new Set(kinds)].sort()).toEqual(['js', 'sh']);
 });
@@ -60,7 +60,7 @@ test('every block is of a kind that is run here', () => {
 const ofKind = (kind: string) => BLOCKS.filter(({ language }) => language === kind);
 
 test.each(ofKind('sh'))(
-  'the commands of $title are heeded',
+  'the commands in balancing guide section $title change the service settings that clients see',
   async ({ text }) => {
     for (const line of text.trim().split('\n')) {
       const [command, ...args] = line.split(' ');
@@ -84,7 +84,7 @@ const PRINTS = [
 ] as const;
 
 test.each(ofKind('js'))(
-  'the program of $title does what it says, and ends',
+  'the program in balancing guide section $title prints the expected output and exits',
   async ({ text }) => {
     const [, printed] = PRINTS.find(([part]) => text.includes(part))!;
     writeFileSync(join(folder, 'program.mjs'), text);

@@ -33,7 +33,7 @@ async function listen(port: number): Promise<Server> {
   return server;
 }
 
-test('a client that is open connects after the pause', async () => {
+test('an open gRPC client reconnects after the backoff', async () => {
   const [port] = await freePorts(1);
   const client = await refusedClient(port!);
   const server = await listen(port!);
@@ -41,7 +41,7 @@ test('a client that is open connects after the pause', async () => {
   closeClient(client);
 });
 
-test('one that was closed does not', async () => {
+test('a closed gRPC client does not reconnect after the backoff', async () => {
   const [port] = await freePorts(1);
   closeClient(await refusedClient(port!));
   const server = await listen(port!);
@@ -51,7 +51,7 @@ test('one that was closed does not', async () => {
   expect(connections).toBe(0);
 });
 
-test('a server that says nothing to TLS is left when the client is closed', async () => {
+test('closing a gRPC client closes a connection whose TLS handshake gets no response', async () => {
   const server = await listen(0);
   const accepted = once(server, 'connection') as Promise<[Socket]>;
   const client = openClient(
@@ -68,7 +68,7 @@ test('a server that says nothing to TLS is left when the client is closed', asyn
   await left;
 });
 
-test('one that takes no connection, as on a dead machine, is dialled no longer', async () => {
+test('closing a gRPC client aborts a connection attempt to an unresponsive host', async () => {
   const port = await createBlackholePort();
   const dials = () => process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap');
   const others = dials().length;

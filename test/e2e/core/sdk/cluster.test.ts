@@ -42,8 +42,8 @@ async function listening() {
   return server;
 }
 
-describe('nodes', () => {
-  test('are created, read, changed, listed and deleted', async () => {
+describe('SDK node operations', () => {
+  test('the SDK creates, reads, updates, lists and deletes nodes', async () => {
     const tree = client();
     const path = `/${fresh('n')}`;
     const created = await tree.create(path, 'one');
@@ -67,7 +67,7 @@ describe('nodes', () => {
     expect(await tree.get(path)).toBeUndefined();
   });
 
-  test('refuse with codes', async () => {
+  test('invalid node operations reject with the matching error code and leave the client usable', async () => {
     const tree = client();
     const path = `/${fresh('n')}`;
     await tree.create(path);
@@ -81,7 +81,7 @@ describe('nodes', () => {
     expect((await tree.set(path, 'still in order')).stat.version).toBe(1);
   });
 
-  test('change together or not at all', async () => {
+  test('a transaction applies all of its operations or none', async () => {
     const tree = client();
     const path = `/${fresh('n')}`;
     const done = await tree.transact((t) =>
@@ -93,7 +93,7 @@ describe('nodes', () => {
     expect(await tree.get(`${path}/child`)).toBeDefined();
   });
 
-  test('are watched without a gap', async () => {
+  test('a watch delivers every created child exactly once and in order', async () => {
     const tree = client();
     const path = `/${fresh('n')}`;
     await tree.create(path);
@@ -109,8 +109,8 @@ describe('nodes', () => {
   });
 });
 
-describe('a session', () => {
-  test('owns its nodes: they go when it is closed', async () => {
+describe('SDK sessions', () => {
+  test('closing a session deletes its ephemeral nodes', async () => {
     const tree = client();
     const session = await tree.session();
     const path = `/${fresh('e')}`;
@@ -121,7 +121,7 @@ describe('a session', () => {
     expect(await tree.get(path)).toBeUndefined();
   });
 
-  test('with a timeout that is not allowed is refused', async () => {
+  test('opening a session with too short a timeout rejects with INVALID_ARGUMENT', async () => {
     await expect(client().session({ timeoutMs: 1 })).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
     });
@@ -129,7 +129,7 @@ describe('a session', () => {
 });
 
 describe('a registered server', () => {
-  test('is found, called, and gone at once when its registration is closed', async () => {
+  test('a registered server is discovered and called, and disappears when its registration is closed', async () => {
     const roll = client();
     const service = fresh('web');
     const registration = await roll.register(service, await listening(), { tags: { v: '1' } });
@@ -150,7 +150,7 @@ describe('a registered server', () => {
     expect(() => discovery.pick()).toThrow(errorWith('NO_INSTANCE'));
   });
 
-  test('is not picked while it drains, and says so on the roll', async () => {
+  test('a draining instance emits join, change and leave events in revision order and leaves discovery', async () => {
     const roll = client();
     const service = fresh('web');
     const events: InstanceEvent[] = [];
@@ -173,7 +173,7 @@ describe('a registered server', () => {
     expect(revisions).toEqual([...revisions].sort((a, b) => a - b));
   });
 
-  test('keeps its id: another one is told that it is in use, or takes it over', async () => {
+  test('registering an ID that is in use fails with ID_IN_USE unless takeover is set', async () => {
     const [one, other] = [client(), client()];
     const service = fresh('web');
     const first = await one.register(service, { port: 1 }, { id: 'the-one', address: '10.0.0.1' });
@@ -189,7 +189,7 @@ describe('a registered server', () => {
     expect(instances.map(({ address }) => address)).toEqual(['10.0.0.2']);
   });
 
-  test('that someone removes is not put back', async () => {
+  test('a registration that is deregistered by ID does not register again', async () => {
     const roll = client();
     const service = fresh('web');
     const registration = await roll.register(service, { port: 1 });
@@ -198,7 +198,7 @@ describe('a registered server', () => {
     expect((await roll.instances(service)).instances).toEqual([]);
   });
 
-  test('is counted among the services, in the order of joining', async () => {
+  test('instances are listed in join order and counted in the service list', async () => {
     const roll = client();
     const service = fresh('web');
     for (const id of ['c', 'a', 'b']) await roll.register(service, { port: 1 }, { id });
@@ -210,8 +210,8 @@ describe('a registered server', () => {
   });
 });
 
-describe('members', () => {
-  test('tell of themselves and of each other', async () => {
+describe('SDK cluster status', () => {
+  test('status() and members() report quorum, all members, and the member at a given endpoint', async () => {
     const roll = client();
     expect((await roll.status()).hasQuorum).toBe(true);
     const members = await roll.members();
@@ -220,7 +220,7 @@ describe('members', () => {
     expect((await roll.status({ endpoint: clientAddress })).name).toBe(name);
   });
 
-  test('are learned from one of them, which may then hang', async () => {
+  test('a client learns the other members from one endpoint and fails over when that member hangs', async () => {
     const [{ name, clientAddress }] = cluster.members as [TestMember];
     const roll = connect(clientAddress);
     onTestFinished(() => roll.close());
@@ -233,7 +233,7 @@ describe('members', () => {
 });
 
 describe('a member that hangs', () => {
-  test('is left within a second; every change is applied once; nobody leaves the roll', async () => {
+  test('the client fails over from a hung member quickly, applies each write once and keeps its registration', async () => {
     const tree = client();
     const service = fresh('web');
     const path = `/${fresh('n')}`;
@@ -259,7 +259,7 @@ describe('a member that hangs', () => {
 });
 
 describe('a member that is killed', () => {
-  test('is left at once, also as the leader; watches and registrations go on', async () => {
+  test('writes, watches and registrations continue without a gap when the leader is killed', async () => {
     const tree = client();
     const service = fresh('web');
     const path = `/${fresh('n')}`;

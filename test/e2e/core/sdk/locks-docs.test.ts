@@ -71,7 +71,7 @@ const run = (text: string, client: Client, make: Make) =>
     make,
   );
 
-test('a holder works, and gives the lock back', async () => {
+test('the lock examples in the locks guide run their work and release the lock', async () => {
   const client = cluster.connect();
   const seen: boolean[] = [];
   const make: Make = async (signal) => {
@@ -84,7 +84,7 @@ test('a holder works, and gives the lock back', async () => {
   await client.close();
 });
 
-test('who has lost the lock without knowing it overwrites nothing', async () => {
+test('the fencing token stops a holder that unknowingly lost its lock from overwriting newer data', async () => {
   const [a, b] = [cluster.connect(), cluster.connect()];
   let wake!: (text: string) => void;
   const woken = new Promise<string>((resolve) => {

@@ -32,7 +32,7 @@ function run(name: string, ...args: readonly string[]) {
   return { child, ended: once(child, 'close'), output: () => output };
 }
 
-test('importing the SDK loads nothing of members, command line or metrics', async () => {
+test('importing the SDK loads no server, CLI or metrics code', async () => {
   const { ended, output } = run('loads', 'client');
   expect(await ended).toEqual([0, null]);
   const loaded = output().split('\n');
@@ -43,7 +43,7 @@ test('importing the SDK loads nothing of members, command line or metrics', asyn
   expect(loaded.filter((url) => packages.test(url) || folders.test(url))).toEqual([]);
 });
 
-test('the command line says what it can do without loading members, SDK or gRPC', async () => {
+test('importing the CLI program definition loads no server, SDK or gRPC code', async () => {
   const { ended, output } = run('loads', 'cli/program.js');
   expect(await ended).toEqual([0, null]);
   const loaded = output().split('\n');
@@ -53,7 +53,7 @@ test('the command line says what it can do without loading members, SDK or gRPC'
   expect(loaded.filter((url) => needless.test(url))).toEqual([]);
 });
 
-test('a program that closes its client ends', async () => {
+test('a program exits after closing its client', async () => {
   const { ended, output } = run('asks', cluster.endpoints.join());
   expect(await ended).toEqual([0, null]);
   expect(output()).toBe('/\n');
@@ -63,7 +63,7 @@ test.each([
   ['gets SIGTERM', 'SIGTERM'],
   ['is closed by application code', 'SIGUSR2'],
 ] as const)(
-  'a server that %s drains, closes, leaves the roll and ends by itself',
+  'a server that %s drains, deregisters and exits with 0',
   async (_, signal) => {
     const { child, ended } = run('served', cluster.endpoints.join(), signal);
     await once(child.stdout, 'data');
@@ -81,7 +81,7 @@ test.each([
   },
 );
 
-test('a server that is killed leaves the roll within its grace', async () => {
+test('a killed server is deregistered as disconnected after its grace period', async () => {
   const { child } = run('served', cluster.endpoints.join(), 'killed');
   await once(child.stdout, 'data');
   const roll = connect(cluster.endpoints);
@@ -100,7 +100,7 @@ test('a server that is killed leaves the roll within its grace', async () => {
   expect(performance.now() - killedAtMs).toBeLessThan(4_000);
 });
 
-test('a registration whose session was lost is made again by itself', async () => {
+test('the SDK registers an instance again after its session is lost', async () => {
   const [{ name }] = cluster.members as [TestMember];
   const roll = connect(cluster.endpoints);
   onTestFinished(() => roll.close());

@@ -15,8 +15,8 @@ import { until } from '../../../support/drill.js';
 import { skipIfMissing } from '../../../support/needs.js';
 import { SmallDisk, tmpfsMissing } from '../../../support/small-disk.js';
 
-describe('a client', () => {
-  test('keeps the list before when the disk is full, and says so', async (context) => {
+describe("the client's disk cache", () => {
+  test('the disk cache keeps the previous list and logs a warning when the disk is full', async (context) => {
     skipIfMissing(context, tmpfsMissing);
     const disk = SmallDisk.mount('tmpfs', 64 * 1024);
     const { diskCache, time, log, read } = createDiskCache(disk.path);
@@ -33,7 +33,7 @@ describe('a client', () => {
     expect(readdirSync(disk.path).length).toBe(1);
   });
 
-  test('that closes does not wait for a disk that hangs', async () => {
+  test('closing the disk cache does not wait for a hung disk', async () => {
     const folder = createCacheDir();
     const { diskCache, time } = createDiskCache(folder);
     const { saveRequest } = createListSource(cachedInstanceList());

@@ -9,7 +9,7 @@ const PROGRAM = fileURLToPath(new URL('../../../support/programs/loads.mjs', imp
 const UNWANTED =
   /\/node_modules\/(level|classic-level|commander|prom-client|pino|yaml|valibot|hono|@hono)\//;
 
-test('a cluster for tests starts without LevelDB, metrics, the logger and the command line', async () => {
+test('a test cluster starts without loading LevelDB, metrics, the logger or the CLI', async () => {
   const run = promisify(execFile);
   const { stdout } = await run(process.execPath, [PROGRAM, 'testing', 'start']);
   const loaded = stdout.split('\n');

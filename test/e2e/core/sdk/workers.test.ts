@@ -12,7 +12,7 @@ import { until } from '../../../support/drill.js';
 const WORKERS = fileURLToPath(new URL('../../../support/programs/workers.mjs', import.meta.url));
 const PATIENCE_MS = 60_000;
 
-test('workers of node:cluster are all on the roll until they end', {
+test('each node:cluster worker is registered under its own ID until it exits', {
   timeout: 120_000,
 }, async () => {
   const cluster = await startTestCluster({ members: 1 });

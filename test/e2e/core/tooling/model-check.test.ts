@@ -42,8 +42,8 @@ function search(world: string, patch?: Patch): SearchResult {
   return JSON.parse(String(stdout));
 }
 
-describe('an exhaustive search', { timeout: 60_000 }, () => {
-  it('goes through every order of events of a small world, and breaks no invariant', () => {
+describe('the Raft model checker', { timeout: 60_000 }, () => {
+  it('the model checker explores every event order of a small model and finds no invariant violation', () => {
     const { states, transitions, isComplete, problems } = search('two terms');
     expect(problems).toEqual([]);
     expect(isComplete).toBe(true);
@@ -51,7 +51,7 @@ describe('an exhaustive search', { timeout: 60_000 }, () => {
     expect(transitions).toBeGreaterThan(70_000);
   });
 
-  it('finds a leader that counts entries before they are on its disk, by the shortest way', () => {
+  it('the model checker finds the shortest trace for a leader that counts entries before they are durable', () => {
     const { problems, trace } = search('slow leader', {
       name: 'the leader counts its memory',
       file: 'src/raft/leader.js',
@@ -70,7 +70,7 @@ describe('an exhaustive search', { timeout: 60_000 }, () => {
     ]);
   });
 
-  it('finds an old append that cuts entries which came after it', () => {
+  it('the model checker finds a stale append that truncates newer entries', () => {
     const { problems, trace } = search('slow leader', {
       name: 'an append cuts without a conflict',
       file: 'src/raft/follower.js',

@@ -13,12 +13,12 @@ import { expect, onTestFinished, test } from 'vitest';
 const run = promisify(execFile);
 const SCRIPT = fileURLToPath(new URL('../../../../scripts/test.mjs', import.meta.url));
 
-test('programs that a test starts by name run on the Node that runs the test', async () => {
+test('child processes started as "node" use the Node.js version that runs the tests', async () => {
   const { stdout } = await run('node', ['--version']);
   expect(stdout.trim()).toBe(process.version);
 });
 
-test('where that Node cannot be had it fails and says so: no other takes the place', async () => {
+test('--node fails with an explanation, without a fallback, when the version cannot be installed', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-node-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const asked = () =>
@@ -30,7 +30,7 @@ test('where that Node cannot be had it fails and says so: no other takes the pla
   await expect(asked()).rejects.toMatchObject(said('no package nodejs'));
 });
 
-test('a program is taken by its path, and must be a Node', async () => {
+test('--node accepts the path of an executable only if it is Node.js', async () => {
   // The requested Node.js receives the remaining arguments and rejects them.
   const line = ['--node', process.execPath, '--node', 'latest'];
   const own = `node   ${process.versions.node}\ntest: --node needs a version`;
@@ -42,7 +42,7 @@ test('a program is taken by its path, and must be a Node', async () => {
   });
 });
 
-test('what is no version and no path is refused', async () => {
+test('--node rejects a value that is neither a version nor a path', async () => {
   for (const args of [['--node'], ['--node', 'latest'], ['--node=24x']])
     await expect(run(process.execPath, [SCRIPT, ...args])).rejects.toMatchObject({
       code: 1,

@@ -39,14 +39,14 @@ describe('each planted bug', () => {
     build = compile('test/sim/tsconfig.json', 'rollcall-sim');
   }, 120_000);
 
-  it.each(plants)('$name changes one place of the code, and changes it', ({ edits }) => {
+  it.each(plants)('each edit of planted bug $name matches exactly one place in the code and changes it', ({ edits }) => {
     for (const { file, find, replace } of edits) {
       expect(readFileSync(join(build, file), 'utf8').split(find)).toHaveLength(2);
       expect(replace).not.toBe(find);
     }
   });
 
-  it('leaves code that can be loaded: a syntax error would pass for a broken promise', () => {
+  it('no planted bug causes a syntax error, which would be mistaken for an invariant violation', () => {
     const problems = plants.flatMap(({ name, edits }) =>
       [...new Set(edits.map(({ file }) => file))].flatMap((file) => {
         const edited = edits
@@ -62,7 +62,7 @@ describe('each planted bug', () => {
     expect(problems).toEqual([]);
   });
 
-  it('has a name of its own, a rule, and a place to be found', () => {
+  it('every planted bug has a unique name, a rule, and a seed limit or model in which it is detected', () => {
     expect(new Set(plants.map(({ name }) => name)).size).toBe(plants.length);
     expect(plants.length).toBeGreaterThanOrEqual(30);
     for (const { rule, bug, seedsMax, world } of plants) {

@@ -21,7 +21,7 @@ function atNoon(): { readonly timezoneId: string } {
   return { timezoneId: `Etc/GMT${behind < 0 ? '' : '+'}${behind}` };
 }
 
-test('a server is drained with a reason, and given back, by the keyboard alone', async () => {
+test('an instance can be drained with a reason, and the drain undone, using only the keyboard', async () => {
   const { client, open } = rig();
   for (const id of ['a', 'b']) await client.register('web', { port: 80 }, { id });
   const { page, browserErrors } = await open('overview', atNoon());
@@ -52,7 +52,7 @@ test('a server is drained with a reason, and given back, by the keyboard alone',
   expect(browserErrors).toEqual([]);
 });
 
-test('a drain that ends on another day is told with its day, hour and minute', async () => {
+test('a drain that expires on another day is displayed with its date and time', async () => {
   const { client, open } = rig();
   for (const id of ['a', 'b']) await client.register('night', { port: 80 }, { id });
   const { page } = await open('services/night', atNoon());
@@ -70,7 +70,7 @@ test('a drain that ends on another day is told with its day, hour and minute', a
   await page.locator('tr.is-DRAINING').waitFor({ state: 'detached' });
 });
 
-test('the last server of a service is drained only by whoever types its name', async () => {
+test('draining the last instance of a service requires typing the service name', async () => {
   const { client, open } = rig();
   await client.register('lone', { port: 80 }, { id: 'only' });
   const { page } = await open('services/lone', { viewport: NARROW_VIEWPORT });
@@ -87,7 +87,7 @@ test('the last server of a service is drained only by whoever types its name', a
   expect((await client.instances('lone')).instances[0]?.state).toBe('UP');
 });
 
-test('whoever ends a session reads which instances go with it', async () => {
+test('the dialog for ending a session lists the instances that would be deregistered', async () => {
   const { client, open } = rig();
   await client.register('ended', { port: 80 }, { id: 'with-it' });
   const { page } = await open('cluster');
@@ -96,7 +96,7 @@ test('whoever ends a session reads which instances go with it', async () => {
   await page.keyboard.press('Escape');
 });
 
-test('what changes meanwhile moves nothing under the hand', async () => {
+test('live updates keep the scroll position, selection and focus in the instance list', async () => {
   const { client, open } = rig();
   const ids = Array.from({ length: 30 }, (_, i) => `m${i + 10}`);
   for (const id of ids) await client.register('crowd', { port: 80 }, { id });
@@ -124,7 +124,7 @@ test('what changes meanwhile moves nothing under the hand', async () => {
   await page.locator('tr.is-DOWN').first().waitFor();
 });
 
-test('strangers’ text is text', async () => {
+test('the web UI renders untrusted text literally, never as HTML, and without overflow', async () => {
   const { client, open } = rig();
   const text = '<img src=x onerror=alert(1)>"\u202e\'';
   await client.register(

@@ -9,7 +9,7 @@ import { startTestCluster } from '../../../../src/testing/index.js';
 import { AUDIENCE, TestIssuer } from '../../../support/issuer.js';
 import { redact } from '../../../support/redact.js';
 
-test('keys that members cannot read are told of, with the reason', async () => {
+test('reports the reason when members cannot fetch the keys of a JWT issuer', async () => {
   const issuer = await TestIssuer.start();
   const silent = await TestIssuer.start();
   silent.responsesByPath['/keys'] = null;

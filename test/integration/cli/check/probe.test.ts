@@ -28,20 +28,20 @@ async function askAndStop(target: CheckTarget): Promise<string | undefined> {
   return probe(target, limit);
 }
 
-describe('http', () => {
+describe('HTTP probe', () => {
   const target = (port: number): CheckTarget => ({ type: 'http', url: `http://${HOST}:${port}/` });
 
-  it.each([200, 204, 299])('takes %i for well', async (status) => {
+  it.each([200, 204, 299])('an HTTP probe treats status %i as healthy', async (status) => {
     const port = await startHttpServer((_, response) => response.writeHead(status).end());
     expect(await ask(target(port))).toBeUndefined();
   });
 
-  it.each([301, 404, 500, 503])('takes %i for unwell', async (status) => {
+  it.each([301, 404, 500, 503])('an HTTP probe treats status %i as unhealthy', async (status) => {
     const port = await startHttpServer((_, response) => response.writeHead(status).end());
     expect(await ask(target(port))).toContain(String(status));
   });
 
-  it('follows no redirect', async () => {
+  it('an HTTP probe does not follow redirects', async () => {
     const asked: string[] = [];
     const port = await startHttpServer((request, response) => {
       asked.push(request.url ?? '');
@@ -51,7 +51,7 @@ describe('http', () => {
     expect(asked).toEqual(['/']);
   });
 
-  it('reads a body no further than a bound', async () => {
+  it('an HTTP probe stops reading an endless response body at the size limit', async () => {
     let written = 0;
     let onGone: () => void = () => {};
     const gone = new Promise<void>((resolve) => {
@@ -75,20 +75,20 @@ describe('http', () => {
     expect(written).toBeLessThan(CHECK_BODY_BYTES_MAX + 16 * 1024 * 1024);
   });
 
-  it('says that nobody listens', async () => {
+  it('an HTTP probe reports "connection refused" for a closed port', async () => {
     expect(await ask(target(await findClosedPort()))).toMatchInlineSnapshot(`"connection refused"`);
   });
 
-  it('says that what listens speaks no HTTP', async () => {
+  it('an HTTP probe fails when the server does not speak HTTP/1', async () => {
     const { port } = await startGrpcServer(undefined);
     expect(await ask(target(port))).toBeTypeOf('string');
   });
 
-  it('ends without an answer when told to', async () => {
+  it('an HTTP probe fails when it is aborted before the server responds', async () => {
     expect(await askAndStop(target(await startUnresponsiveServer()))).toBeTypeOf('string');
   });
 
-  it('takes the status for the answer when the body never ends', async () => {
+  it('an HTTP probe uses the status code as its result when the response body never ends', async () => {
     const limit = new AbortController();
     const port = await startHttpServer((_, response) => {
       response.writeHead(200).write('.', () => setTimeout(() => limit.abort(), 200));
@@ -98,29 +98,29 @@ describe('http', () => {
   });
 });
 
-describe('tcp', () => {
+describe('TCP probe', () => {
   const target = (port: number): CheckTarget => ({ type: 'tcp', host: HOST, port });
 
-  it('takes a connection for well', async () => {
+  it('a TCP probe treats an accepted connection as healthy', async () => {
     expect(await ask(target(await startUnresponsiveServer()))).toBeUndefined();
   });
 
-  it('says that nobody listens', async () => {
+  it('a TCP probe reports "connection refused" for a closed port', async () => {
     expect(await ask(target(await findClosedPort()))).toMatchInlineSnapshot(`"connection refused"`);
   });
 
-  it('ends at once when it was told to before', async () => {
+  it('a TCP probe fails immediately when its signal is already aborted', async () => {
     const port = await startUnresponsiveServer();
     expect(await probe(target(port), AbortSignal.abort())).toMatchInlineSnapshot(`"given up"`);
   });
 });
 
-describe('grpc', () => {
+describe('gRPC probe', () => {
   const target = (port: number, service = ''): CheckTarget => {
     return { type: 'grpc', host: HOST, port, service };
   };
 
-  it('takes SERVING for well, and only that', async () => {
+  it('a gRPC probe treats only the SERVING status as healthy', async () => {
     const health = new HealthImplementation({ '': 'SERVING', 'a.B': 'NOT_SERVING' });
     const { port } = await startGrpcServer(health);
     expect(await ask(target(port))).toBeUndefined();
@@ -130,19 +130,19 @@ describe('grpc', () => {
     );
   });
 
-  it('says that a server has no health service', async () => {
+  it('a gRPC probe reports that the server does not implement grpc.health.v1', async () => {
     const { port } = await startGrpcServer(undefined);
     expect(await ask(target(port))).toContain('grpc.health.v1');
   });
 
-  it('sees a server that came back at once: no backoff outlives the outage', async () => {
+  it('a gRPC probe sees a recovered server immediately, without reconnect backoff', async () => {
     const port = await findClosedPort();
     for (let i = 0; i < 3; i++) expect(await ask(target(port))).toMatchSnapshot();
     await startGrpcServer(new HealthImplementation({ '': 'SERVING' }), port);
     expect(await ask(target(port))).toBeUndefined();
   });
 
-  it('ends without an answer when told to', async () => {
+  it('a gRPC probe fails when it is aborted before the server responds', async () => {
     expect(await askAndStop(target(await startUnresponsiveServer()))).toBeTypeOf('string');
   });
 });

@@ -45,7 +45,7 @@ class Roll implements CheckedRegistration {
 
 const http = (port: number): CheckTarget => ({ type: 'http', url: `http://127.0.0.1:${port}/` });
 
-it('tells each change once, with the reason for people', async () => {
+it('the check runner reports each state change once and logs the reason', async () => {
   let status = 200;
   const port = await startHttpServer((_, response) => response.writeHead(status).end());
   const roll = new Roll();
@@ -58,7 +58,7 @@ it('tells each change once, with the reason for people', async () => {
   expect(roll.said).toContainEqual(expect.stringMatching(/^DOWN\b.*\b503\b.* \d+$/));
 });
 
-it('is not moved by a server that flaps faster than the thresholds', async () => {
+it('the check runner keeps the state when a server flaps faster than the rise and fall thresholds', async () => {
   let asked = 0;
   const port = await startHttpServer((_, response) => {
     asked++;
@@ -70,7 +70,7 @@ it('is not moved by a server that flaps faster than the thresholds', async () =>
   expect(roll.told).toEqual([]);
 });
 
-it('takes a server that hangs for one that fails, and asks it one question at a time', async () => {
+it('the check runner marks a hanging server DOWN and never overlaps probes', async () => {
   let isHung = false;
   let open = 0;
   let most = 0;
@@ -88,7 +88,7 @@ it('takes a server that hangs for one that fails, and asks it one question at a 
   expect(roll.said.join()).toContain('40ms');
 });
 
-it('tells the roll again what it may not have heard', async () => {
+it('the check runner retries a state update that timed out, and logs the error once', async () => {
   const port = await startHttpServer((_, response) => response.end());
   const roll = new Roll();
   roll.refusals = 3;
@@ -97,7 +97,7 @@ it('tells the roll again what it may not have heard', async () => {
   expect(roll.said.filter((text) => text.includes('TIMEOUT'))).toHaveLength(1);
 });
 
-it('tells a state again that was taken back while the roll could not be told', async () => {
+it('the check runner sends UP again when the server recovers after a DOWN update timed out', async () => {
   let status = 200;
   const port = await startHttpServer((_, response) => response.writeHead(status).end());
   const roll = new Roll();
@@ -112,7 +112,7 @@ it('tells a state again that was taken back while the roll could not be told', a
   await expect.poll(() => roll.told.length).toBeGreaterThan(1);
 });
 
-it('says once that the check of a server that starts fails, and never makes it DOWN before it was well', async () => {
+it('the check runner logs once that a STARTING server fails, and never marks it DOWN before it was healthy', async () => {
   const port = await startUnresponsiveServer();
   const roll = new Roll();
   void roll.follow({ type: 'http', url: `http://127.0.0.1:${port}/` }, { timeoutMs: 10 });
@@ -121,7 +121,7 @@ it('says once that the check of a server that starts fails, and never makes it D
   expect(roll.told).toEqual([]);
 });
 
-it('says what is wrong now when that has changed, STARTING or DOWN, each reason once', async () => {
+it('the check runner logs each new failure reason once, in both STARTING and DOWN', async () => {
   let status: number | undefined;
   const port = await startHttpServer((request, response) => {
     if (status === undefined) request.destroy();
@@ -149,7 +149,7 @@ it('says what is wrong now when that has changed, STARTING or DOWN, each reason 
   expect(roll.said).toHaveLength(5);
 });
 
-it('ends with the registration, in the middle of a probe', async () => {
+it('the check runner stops during a probe when the registration ends', async () => {
   const port = await startUnresponsiveServer();
   const roll = new Roll();
   const following = roll.follow(http(port), { timeoutMs: 60_000 });

@@ -6,7 +6,7 @@ import { connect } from '../../../../src/client/index.js';
 import { until } from '../../../support/drill.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 
-test('requests under way when the demonstration ends are answered, not counted as failed', async () => {
+test('the demo caller completes in-flight requests on stop and does not count them as failed', async () => {
   const harness = await Harness.start();
   onTestFinished(() => harness.stop());
   const client = connect(harness.address, { learnMembers: false });

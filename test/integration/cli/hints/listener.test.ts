@@ -58,14 +58,14 @@ const STRANGERS: readonly (readonly [string, () => Server])[] = [
   ['a server that closes the connection', () => createTcp((socket) => void socket.destroy())],
 ];
 
-test.each(STRANGERS)('names %s', async (_what, create) => {
+test.each(STRANGERS)('findListener identifies %s as not being a member’s client port', async (_what, create) => {
   const endpoint = await listen(create());
   const found = await identifyListener(endpoint);
   expect(found?.isOtherProgram).toBe(true);
   expect(found?.reason).toMatchSnapshot();
 });
 
-test('names one that hangs, which may be a member', async () => {
+test('findListener reports a server that never responds as a possibly hung member', async () => {
   const endpoint = await listen(createTcp(() => undefined));
   const found = await identifyListener(endpoint);
   expect(found?.isOtherProgram).toBe(false);
@@ -75,7 +75,7 @@ test('names one that hangs, which may be a member', async () => {
   expect((await diagnoseEndpoints([endpoint]))!.hint).toBe(FIND_MEMBERS_HINT);
 });
 
-test('names a port for ZooKeeper, and says nothing of one where a member serves clients', async () => {
+test('findListener identifies a ZooKeeper port, and returns undefined for a member’s client port', async () => {
   await using cluster = await startTestCluster({ members: 1, zookeeper: true });
   const found = await identifyListener(cluster.zookeeper);
   expect(found?.reason).toContain('ZooKeeper');
@@ -83,7 +83,7 @@ test('names a port for ZooKeeper, and says nothing of one where a member serves 
   expect(await diagnoseEndpoints(['127.0.0.1:1', cluster.endpoints[0]!])).toBeUndefined();
 });
 
-test('tells several addresses apart, and what to do', async () => {
+test('the connection failure message diagnoses each address separately and gives a hint', async () => {
   const stranger = await listen(strangeGrpc());
   const exit = (await diagnoseEndpoints(['127.0.0.1:1', stranger, 'nobody.invalid:1']))!;
   const lines = exit.message.split('\n');
@@ -97,7 +97,7 @@ test('tells several addresses apart, and what to do', async () => {
   );
 });
 
-test('a client goes on to a member when its first endpoint is a port for members', async () => {
+test('a client fails over to the next endpoint when its first endpoint is a peer port', async () => {
   await using cluster = await startTestCluster({ members: 1 });
   const stranger = await listen(strangeGrpc());
   for (let i = 0; i < 4; i++) {

@@ -30,7 +30,7 @@ function zooKeeperLine(lines: readonly string[], port: number): string {
   return redact(line, { free: /(?<=--zookeeper-port )\d+/g, port });
 }
 
-test('members of a local cluster are ten ports apart', () => {
+test('members of a local cluster are assigned ports 10 apart', () => {
   expect(planMembers(3, 8655).map(({ ports }) => Object.values(ports).join())).toEqual([
     '8655,8656,8657',
     '8665,8666,8667',
@@ -68,7 +68,7 @@ async function canListen(port: number): Promise<boolean> {
   return isFree;
 }
 
-test('a port in use is named, with a base that is free', async () => {
+test('checkPortsFree names a port that is in use and suggests a free --base-port', async () => {
   const port = await portAloneInUse();
   const error = await checkPortsFree(3, port - 11).catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(UsageError);
@@ -78,7 +78,7 @@ test('a port in use is named, with a base that is free', async () => {
   expect((error as UsageError).hint).toMatch(/--base-port \d+$/);
 });
 
-test('a port for ZooKeeper’s clients that is in use is named, with others that are free', async () => {
+test('a requested ZooKeeper port that is in use is rejected with a free port as a suggestion', async () => {
   const port = await portAloneInUse();
   const place = { members: 3, basePort: BASE_PORT };
   const error = await planCompatPorts(place, { zookeeper: port - 1 }).catch(
@@ -91,7 +91,7 @@ test('a port for ZooKeeper’s clients that is in use is named, with others that
   expect((error as UsageError).hint).toMatch(/--zookeeper-port \d+$/);
 });
 
-test('doors for guests that nobody asked for open as far from their usual ports as the cluster, where those are free', async () => {
+test('compatibility listeners without an explicit port use the cluster’s port offset, and are disabled if that port is unavailable', async () => {
   const port = await portAloneInUse();
   const usual = OPTIONAL_LISTENERS.find(({ name }) => name === 'zookeeper')!.port;
   const at = (zookeeper: number) =>
@@ -114,7 +114,7 @@ test('doors for guests that nobody asked for open as far from their usual ports 
   );
 });
 
-test('no two doors of a local cluster get the same port: the one that was asked for has it', async () => {
+test('when two listeners of a local cluster would share a port, the explicitly requested one gets it', async () => {
   const beside = await portAloneInUse();
   const usual = OPTIONAL_LISTENERS.find(({ name }) => name === 'zookeeper')!.port;
   const place = { members: 1, basePort: BASE_PORT + beside + 1 - usual };
@@ -130,7 +130,7 @@ test('no two doors of a local cluster get the same port: the one that was asked 
   );
 });
 
-test('a port for guests that only takes packets is in use, too', async () => {
+test('a DNS port counts as in use when only a UDP socket is bound to it', async () => {
   const port = await portAloneInUse();
   const socket = createSocket('udp4').bind(port + 1, '127.0.0.1');
   onTestFinished(() => void socket.close());
@@ -142,7 +142,7 @@ test('a port for guests that only takes packets is in use, too', async () => {
   );
 });
 
-test('the endpoint file goes with its writer', async () => {
+test('the endpoint file and its directory are removed when the writer calls remove()', async () => {
   const folder = temporaryFolder();
   const path = join(folder, '.rollcall', 'endpoint');
   const file = await writeEndpointFile(folder, '127.0.0.1:8655');
@@ -151,7 +151,7 @@ test('the endpoint file goes with its writer', async () => {
   expect(existsSync(join(folder, '.rollcall'))).toBe(false);
 });
 
-test('an endpoint file that another cluster wrote since stays', async () => {
+test('remove() keeps an endpoint file that another cluster has overwritten', async () => {
   const folder = temporaryFolder();
   const path = join(folder, '.rollcall', 'endpoint');
   const file = await writeEndpointFile(folder, '127.0.0.1:8655');
@@ -160,7 +160,7 @@ test('an endpoint file that another cluster wrote since stays', async () => {
   expect(readFileSync(path, 'utf8')).toBe('127.0.0.1:9000\n');
 });
 
-test('the endpoint file of a cluster that runs is not taken over, and that of one that is gone is', async () => {
+test('the endpoint file of a running cluster is not overwritten, but that of a stopped cluster is', async () => {
   const folder = temporaryFolder();
   const path = join(folder, '.rollcall', 'endpoint');
   const first = await startTestCluster({ members: 1 });

@@ -52,7 +52,7 @@ const seen = (...slices: readonly EndpointSlice[]): string =>
     .instances.map(({ address, port, state }) => `${address}:${port} ${state}`)
     .join();
 
-test('a pod has its own id, also one of a StatefulSet that was started again', () => {
+test('each pod gets a unique instance ID, including a restarted StatefulSet pod', () => {
   const { instances, unusable } = read(slice('web-x', [pod('web-0', '10.0.0.1')]));
   expect(instances).toMatchObject([
     {
@@ -82,13 +82,13 @@ test.each<[string, object | null, string]>([
   ['has only the ready condition', { ready: true }, 'UP'],
   ['has empty conditions', {}, 'UP'],
   ['has no conditions', null, 'UP'],
-])('a pod that %s', (_, conditions, state) => {
+])('derives the instance state of a pod that %s', (_, conditions, state) => {
   expect(seen(slice('web-x', [pod('web-0', '10.0.0.1', conditions)]))).toBe(
     `10.0.0.1:8080 ${state}`,
   );
 });
 
-test('a pod that is in two slices for a moment counts once, and each slice has ports of its own', () => {
+test('a pod listed in two EndpointSlices counts once, and each slice uses its own ports', () => {
   const one = slice('web-x', [pod('web-0', '10.0.0.1'), pod('web-1', '10.0.0.2')]);
   const other = slice('web-y', [pod('web-1', '10.0.0.2')]);
   const ports = [{ name: 'http', port: 9090 }];
@@ -96,7 +96,7 @@ test('a pod that is in two slices for a moment counts once, and each slice has p
   expect(seen(one, other, third)).toBe('10.0.0.1:8080 UP,10.0.0.2:8080 UP,10.0.0.3:9090 UP');
 });
 
-test('of two hands that write down the same address, the one that says less does not count', () => {
+test('when two EndpointSlices list the same address, the ready endpoint wins in either order', () => {
   const starting = { addresses: ['10.0.0.1'], conditions: { ready: false } };
   const [byHand, copied] = [
     slice('web-x', [starting]),
@@ -106,7 +106,7 @@ test('of two hands that write down the same address, the one that says less does
   expect(seen(copied, byHand)).toBe('10.0.0.1:8080 UP');
 });
 
-test('a pod with addresses of both families counts once; one with IPv6 alone counts, too', () => {
+test('a dual-stack pod is listed once with its IPv4 address, and an IPv6-only pod is also listed', () => {
   const ipv4 = slice('web-x', [pod('web-0', '10.0.0.1')]);
   const ipv6 = slice('web-y', [pod('web-0', 'fd00::1')], { addressType: 'IPv6' });
   expect(seen(ipv6, ipv4)).toBe('10.0.0.1:8080 UP');
@@ -131,12 +131,12 @@ test.each<[string, NonNullable<EndpointSlice['ports']>, object]>([
   ],
   ['HTTP/2', [{ name: 'web', port: 80, appProtocol: 'kubernetes.io/h2c' }], { protocol: 'http' }],
   ['websockets', [{ name: 'a', port: 80, appProtocol: 'kubernetes.io/wss' }], { protocol: 'wss' }],
-])('ports: %s', (_, ports, wanted) => {
+])('derives port and protocol from an EndpointSlice with %s', (_, ports, wanted) => {
   const { instances } = read(slice('web-x', [pod('web-0', '10.0.0.1')], { ports }));
   expect(instances).toMatchObject([wanted]);
 });
 
-test('a Service without ports is named, once', () => {
+test('a Kubernetes Service without ports is reported as unusable only once', () => {
   const [one, other] = ['web-x', 'web-y'].map((name) =>
     slice(name, [pod(name, '10.0.0.1')], { ports: null }),
   );
@@ -145,7 +145,7 @@ test('a Service without ports is named, once', () => {
   expect(read(slice('web-x', null, { ports: null })).unusable).toEqual([]);
 });
 
-test('of all namespaces, a service has the name of its own; the API servers are not taken along', () => {
+test('mirroring all namespaces appends the namespace to service names and skips the API server', () => {
   const all = new EndpointSliceCache(true);
   const itself = { name: 'kubernetes', namespace: 'default', resourceVersion: '1' };
   const metadata = { ...itself, labels: { [SERVICE]: 'kubernetes' } };
@@ -157,7 +157,7 @@ test('of all namespaces, a service has the name of its own; the API servers are 
   expect(all.list().instances.map(({ service }) => service)).toEqual(['web.shop']);
 });
 
-test('a slice that is read again without a change keeps its instances, so that nothing is copied anew', () => {
+test('an unchanged EndpointSlice keeps its instance objects on a relist, so they are not copied again', () => {
   const all = new EndpointSliceCache(false);
   const [one, two] = [
     slice('web-x', [pod('a', '10.0.0.1')]),
@@ -173,7 +173,7 @@ test('a slice that is read again without a change keeps its instances, so that n
   expect(all.list().instances).toHaveLength(1);
 });
 
-test('who is told that his place in the history is forgotten reads the list anew, page by page', async () => {
+test('the Kubernetes source relists page by page when its watch fails with 410 Gone', async () => {
   const pages = [
     {
       metadata: { continue: 'a/b', resourceVersion: '7' },
@@ -230,7 +230,7 @@ function writeForever(response: ServerResponse): void {
   more();
 }
 
-test('a list without items is an empty one, and a line of a watch that never ends is not kept', async () => {
+test('the Kubernetes source treats null items as an empty list, and fails on an endless watch line', async () => {
   const empty = { metadata: { resourceVersion: '7' }, items: null };
   const found = await followed((isWatch, response) => {
     if (isWatch) writeForever(response);
@@ -246,7 +246,7 @@ test.each<[string, (response: ServerResponse) => void]>([
     'endless pages',
     (response) => response.end(JSON.stringify({ metadata: { continue: 'more' }, items: [] })),
   ],
-])('a list that never ends is given up: %s', async (_, write) => {
+])('the Kubernetes source aborts a list request with %s', async (_, write) => {
   const found = await followed((_isWatch, response) => write(response));
   expect(found.sizes).toEqual([]);
   expect(found.why).toMatchSnapshot();

@@ -67,7 +67,7 @@ const shows = (client: Client, wanted: string, service?: string): Promise<unknow
 test.each<[string, (at: TestCluster) => MirrorSource]>([
   ['a watch', sourceOf],
   ["ZooKeeper's protocol", (at) => zooKeeperOf(at, '/services')],
-])('joins, changes and leaves come along by %s', async (_, open) => {
+])('the mirror copies registrations, updates and deregistrations through %s', async (_, open) => {
   const [there, here] = await Promise.all([cluster(), cluster()]);
   const [source, target] = [there.connect(), here.connect()];
   const place = { port: 8001, address: '10.0.0.1', zone: 'a', weight: 50, protocol: 'grpc' };
@@ -89,7 +89,7 @@ test.each<[string, (at: TestCluster) => MirrorSource]>([
   expect(await target.admin.departures('api')).toMatchObject([{ id: 'old-two', reason: 'closed' }]);
 });
 
-test('a server that registers itself replaces its copy, which is back when it has gone', async () => {
+test('a server that registers directly replaces its mirrored copy, and the copy returns when it deregisters', async () => {
   const [there, here] = await Promise.all([cluster(), cluster()]);
   const [source, target] = [there.connect(), here.connect()];
   const place = { port: 8001, address: '10.0.0.1' };
@@ -103,7 +103,7 @@ test('a server that registers itself replaces its copy, which is back when it ha
   await shows(target, 'old-two,old-one');
 });
 
-test('an id that somebody else has is left alone, and said', async () => {
+test('the mirror skips and logs an instance whose ID is already used by another server', async () => {
   const [there, here] = await Promise.all([cluster(), cluster()]);
   const [source, target] = [there.connect(), here.connect()];
   await target.register('web', { port: 9000, address: '10.0.0.9' }, { id: 'old-one' });
@@ -120,7 +120,7 @@ test('an id that somebody else has is left alone, and said', async () => {
   expect(first).toMatchObject({ address: '10.0.0.9' });
 });
 
-test('two clusters that mirror each other forget who has left', async () => {
+test('two clusters that mirror each other both remove a deregistered instance', async () => {
   const [there, here] = await Promise.all([cluster(), cluster()]);
   const [source, target] = [there.connect(), here.connect()];
   mirror(target, sourceOf(there), 'east');
@@ -132,7 +132,7 @@ test('two clusters that mirror each other forget who has left', async () => {
   await Promise.all([shows(target, ''), shows(source, '')]);
 });
 
-test('while a registry is out of reach its instances stay, and so they do for a mirror that starts then', async () => {
+test('mirrored instances stay registered while the source is unreachable, even across a mirror restart', async () => {
   const [there, here] = await Promise.all([cluster(), cluster()]);
   const [source, target] = [there.connect(), here.connect()];
   await source.register('web', { port: 8001, address: '10.0.0.1' }, { id: 'one' });
@@ -170,7 +170,7 @@ test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
   ['an address', { address: 42 }],
   ['a zone', { zone: 42 }],
   ['a tag', { tags: { team: { blue: 1 } } }],
-])('a list where %s makes no sense ends no mirror, and moves nobody', async (_, nonsense) => {
+])('the mirror keeps running and deregisters nothing when %s in the source list is invalid', async (_, nonsense) => {
   const target = (await cluster()).connect();
   const [one, two] = [serverAt('one', '10.0.0.1'), serverAt('two', '10.0.0.2')];
   const source = told(async function* (before, signal) {
@@ -189,7 +189,7 @@ test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
   expect(await target.admin.departures('web')).toEqual([]);
 });
 
-test('a registry that answers one question and fails at the next is said to be in trouble once', async () => {
+test('the mirror logs one failure and backs off when the source repeatedly lists and then fails', async () => {
   const target = (await cluster()).connect();
   const atMs: number[] = [];
   const source = told(async function* (before, signal) {
@@ -208,7 +208,7 @@ test('a registry that answers one question and fails at the next is said to be i
   expect(atMs[2]! - atMs[1]!).toBeGreaterThan(1_900);
 });
 
-test('a thousand come along at once, and what nobody could call is left out', async () => {
+test('the mirror copies 1,000 instances at once and skips an instance without an address', async () => {
   const [there, here] = await Promise.all([cluster(), cluster()]);
   const [source, target] = [there.connect(), here.connect()];
   await source.create('/services/bad/one', '{"address":""}', { parents: true });
@@ -232,7 +232,7 @@ test('a thousand come along at once, and what nobody could call is left out', as
   );
 }, 120_000);
 
-test('servers of Dubbo come along from their URLs', async () => {
+test('the mirror registers Dubbo providers from their URLs in ZooKeeper', async () => {
   const [there, here] = await Promise.all([cluster(), cluster()]);
   const [source, target] = [there.connect(), here.connect()];
   const url = 'tri://10.0.0.1:50051/org.Greeter?application=greeters&group=a&weight=20';

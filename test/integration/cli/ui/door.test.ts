@@ -73,7 +73,7 @@ function credentialsOf({ cookie, said }: Answer) {
   return { cookie: cookie.split(';')[0]!, [UI_RELAY_HEADER]: /'([\w-]{43})'/.exec(said)![1]! };
 }
 
-test('the address is good for one browser, once', async () => {
+test('the URL printed by `rollcall ui` works only once, for one browser', async () => {
   const { place } = await startMember('r1');
   const door = await open([place]);
   const { origin } = new URL(door.address);
@@ -97,7 +97,7 @@ test('the address is good for one browser, once', async () => {
   expect(seen.headers[UI_RELAY_HEADER]).toBeUndefined();
 });
 
-test('no other page and no other name gets through with that cookie', async () => {
+test('`rollcall ui` rejects cross-origin requests and foreign Host headers even with a valid cookie', async () => {
   const { place } = await startMember('r1');
   const door = await open([place]);
   const { origin, port } = new URL(door.address);
@@ -113,7 +113,7 @@ test('no other page and no other name gets through with that cookie', async () =
   expect(JSON.parse(own.said)).toMatchObject({ method: 'PUT', body: 'new' });
 });
 
-test('a member that dies or hangs is left for the next one, and a change is made once', async () => {
+test('`rollcall ui` fails over from a dead or hanging member, and sends a write only once', async () => {
   const [dead, well] = [await startMember('r1'), await startMember('r2')];
   const deaf = createServer(() => {});
   let heard = 0;
@@ -133,7 +133,7 @@ test('a member that dies or hangs is left for the next one, and a change is made
   expect([JSON.parse(write.said).name, heard]).toEqual(['r2', 1]);
 });
 
-test('when nobody answers the page hears a reason that it can show', async () => {
+test('`rollcall ui` responds with 503 and a displayable reason when no member is reachable', async () => {
   const { place, server } = await startMember('r1');
   server.close();
   server.closeAllConnections();
@@ -146,7 +146,7 @@ test('when nobody answers the page hears a reason that it can show', async () =>
   ]);
 });
 
-test('the cookie alone, which other ports receive too, gets only the files of the UI', async () => {
+test('the cookie alone, which browsers also send to other ports, grants access only to static UI files', async () => {
   const door = await open([(await startMember('r1')).place]);
   const { origin } = new URL(door.address);
   const { cookie, [UI_RELAY_HEADER]: key } = credentialsOf(await ask(door.address));
@@ -160,7 +160,7 @@ test('the cookie alone, which other ports receive too, gets only the files of th
 });
 
 test.each(['http://other.example/ui/', '//other.example/ui/', '/\\other.example/ui/', '*'])(
-  'the request target %s is refused and not forwarded',
+  '`rollcall ui` rejects the request target %s with 400 and does not forward it',
   async (target) => {
     const { place, server } = await startMember('r1');
     let forwarded = 0;

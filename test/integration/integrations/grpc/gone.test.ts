@@ -22,7 +22,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   test.each([
     ['calls', {}],
     ['the health watch', { health: true }],
-  ])('%s', async (_what, options) => {
+  ])('a channel does not reconnect to a deregistered instance for %s', async (_what, options) => {
     const cluster = await startTestCluster({ members: 1 });
     onTestFinished(() => cluster.close());
     const client = cluster.connect();

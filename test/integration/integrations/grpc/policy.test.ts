@@ -71,7 +71,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
 
   const view = (): ClientDescription['discoveries'][number] => client.describe().discoveries[0]!;
 
-  test('a server that hangs is left after five calls whose time was up', async () => {
+  test('a hanging server is ejected after five calls exceed their deadline', async () => {
     const hung = await serve('hung');
     await serve('a');
     const caller = await call(2);
@@ -88,7 +88,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     hung.releaseResponses();
   });
 
-  test('two versions share the users by their keys, and channels that know no keys are shown the old one', async () => {
+  test('a traffic split assigns versions by user key, and a pick_first channel gets only the old version', async () => {
     await serve('new', { version: '8' });
     await serve('old');
     const pick = () => ({ key: user });
@@ -121,7 +121,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     );
   });
 
-  test('what counts against a server is for the caller to say', async () => {
+  test('the isFailure option decides which status codes count towards ejecting a server', async () => {
     const odd = await serve('odd');
     await serve('a');
     const caller = await call(2, { isFailure: (code) => code === INVALID });
@@ -133,7 +133,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(view().instances[0]!.ejectedForMs).toBeGreaterThan(0);
   });
 
-  test('what grpc-js tries again goes to another server', async () => {
+  test('a grpc-js retry goes to a different server than the failed attempt', async () => {
     const bad = await serve('bad');
     await serve('a');
     await serve('b');
@@ -154,7 +154,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(bad.responseCount).toBeGreaterThan(before);
   });
 
-  test('a call is picked for by what its metadata says', async () => {
+  test('the pick option selects instances based on the metadata of a call', async () => {
     await serve('a', { role: 'primary' });
     await serve('b');
     const pick: ResolverOptions['pick'] = (metadata) =>
@@ -169,7 +169,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect((failure as ServiceError).details).toMatchSnapshot();
   });
 
-  test('a function of the caller that throws fails its call, and no other', async () => {
+  test('a pick callback that throws fails only the call it was invoked for', async () => {
     await serve('a');
     const pick: ResolverOptions['pick'] = (metadata) => {
       if (metadata.get('key').length > 0) throw new Error('no such tenant');
@@ -184,7 +184,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(await caller.fetchServerName()).toBe('a');
   });
 
-  test('a function that is to judge and throws neither holds up its call nor leaves it under way', async () => {
+  test('an isFailure callback that throws neither blocks the call nor leaves it counted as active', async () => {
     await serve('a');
     const thrown = collectUncaught();
     const bad = new Error('bad judge');
@@ -209,7 +209,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(results).not.toContain('error');
   });
 
-  test('who is given the view sees each call', async () => {
+  test('the onView callback can observe every call, and fails only its own channel if it throws', async () => {
     await serve('a');
     const results: string[] = [];
     const onView: ResolverOptions['onView'] = (made) =>
@@ -231,7 +231,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(await caller.fetchServerName()).toBe('a');
   });
 
-  test('calls under way are counted, and refused when there are too many', async () => {
+  test('in-flight calls are counted, and calls beyond the concurrency limit are rejected', async () => {
     const server = await serve('a');
     const caller = await call(1, { balancing: { limits: { maxRequests: 2 } } });
     server.holdResponses();
@@ -248,7 +248,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(view().instances[0]!.active).toBe(0);
   });
 
-  test('a server that is back at its port is called at once, however long it was not there', async () => {
+  test('a server that re-registers on the same port is called immediately, without reconnect backoff', async () => {
     const server = await serve('a');
     await serve('b');
     const caller = await call(2);

@@ -59,7 +59,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await until(async () => fits(Object.keys(await caller.countByServer(6))), 'calls reach the expected servers');
   }
 
-  test('calls are answered by every instance in turn', async () => {
+  test('a rollcall:/// channel distributes calls evenly across all instances', async () => {
     await serve('a');
     await serve('b');
     await serve('c');
@@ -68,7 +68,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(await caller.countByServer(30)).toEqual({ a: 10, b: 10, c: 10 });
   });
 
-  test('an instance that joins is called within a second, one that leaves no longer', async () => {
+  test('a channel calls a new instance within a second, and stops calling a deregistered one', async () => {
     await serve('a');
     const caller = call();
     expect(await caller.fetchServerName()).toBe('a');
@@ -81,7 +81,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   });
 
   test.each(['http_proxy', 'https_proxy', 'grpc_proxy'])(
-    '%s is for others: no proxy knows the services',
+    'a rollcall:/// channel ignores the %s variable, because a proxy cannot resolve service names',
     async (variable) => {
       vi.stubEnv(variable, 'http://127.0.0.1:9');
       vi.stubEnv('no_proxy', 'localhost,.example');
@@ -92,7 +92,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     },
   );
 
-  test('shares follow the weights', async () => {
+  test('a channel distributes calls in proportion to instance weights', async () => {
     await serve('a', { weight: 50 });
     await serve('b', { weight: 150 });
     const caller = call();
@@ -100,7 +100,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(await caller.countByServer(40)).toEqual({ a: 10, b: 30 });
   });
 
-  test('calls on an instance that drains are finished, new ones go elsewhere', async () => {
+  test('in-flight calls on a draining instance complete, while new calls go to other instances', async () => {
     const { server, registration } = await serve('a');
     const caller = call();
     await caller.fetchServerName();
@@ -120,7 +120,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(await underWay).toBe('a');
   });
 
-  test('those that start or are down are not called', async () => {
+  test('a channel does not call instances that are STARTING or DOWN', async () => {
     const { registration } = await serve('a');
     await serve('b');
     await registration.setState('STARTING');
@@ -130,7 +130,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(await caller.countByServer(10)).toEqual({ b: 10 });
   });
 
-  test('a service without instances is UNAVAILABLE in clear words, and is back when they are', async () => {
+  test('calls fail with a descriptive UNAVAILABLE while a service has no instances, and recover when one registers', async () => {
     const { registration } = await serve('a');
     const caller = call();
     await caller.fetchServerName();
@@ -149,7 +149,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(await caller.fetchServerName({ waitForReady: true })).toBe('b');
   });
 
-  test('instances of which none is UP are no reason to call one of them', async () => {
+  test('calls fail with UNAVAILABLE when instances exist but none is UP', async () => {
     const { registration } = await serve('a');
     await registration.setState('STARTING');
     await expect(call().fetchServerName()).rejects.toMatchObject({
@@ -158,7 +158,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     });
   });
 
-  test('the addresses stay while the cluster is gone', async () => {
+  test('a channel keeps its resolved addresses while the cluster is down', async () => {
     await serve('a');
     await serve('b');
     const caller = call();
@@ -168,7 +168,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(await caller.countByServer(20)).toEqual({ a: 10, b: 10 });
   });
 
-  test('a server that was cut off is not waited for', async () => {
+  test('a channel stops calling a server whose connection was cut, without waiting for deregistration', async () => {
     const { server } = await serve('a');
     await serve('b');
     const caller = call();
@@ -178,7 +178,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(await caller.countByServer(20)).toEqual({ b: 20 });
   });
 
-  test('where code names no policy, that of the service is taken', async () => {
+  test('the resolver uses the service’s balancing policy when the code specifies none', async () => {
     installResolver(client, { grpc, scheme: 'plain' });
     await client.admin.setService('web', { policy: 'round-robin' });
     await serve('a', { weight: 50 });
@@ -188,14 +188,14 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(await caller.countByServer(20)).toEqual({ a: 10, b: 10 });
   });
 
-  test('one connection is enough for the policy pick-first', async () => {
+  test('the pick-first policy sends all calls to a single instance', async () => {
     await client.admin.setService('web', { policy: 'pick-first' });
     await serve('a');
     await serve('b');
     expect(await call().countByServer(10)).toEqual({ a: 10 });
   });
 
-  test('the service config of a channel is its own', async () => {
+  test('a loadBalancingConfig in the channel’s service config overrides the Rollcall policy', async () => {
     await serve('a');
     await serve('b');
     const config = { loadBalancingConfig: [{ pick_first: {} }], methodConfig: [] };
@@ -203,7 +203,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(await caller.countByServer(10)).toEqual({ a: 10 });
   });
 
-  test('the methods of the service config of a channel hold, by turns all the same', async () => {
+  test('a channel’s methodConfig applies while calls are still balanced across instances', async () => {
     const { server } = await serve('a');
     const name = [{ service: 'test.Names' }];
     const config = { methodConfig: [{ name, timeout: '0.2s' }] };
@@ -216,7 +216,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await settled(caller, (names) => names.length === 2);
   });
 
-  test('the last client that was installed has the scheme, and a scheme of its own has another', async () => {
+  test('new channels use the client most recently installed for their scheme, and existing channels keep theirs', async () => {
     await serve('a');
     const other = await startTestCluster({ members: 1 });
     try {
@@ -238,7 +238,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     }
   });
 
-  test('channels share one view of a service, and the last to close ends it', async () => {
+  test('channels share one discovery per service, which closes with the last channel', async () => {
     await serve('a');
     const discoveries = () => client.describe().discoveries.length;
     const callers = [call(), call('rollcall:///web', { 'grpc.use_local_subchannel_pool': 1 })];
@@ -250,7 +250,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await until(() => discoveries() === 0, 'the discovery is closed');
   });
 
-  test('a channel that was idle gives up its view, and takes it up again', async () => {
+  test('an idle channel closes its discovery and reopens it on the next call', async () => {
     await serve('a');
     const caller = call('rollcall:///web', { 'grpc.client_idle_timeout_ms': 1_000 });
     expect(await caller.fetchServerName()).toBe('a');
@@ -280,7 +280,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(failures).toEqual([]);
   });
 
-  test('a name that no service can have is UNAVAILABLE at once, and so is a closed client', async () => {
+  test('calls fail immediately with UNAVAILABLE for an invalid service name or a closed client', async () => {
     await expect(call('rollcall:///a b').fetchServerName()).rejects.toMatchObject({
       code: UNAVAILABLE,
     });

@@ -122,7 +122,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   const connections = () => servers.reduce((sum, server) => sum + server.connections(), 0);
   const serverOf = (id: string) => servers.find(({ name }) => name === id)!;
 
-  test('three callers have two connections each, and go on when one of theirs dies', async () => {
+  test('three channels with a subset of 2 keep two connections each and replace a server that dies', async () => {
     const callers = [await call(2, 'one'), await call(2, 'two'), await call(2, 'three')];
     for (const { own } of callers) expect(own()).toHaveLength(2);
     for (const { name, connections } of servers) {
@@ -139,7 +139,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await until(() => connections() === 6, 'the total number of connections is unchanged');
   });
 
-  test('who is on the roll and cannot be reached has no place until he can', async () => {
+  test('a registered but unreachable instance is replaced in the subset until it is reachable again', async () => {
     const { own, caller, isSettled } = await call(1, 'one');
     const [dead] = own();
     serverOf(dead!).close();
@@ -150,7 +150,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await until(() => connections() === 1, 'the other connection is closed');
   });
 
-  test('who says that he does not serve has no place until he does', async () => {
+  test('an instance that reports NOT_SERVING is replaced in the subset until it is SERVING again', async () => {
     const { own, isSettled } = await call(1, 'one', { health: true });
     const [first] = own();
     serverOf(first!).server.setHealth('NOT_SERVING');
@@ -161,7 +161,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await until(() => connections() === 2, 'no other server is connected');
   });
 
-  test('calls beyond the limit are refused, not sent uncounted', async () => {
+  test('a channel with a subset rejects calls beyond the concurrency limit', async () => {
     const { own, caller } = await call(1, 'one', {
       balancing: { subset: 1, limits: { maxRequests: 2 } },
     });
@@ -176,7 +176,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await Promise.all(held);
   });
 
-  test('the service may ask for subsets while it is called, and no longer', async () => {
+  test('the service’s subset setting can be enabled and disabled while a channel is in use', async () => {
     const { answering, caller } = await call(6, 'one', { balancing: {} });
     expect(connections()).toBe(6);
     const set = (fields: Readonly<Record<string, string>>) =>
@@ -197,7 +197,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     expect(await caller.fetchServerName()).toBeDefined();
   });
 
-  test('calls that are picked for by what they say need all instances', async () => {
+  test('installResolver rejects the subset option combined with a per-call pick function', async () => {
     const pick = () => ({ tags: {} });
     const client = cluster.connect();
     const both = { grpc, balancing: { subset: 2 }, pick };

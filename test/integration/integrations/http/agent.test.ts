@@ -45,20 +45,20 @@ async function spread(agent: ServiceAgent, times: number): Promise<Record<string
   return counts;
 }
 
-describe('picking', () => {
-  test('each request is picked for by itself, over sockets that are kept', async () => {
+describe('instance selection', () => {
+  test('the Agent picks an instance per request and reuses keep-alive sockets', async () => {
     const servers = await Promise.all(['a', 'b', 'c'].map((name) => world.serve(name)));
     expect(await spread(agentOf(), 30)).toEqual({ a: 10, b: 10, c: 10 });
     expect(servers.map(({ server }) => server.accepted)).toEqual([1, 1, 1]);
   });
 
-  test('one agent serves http and https; the roll says whether it is TLS', async () => {
+  test('one Agent serves http and https URLs, and the instance’s registration decides whether TLS is used', async () => {
     await world.serve('a');
     const [response] = await once(getSecurely('https://web/', { agent: agentOf() }), 'response');
     expect(await text(response as IncomingMessage)).toBe('a');
   });
 
-  test('the base path of an instance comes first, and its own host is named', async () => {
+  test('the Agent prepends the instance’s base path and defaults the Host header to the instance’s address', async () => {
     const answer = (asked: { url?: string; headers: { host?: string } }, response: never) =>
       (response as { end(text: string): void }).end(`${asked.headers.host} ${asked.url}`);
     const { server } = await world.serve('a', { basePath: 'v2', handler: answer as never });
@@ -66,14 +66,14 @@ describe('picking', () => {
     expect(await ask(agentOf(), { headers: { host: 'other' } })).toBe('other /v2/');
   });
 
-  test('what to pick by comes from the request', async () => {
+  test('the Agent’s pick option derives selection criteria from each request', async () => {
     await world.serve('a');
     await world.serve('b');
     const agent = agentOf({ pick: ({ path }) => ({ exclude: [path.slice(1)] }) });
     for (let i = 0; i < 4; i++) expect(await ask(agent, { path: '/b' })).toBe('a');
   });
 
-  test('a request waits until the roll is known, and fails when nobody is there', async () => {
+  test('an Agent request waits for the instance list to load, and fails with NO_INSTANCE if it is empty', async () => {
     const early = world.client.discover('web');
     const agent = createAgent(early);
     agents.push(agent);
@@ -81,8 +81,8 @@ describe('picking', () => {
   });
 });
 
-describe('reporting', () => {
-  test('answers and failures are told apart', async () => {
+describe('call result reporting', () => {
+  test('the Agent reports 200 as ok, 503 as error and 404 as client_error', async () => {
     let status = 200;
     const answer = (_: unknown, response: never) => {
       const to = response as { statusCode: number; end(text: string): void };
@@ -102,7 +102,7 @@ describe('reporting', () => {
     expect(reports[0]!.latencyMs).toBeGreaterThan(0);
   });
 
-  test('a function that is to judge and throws leaves no request under way', async () => {
+  test('an isFailure callback that throws does not leave an Agent request counted as active', async () => {
     await world.serve('a');
     const { reports, countInFlight } = spyOnPicks(world.discovery);
     const thrown = collectUncaught();
@@ -115,14 +115,14 @@ describe('reporting', () => {
     expect([reports.map(({ result }) => result), thrown]).toEqual([['cancelled'], [bad]]);
   });
 
-  test('a refused connection is an error of the instance, and reaches the caller', async () => {
+  test('the Agent reports a refused connection as an instance error and passes it to the caller', async () => {
     await world.registerDead('dead');
     const { reports } = spyOnPicks(world.discovery);
     await expect(ask(agentOf())).rejects.toMatchObject({ code: 'ECONNREFUSED' });
     expect(reports.map(({ result }) => result)).toEqual(['error']);
   });
 
-  test('a request that is aborted is an error when its time was up, and else says nothing', async () => {
+  test('the Agent reports an aborted request as an error if it timed out, and otherwise as cancelled', async () => {
     await world.serve('a', { handler: () => {} });
     const { reports } = spyOnPicks(world.discovery);
     const late = ask(agentOf(), { signal: AbortSignal.timeout(50) });
@@ -135,7 +135,7 @@ describe('reporting', () => {
     expect(reports.map(({ result }) => result)).toEqual(['error', 'cancelled']);
   });
 
-  test('a request that its caller destroys says nothing, unless it had taken too long', async () => {
+  test('the Agent reports a request that the caller destroys as cancelled, or as an error after a timeout', async () => {
     await world.serve('a', { handler: () => {} });
     const { reports } = spyOnPicks(world.discovery);
     const left = get('http://web/', { agent: agentOf() });
@@ -147,7 +147,7 @@ describe('reporting', () => {
     expect(reports.map(({ result }) => result)).toEqual(['cancelled', 'error']);
   });
 
-  test('a body that breaks off is an error, one that its reader leaves is not', async () => {
+  test('the Agent reports a truncated response body as an error, and one that the caller abandons as cancelled', async () => {
     const answer = (asked: never, response: never) => {
       (response as { write(text: string): void }).write('first');
       const { url, socket } = asked as { url: string; socket: { destroy(): void } };
@@ -163,7 +163,7 @@ describe('reporting', () => {
     expect(reports.map(({ result }) => result)).toEqual(['error', 'cancelled']);
   });
 
-  test('an answer that nobody takes is read past, and its socket used again', async () => {
+  test('the Agent drains a response that has no listener and reuses its socket', async () => {
     const { server } = await world.serve('a');
     const { reports } = spyOnPicks(world.discovery);
     const agent = agentOf();
@@ -175,8 +175,8 @@ describe('reporting', () => {
   });
 });
 
-describe('sockets', () => {
-  test('idle ones of an instance that drains, leaves or changes its role are closed', async () => {
+describe('socket management', () => {
+  test('the Agent closes idle sockets to an instance that drains, deregisters or changes its role', async () => {
     const a = await world.serve('a', { tags: { role: 'primary' } });
     const b = await world.serve('b');
     const c = await world.serve('c');
@@ -190,7 +190,7 @@ describe('sockets', () => {
     expect(await spread(agent, 4)).toEqual({ a: 4 });
   });
 
-  test('one in use is closed when its request has ended', async () => {
+  test('the Agent closes a busy socket to a draining instance only after its request completes', async () => {
     let finish: (() => void) | undefined;
     const answer = (_: unknown, response: never) => {
       finish = () => (response as { end(text: string): void }).end('done');
@@ -206,7 +206,7 @@ describe('sockets', () => {
     await until(() => server.sockets === 0, 'the socket is closed');
   });
 
-  test('they go with the view', async () => {
+  test('the Agent closes its sockets when the discovery is closed', async () => {
     const { server } = await world.serve('a');
     await ask(agentOf());
     await world.discovery.close();
@@ -214,7 +214,7 @@ describe('sockets', () => {
   });
 });
 
-test('an upgrade is passed through', async () => {
+test('the Agent passes an HTTP upgrade through and reports it as ok', async () => {
   const { server } = await world.serve('a');
   server.server.on('upgrade', (_request, socket) => {
     socket.end(

@@ -42,13 +42,13 @@ function dispatcherOf(options: DispatcherOptions = {}, source = discovery as nev
   return dispatcher;
 }
 
-describe('picking', () => {
-  test('each request is picked for by itself, and waits for the roll to be known', async () => {
+describe('instance selection', () => {
+  test('the dispatcher waits for the instance list and picks an instance per request', async () => {
     for (const name of ['a', 'b', 'c']) await world.serve(name);
     expect(await countByServer(dispatcherOf(), 30)).toEqual({ a: 10, b: 10, c: 10 });
   });
 
-  test('a dispatcher of a client serves every service, and other hosts as ever', async () => {
+  test('a dispatcher created from a client resolves every service and passes other hosts through', async () => {
     const { server } = await world.serve('a');
     const other = await startServer('other');
     await world.client.register('api', { address: '127.0.0.1', port: other.port });
@@ -69,7 +69,7 @@ describe('picking', () => {
     await other[Symbol.asyncDispose]();
   });
 
-  test('a proxy that fetch would use is for other hosts, not for instances', async () => {
+  test('the dispatcher applies proxy environment variables to other hosts but not to service instances', async () => {
     const { server } = await world.serve('a');
     const [proxied, refused] = ['http://127.0.0.1:9', { code: 'ECONNREFUSED', port: 9 }];
     for (const name of ['http_proxy', 'https_proxy']) vi.stubEnv(name, proxied);
@@ -81,7 +81,7 @@ describe('picking', () => {
     await expect(other).rejects.toMatchObject(refused);
   });
 
-  test('names beyond the bound close the view that was unused for longest, and no other', async () => {
+  test('the dispatcher evicts only the least recently used discoveries when it exceeds its service limit', async () => {
     await world.serve('a');
     const dispatcher = dispatcherOf({}, world.client as never);
     const views = () => world.client.describe().discoveries.length;
@@ -98,7 +98,7 @@ describe('picking', () => {
     await expect(missing(0)).rejects.toMatchObject({ code: 'NO_INSTANCE' });
   });
 
-  test('a dispatcher of one service refuses another', async () => {
+  test('a dispatcher created for one service rejects requests to another service', async () => {
     const asked = fetchServerName(dispatcherOf(), { origin: 'http://api.rollcall' });
     await expect(asked).rejects.toThrow(errorWith('UND_ERR_INVALID_ARG', 'web', 'api'));
   });
@@ -107,7 +107,7 @@ describe('picking', () => {
     await expect(fetchServerName(dispatcherOf())).rejects.toMatchObject({ code: 'NO_INSTANCE' });
   });
 
-  test('what to pick by comes from the request', async () => {
+  test('the dispatcher’s pick option derives selection criteria from each request', async () => {
     await world.serve('a');
     await world.serve('b');
     const pick = ({ path }: Dispatcher.DispatchOptions) => ({ exclude: [path.slice(1)] });
@@ -115,7 +115,7 @@ describe('picking', () => {
     for (let i = 0; i < 4; i++) expect(await fetchServerName(dispatcher, { path: '/a' })).toBe('b');
   });
 
-  test('the base path of an instance comes first, and its own host is named', async () => {
+  test('the dispatcher prepends the instance’s base path and sets the Host header to the instance’s address', async () => {
     const answer = (request: { url?: string; headers: { host?: string } }, response: never) =>
       (response as { end(text: string): void }).end(`${request.headers.host} ${request.url}`);
     const { server } = await world.serve('a', { basePath: '/v2/', handler: answer as never });
@@ -124,7 +124,7 @@ describe('picking', () => {
     );
   });
 
-  test('an instance at an address that is none is passed over', async () => {
+  test('the dispatcher skips an instance with an invalid address', async () => {
     // Members reject such a registration, but a client that writes to the tree directly can create
     // one.
     const odd = { name: 'web', id: 'odd', address: 'no host', port: 1 };
@@ -135,8 +135,8 @@ describe('picking', () => {
   });
 });
 
-describe('trying again', () => {
-  test('a refused connection is tried elsewhere, whatever the method and body', async () => {
+describe('retries', () => {
+  test('the dispatcher retries a refused connection on another instance, for any method and body', async () => {
     await world.registerDead('dead');
     await world.serve('a');
     const dispatcher = dispatcherOf();
@@ -146,7 +146,7 @@ describe('trying again', () => {
     }
   });
 
-  test('is done on as many as refuse it: half of a service may have died at once', async () => {
+  test('the dispatcher keeps retrying refused connections when most instances of a service are dead', async () => {
     for (let i = 0; i < 7; i++) await world.registerDead(`dead${i}`);
     await world.serve('a');
     const dispatcher = dispatcherOf();
@@ -154,7 +154,7 @@ describe('trying again', () => {
       expect(await fetchServerName(dispatcher, { method: 'POST' })).toBe('a');
   });
 
-  test('who watches the calls of the view is told which attempt each was', async () => {
+  test('watchCalls reports the attempt number of each dispatcher request', async () => {
     await world.registerDead('dead');
     await world.serve('a');
     const dispatcher = dispatcherOf();
@@ -166,7 +166,7 @@ describe('trying again', () => {
     expect(text).toContain('1 dead error');
   });
 
-  test('a connection that breaks is tried elsewhere only for what may be done twice', async () => {
+  test('the dispatcher retries after a broken connection only for idempotent requests', async () => {
     let asked = 0;
     const breaks = (request: { socket: { destroy(): void } }) => {
       asked++;
@@ -191,7 +191,7 @@ describe('trying again', () => {
     expect(puts[1]!.status).toBe('fulfilled');
   });
 
-  test('attempts are bounded, and the error is that of the last', async () => {
+  test('the dispatcher gives up after 10 attempts and returns the last error', async () => {
     for (const name of 'abcdefghijkl') await world.registerDead(name);
     const { reports } = spyOnPicks(discovery);
     await expect(fetchServerName(dispatcherOf())).rejects.toMatchObject({ code: 'ECONNREFUSED' });
@@ -200,8 +200,8 @@ describe('trying again', () => {
   });
 });
 
-describe('reporting', () => {
-  test('an answer is ok, a 5xx an error, unless the caller says otherwise', async () => {
+describe('call result reporting', () => {
+  test('the dispatcher reports 2xx as ok and 5xx as error, unless isFailure overrides it', async () => {
     let status = 200;
     const answer = (_: unknown, response: never) => {
       const to = response as { statusCode: number; end(text: string): void };
@@ -220,7 +220,7 @@ describe('reporting', () => {
     expect(results).toEqual(['ok', 'ok', 'client_error', 'error', 'error', 'ok']);
   });
 
-  test('a request is under way until its body has ended; the latency is that of its head', async () => {
+  test('a dispatcher request stays active until its body ends, but its latency is measured to the headers', async () => {
     let end = () => {};
     const answer = (_: unknown, response: never) => {
       const to = response as { write(text: string): void; end(): void };
@@ -244,7 +244,7 @@ describe('reporting', () => {
     expect(reports[0]!.latencyMs).toBeLessThanOrEqual(headMs);
   });
 
-  test('a body that breaks off is an error, and is not tried again', async () => {
+  test('the dispatcher reports a truncated response body as an error and does not retry', async () => {
     const answer = (request: never, response: never) => {
       (response as { write(text: string): void }).write('first');
       setTimeout(() => (request as { socket: { destroy(): void } }).socket.destroy(), 20);
@@ -256,7 +256,7 @@ describe('reporting', () => {
     expect(reports.map(({ result }) => result)).toEqual(['error']);
   });
 
-  test('an abort says nothing of the instance, before and after the head', async () => {
+  test('the dispatcher reports an abort as cancelled, both before and after the response headers', async () => {
     let isHeadSent = false;
     let asks = 0;
     const answer = (_: unknown, response: never) => {
@@ -277,7 +277,7 @@ describe('reporting', () => {
     expect(reports.map(({ result }) => result)).toEqual(['cancelled', 'cancelled']);
   });
 
-  test('what its caller fails to read says nothing of the instance', async () => {
+  test('the dispatcher reports a failure to read the caller’s request body as cancelled', async () => {
     await world.serve('a');
     const { reports } = spyOnPicks(world.discovery);
     const body = new Readable({ read: () => undefined });
@@ -287,7 +287,7 @@ describe('reporting', () => {
     expect(reports.map(({ result }) => result)).toEqual(['cancelled']);
   });
 
-  test('an abort while the roll is awaited ends the request at once', async () => {
+  test('an abort while the dispatcher waits for the instance list rejects the request immediately', async () => {
     const unknown = world.client.discover('nobody');
     const waiting = createDispatcher(unknown);
     dispatchers.push(waiting);
@@ -304,7 +304,7 @@ describe('reporting', () => {
   });
 });
 
-test('an abort while a connection is opened ends the request at once, and is reported once', async () => {
+test('an abort while the dispatcher is connecting rejects the request immediately and is reported once', async () => {
   await world.serve('a');
   const { reports } = spyOnPicks(discovery);
   let connect: (() => void) | undefined;
@@ -322,14 +322,14 @@ test('an abort while a connection is opened ends the request at once, and is rep
   expect(reports.map(({ result }) => result)).toEqual(['cancelled']);
 });
 
-describe('pools', () => {
-  test('connections are kept between requests', async () => {
+describe('connection pools', () => {
+  test('the dispatcher reuses a connection across requests', async () => {
     const { server } = await world.serve('a');
     await countByServer(dispatcherOf({ pool: { connections: 1 } }), 10);
     expect(server.accepted).toBe(1);
   });
 
-  test('those of an instance that drains are closed, and no new request goes there', async () => {
+  test('the dispatcher closes connections to a draining instance and sends it no new requests', async () => {
     const { server, registration } = await world.serve('a');
     await world.serve('b');
     const dispatcher = dispatcherOf();
@@ -340,7 +340,7 @@ describe('pools', () => {
     expect(await countByServer(dispatcher, 4)).toEqual({ b: 4 });
   });
 
-  test('those of an instance that left or changed its role are closed', async () => {
+  test('the dispatcher closes connections to an instance that deregisters or changes its role', async () => {
     const a = await world.serve('a', { tags: { role: 'primary' } });
     const b = await world.serve('b');
     await countByServer(dispatcherOf(), 4);
@@ -350,7 +350,7 @@ describe('pools', () => {
     await until(() => b.server.sockets === 0, 'the socket to b was closed');
   });
 
-  test('a request under way on an instance that leaves is finished', async () => {
+  test('an in-flight dispatcher request completes when its instance deregisters', async () => {
     let finish = () => {};
     const answer = (_: unknown, response: never) => {
       const to = response as { write(text: string): void; end(text: string): void };
@@ -369,7 +369,7 @@ describe('pools', () => {
     await until(() => server.sockets === 0, 'its socket was closed');
   });
 
-  test('closing waits for what is under way, and refuses what comes then', async () => {
+  test('closing the dispatcher waits for in-flight requests and rejects new ones', async () => {
     let finish: (() => void) | undefined;
     const answer = (_: unknown, response: never) => {
       finish = () => (response as { end(text: string): void }).end('done');
@@ -385,7 +385,7 @@ describe('pools', () => {
     await closed;
   });
 
-  test('when the view is closed its sockets go as well', async () => {
+  test('closing the discovery closes the dispatcher and its sockets', async () => {
     const { server } = await world.serve('a');
     const dispatcher = dispatcherOf();
     await fetchServerName(dispatcher);
@@ -395,7 +395,7 @@ describe('pools', () => {
   });
 });
 
-test('an upgrade is passed through', async () => {
+test('the dispatcher passes an HTTP upgrade through and reports it as ok', async () => {
   const { server } = await world.serve('a');
   server.server.on('upgrade', (_request, socket) => {
     socket.write(

@@ -26,7 +26,7 @@ function echo(request: AsyncIterable<Buffer> & { method?: string; url?: string }
   })();
 }
 
-test('a path alone is one of the service, and the answer is a Response as ever', async () => {
+test('createFetch resolves a bare path against the service and returns a standard Response', async () => {
   await world.serve('a', { handler: echo as never });
   const answer = await createFetch(world.discovery)('/orders?id=1');
   expect(answer).toBeInstanceOf(Response);
@@ -35,7 +35,7 @@ test('a path alone is one of the service, and the answer is a Response as ever',
   expect(await answer.text()).toBe('GET /orders?id=1 ');
 });
 
-test('a URL, a Request and every kind of body are taken', async () => {
+test('createFetch accepts a URL, a Request, and text, form and stream bodies', async () => {
   await world.serve('a', { handler: echo as never });
   const ask = createFetch(world.discovery);
   const said = async (...args: Parameters<typeof fetch>) => (await ask(...args)).text();
@@ -50,7 +50,7 @@ test('a URL, a Request and every kind of body are taken', async () => {
   expect(await said('/s', streamed as never)).toBe('POST /s streamed');
 });
 
-test('a redirect within the service is followed, to any instance', async () => {
+test('createFetch follows a redirect within the service to any instance', async () => {
   const answer = (request: { url?: string }, response: never) => {
     const to = response as {
       writeHead(status: number, headers: object): { end(text?: string): void };
@@ -63,7 +63,7 @@ test('a redirect within the service is followed, to any instance', async () => {
   expect(await (await createFetch(world.discovery)('/from')).text()).toBe('/to');
 });
 
-test('an instance that refuses connections is passed over, with a body as well', async () => {
+test('createFetch skips an instance that refuses connections, even for a request with a body', async () => {
   await world.registerDead('dead');
   await world.serve('a', { handler: echo as never });
   const ask = createFetch(world.discovery);
@@ -72,7 +72,7 @@ test('an instance that refuses connections is passed over, with a body as well',
   }
 });
 
-test('an aborted fetch says nothing of the instance', async () => {
+test('an aborted fetch is reported as cancelled, not as an instance error', async () => {
   let asked = 0;
   await world.serve('a', { handler: () => void asked++ });
   const { reports } = spyOnPicks(world.discovery);
@@ -85,7 +85,7 @@ test('an aborted fetch says nothing of the instance', async () => {
   expect(reports.map(({ result }) => result)).toEqual(['cancelled']);
 });
 
-test('a body that is given up ends the request', async () => {
+test('cancelling a response body closes the request and reports it as cancelled', async () => {
   let isGivenUp = false;
   const answer = (_: unknown, response: never) => {
     const to = response as { write(text: string): boolean; on(e: string, f: () => void): void };
@@ -106,7 +106,7 @@ test('a body that is given up ends the request', async () => {
   expect(reports[0]!.result).toBe('cancelled');
 });
 
-test('a fetch of a client knows its services by name', async () => {
+test('createFetch with a client resolves services by host name and rejects a bare path', async () => {
   await world.serve('a');
   const ask = createFetch(world.client);
   expect(await (await ask('http://web.rollcall/')).text()).toBe('a');

@@ -36,7 +36,7 @@ function dispatcherOf(options: DispatcherOptions = {}, source: Client | Discover
   return dispatcher;
 }
 
-test('a request that takes too long is not tried again', async () => {
+test('the dispatcher does not retry a request that exceeds headersTimeout', async () => {
   await world.serve('slow', { handler: () => {} });
   await world.serve('slower', { handler: () => {} });
   const { reports } = spyOnPicks(discovery);
@@ -45,7 +45,7 @@ test('a request that takes too long is not tried again', async () => {
   expect(reports.map(({ result }) => result)).toEqual(['error']);
 });
 
-test('an instance that takes too long for an attempt is left for another', async () => {
+test('the dispatcher retries an idempotent request on another instance after attemptTimeoutMs', async () => {
   await world.serve('slow', { handler: () => {} });
   const { server } = await world.serve('a');
   const dispatcher = dispatcherOf({ attemptTimeoutMs: 500 });
@@ -58,7 +58,7 @@ test('an instance that takes too long for an attempt is left for another', async
   expect(server.accepted).toBeGreaterThan(0);
 });
 
-test('a caller whose time is up blames the instance, which is left after five of them', async () => {
+test('caller timeouts count against an instance, which is ejected after five of them', async () => {
   await world.serve('hangs', { handler: () => {} });
   await world.serve('a');
   const view = await world.client.discover('web', { balancer: 'round-robin' }).ready({ min: 2 });
@@ -72,7 +72,7 @@ test('a caller whose time is up blames the instance, which is left after five of
   expect(await countByServer(dispatcher, 10)).toEqual({ a: 10 });
 });
 
-test('what is sent again is taken from the budget of the view', async () => {
+test('dispatcher retries are limited by the discovery’s retry budget', async () => {
   for (const name of ['a', 'b', 'c'])
     await world.serve(name, { handler: ({ socket }) => socket.destroy() });
   const balancing = { retry: { budgetPercent: 0, minRetries: 1 } };

@@ -16,7 +16,7 @@ import {
   startServer,
 } from '../../../support/integrations/http/support.js';
 
-describe('the location of a redirect', () => {
+describe('Location header rewriting', () => {
   const place: HttpAddress = { isSecure: false, authority: '10.0.0.1:80', base: '/api' };
   const from = '/api/a/b?q=1';
 
@@ -40,11 +40,11 @@ describe('the location of a redirect', () => {
     ['http://other.example/api/x?q', 'http://other.example/api/x?q'],
     ['//other.example/x', 'http://other.example/x'],
     ['http://[', 'http://['],
-  ])('%s is %s for the caller', (location, told) => {
+  ])('the redirect location %s is rewritten to %s for the caller', (location, told) => {
     expect(rewriteLocation(location, place, from)).toBe(told);
   });
 
-  test('without a base path only the host is translated', () => {
+  test('without a base path, only the host of a redirect location is rewritten', () => {
     const bare = { ...place, base: '' };
     expect(rewriteLocation('/target', bare, '/a')).toBe('/target');
     expect(rewriteLocation('http://10.0.0.1:80/target', bare, '/a')).toBe('/target');
@@ -80,7 +80,7 @@ async function serveBelow(basePath: string): Promise<number> {
   return server.port;
 }
 
-test('fetch follows them below the base path, beside it, and to another server', async () => {
+test('fetch follows redirects within the base path, outside it, and to another server', async () => {
   const port = await serveBelow('/api');
   const other = await startServer('other');
   onTestFinished(() => other.crash());
@@ -99,7 +99,7 @@ test('fetch follows them below the base path, beside it, and to another server',
   expect(await said(308, '/api/target', post)).toBe('POST /api/target');
 });
 
-test('so does a dispatcher with the interceptor of undici', async () => {
+test('a dispatcher with undici’s redirect interceptor follows redirects within the base path', async () => {
   await serveBelow('/api');
   const bare = createDispatcher(world.client);
   onTestFinished(() => bare.close());
@@ -109,7 +109,7 @@ test('so does a dispatcher with the interceptor of undici', async () => {
   expect(await body.text()).toBe('GET /api/target');
 });
 
-test('and so does whoever asks an Agent again for what the answer says', async () => {
+test('an Agent rewrites the Location header so that callers can follow redirects manually', async () => {
   await serveBelow('/api');
   const other = await startServer('other');
   onTestFinished(() => other.crash());

@@ -52,7 +52,7 @@ async function restartUnder(ask: () => Promise<string>): Promise<readonly string
   return problems;
 }
 
-test('no POST through a dispatcher fails', async () => {
+test('no POST through a dispatcher fails during a rolling restart', async () => {
   const dispatcher = createDispatcher(world.discovery);
   const asked = { origin: 'http://web.rollcall', path: '/', method: 'POST', body: 'said' } as const;
   const problems = await restartUnder(async () => (await dispatcher.request(asked)).body.text());
@@ -60,13 +60,13 @@ test('no POST through a dispatcher fails', async () => {
   await dispatcher.close();
 });
 
-test('no POST by fetch fails', async () => {
+test('no POST through fetch fails during a rolling restart', async () => {
   const ask = createFetch(world.discovery);
   const init = { method: 'POST', body: 'said' };
   expect(await restartUnder(async () => (await ask('/', init)).text())).toEqual([]);
 });
 
-test('no POST of node:http fails', async () => {
+test('no POST through a node:http Agent fails during a rolling restart', async () => {
   const agent = createAgent(world.discovery);
   const problems = await restartUnder(async () => {
     const asked = request('http://web/', { agent, method: 'POST' });

@@ -70,7 +70,7 @@ async function stayConnected(server: Server) {
 }
 
 describe.each(Object.keys(KINDS))('%s', (kind) => {
-  test('registered and closed: it drains and is off the roll, whoever stays connected', async () => {
+  test('closing a registered server drains and deregisters it even while a client stays connected', async () => {
     const { server, close } = await KINDS[kind]!();
     const service = `closed-${kind.replaceAll(' ', '-')}`;
     const registration = await stage.client.register(service, server);
@@ -103,7 +103,7 @@ const ENDLESS: Readonly<Record<string, (server: HttpServer) => Promise<unknown>>
   },
 };
 
-test.each(Object.keys(ENDLESS))('%s keeps nobody on the roll, and is not cut', async (what) => {
+test.each(Object.keys(ENDLESS))('closing a server with %s deregisters it without cutting the connection', async (what) => {
   const { server } = await listening(createServer());
   const service = what.replaceAll(' ', '-');
   await stage.client.register(service, server);
@@ -124,7 +124,7 @@ const WAYS: Readonly<Record<string, (service: string, server: HttpServer) => Pro
   serve: (service, server) => stage.serve(service, server),
 };
 
-describe.each(Object.keys(WAYS))('closed by its author after %s', (way) => {
+describe.each(Object.keys(WAYS))('a server that the application closes after %s', (way) => {
   const open = async (what: string) => {
     const { server } = await listening(hello());
     await WAYS[way]!(`${way}-${what}`, server as HttpServer);
@@ -133,7 +133,7 @@ describe.each(Object.keys(WAYS))('closed by its author after %s', (way) => {
   const ended = (server: Server) =>
     new Promise<Error | undefined>((resolve) => server.close(resolve));
 
-  test('it answers those who have not heard, and says that it ends', async () => {
+  test('a closing server still responds, with "Connection: close", to callers that have not been notified yet', async () => {
     const { server, url } = await open('answers');
     const told = await recordLifecycle(stage.client, `${way}-answers`);
     const closed = ended(server);
@@ -144,7 +144,7 @@ describe.each(Object.keys(WAYS))('closed by its author after %s', (way) => {
     await expect(fetch(url)).rejects.toThrow();
   });
 
-  test('it is closed to its author at once, and a second time is an error, as ever', async () => {
+  test('close() sets listening to false immediately, and a second close() fails as in Node.js', async () => {
     const { server } = await open('twice');
     const first = ended(server);
     expect(server.listening).toBe(false);
@@ -154,7 +154,7 @@ describe.each(Object.keys(WAYS))('closed by its author after %s', (way) => {
     expect(await stage.find(`${way}-twice`)).toBeUndefined();
   });
 
-  test('cutting all connections as well ends what would not', async () => {
+  test('closeAllConnections() after close() ends an endless response so that the server can close', async () => {
     const { server } = await open('cut');
     server.removeAllListeners('request');
     await ENDLESS['an endless answer']!(server);
@@ -163,7 +163,7 @@ describe.each(Object.keys(WAYS))('closed by its author after %s', (way) => {
     expect(await closed).toBeUndefined();
   });
 
-  test('it may listen again at once, and is on the roll again when it is put there', async () => {
+  test('a closed server can listen again immediately and be registered again', async () => {
     const { server, url } = await open('again');
     const told = await recordLifecycle(stage.client, `${way}-again`);
     server.close();
@@ -182,7 +182,7 @@ describe.each(Object.keys(WAYS))('closed by its author after %s', (way) => {
   });
 });
 
-test.each(Object.keys(KINDS))('%s: another server may listen at its port at once', async (kind) => {
+test.each(Object.keys(KINDS))('%s: another server can listen on the port immediately after close()', async (kind) => {
   const { server, close } = await KINDS[kind]!();
   const service = `next-to-${kind.replaceAll(' ', '-')}`;
   await stage.client.register(service, server);
@@ -196,7 +196,7 @@ test.each(Object.keys(KINDS))('%s: another server may listen at its port at once
   expect(await told()).toEqual(['DRAINING', 'closed']);
 });
 
-test('one server under two names leaves both', async () => {
+test('closing a server that is registered under two services deregisters both', async () => {
   const { server } = await listening(hello());
   await stage.client.register('one-name', server);
   await stage.client.register('other-name', server);
@@ -208,14 +208,14 @@ test('one server under two names leaves both', async () => {
   for (const each of told) expect(await each()).toEqual(['DRAINING', 'closed']);
 });
 
-test('a server whose registration has ended is closed as if it had never had one', async () => {
+test('the SDK restores a server’s original close method when its registration ends', async () => {
   const { server } = await listening(hello());
   const registration = await stage.client.register('ended', server);
   await registration.close();
   expect(Object.hasOwn(server, 'close')).toBe(false);
 });
 
-test('Fastify answers as ever until its callers have heard, though only its server is known', async () => {
+test('a closing Fastify app keeps responding until callers are notified, even if only app.server was registered', async () => {
   const app = Fastify();
   app.get('/', async () => 'hello');
   await app.listen({ port: 0, host: HOST });
@@ -227,7 +227,7 @@ test('Fastify answers as ever until its callers have heard, though only its serv
   expect(await stage.find('by-server')).toBeUndefined();
 });
 
-test('a cluster out of reach does not keep a server from closing', async () => {
+test('a registered server can close while the cluster is unreachable', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const client = cluster.connect();
@@ -240,7 +240,7 @@ test('a cluster out of reach does not keep a server from closing', async () => {
   expect(performance.now() - startMs).toBeLessThan(5_000);
 });
 
-test('closed by its author after we have, it is closed for the first time', async () => {
+test('the application’s first close() succeeds after the SDK has already stopped the server', async () => {
   const { server } = await listening(hello());
   const served = await stage.serve('late-author', server as HttpServer);
   await served.stop();

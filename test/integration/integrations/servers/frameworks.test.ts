@@ -73,7 +73,7 @@ const APPS: Readonly<Record<string, (slow: Slow) => App>> = {
 };
 
 describe.each(Object.keys(APPS))('%s', (name) => {
-  test('answers where the roll says, and leaves in order with what is under way', async () => {
+  test('a served app responds at its registered URL and finishes in-flight requests on graceful shutdown', async () => {
     const held = new Slow();
     const service = `in-order-${name}`;
     const served = await stage.serve(service, APPS[name]!(held));
@@ -96,7 +96,7 @@ describe.each(Object.keys(APPS))('%s', (name) => {
   });
 });
 
-test('an https.Server is registered as one, and its callers are told, too', async () => {
+test('an https.Server is registered with an https URL and sends "Connection: close" while draining', async () => {
   const authority = createAuthority('test');
   const { certificate, key } = authority.issue('localhost');
   const server = createSecureServer({ cert: certificate, key }, (_, response) => {

@@ -68,7 +68,7 @@ const checked = (health: Health, service: string) =>
     health.check({ service }, (error, answer) => resolve(error?.code ?? answer!.status));
   });
 
-test('answers where the roll says, and leaves in order with what is under way', async () => {
+test('a served gRPC server responds at its registered URL and finishes in-flight calls on graceful shutdown', async () => {
   let reach = (): void => undefined;
   let go = (): void => undefined;
   const reached = new Promise<void>((resolve) => {
@@ -95,7 +95,7 @@ test('answers where the roll says, and leaves in order with what is under way', 
   await expect(ask(served.url, 'c')).rejects.toThrow('UNAVAILABLE');
 });
 
-test('grpc.health.v1 says what the check says, and NOT_SERVING as soon as it drains', async () => {
+test('grpc.health.v1 reflects the health check, and reports NOT_SERVING as soon as the server drains', async () => {
   let isFit = true;
   const served = await stage.serve('healthy', echoServer(), {
     health: () => isFit,
@@ -129,7 +129,7 @@ test('grpc.health.v1 says what the check says, and NOT_SERVING as soon as it dra
   expect(performance.now() - startMs).toBeLessThan(5_000);
 });
 
-test('an application that answers for its health itself goes on doing so', async () => {
+test('serve keeps a grpc.health.v1 service that the application implements itself', async () => {
   const server = echoServer();
   const answer = (_: unknown, done: sendUnaryData<object>) =>
     done(null, { status: 'SERVICE_UNKNOWN' });
@@ -138,7 +138,7 @@ test('an application that answers for its health itself goes on doing so', async
   expect(await checked(caller<Health>(healthService, served.url), '')).toBe('SERVICE_UNKNOWN');
 });
 
-test('a call that does not end is cut at the deadline', async () => {
+test('a gRPC call that never completes is cancelled at the shutdown deadline', async () => {
   let reach = (): void => undefined;
   const reached = new Promise<void>((resolve) => {
     reach = resolve;
@@ -154,7 +154,7 @@ test('a call that does not end is cut at the deadline', async () => {
   await failed;
 });
 
-test('a server that is bound already says on which port', async () => {
+test('an already bound gRPC server is registered on the port given in boundPort', async () => {
   const server = echoServer();
   const boundPort = await new Promise<number>((resolve, reject) => {
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, port) =>
@@ -166,7 +166,7 @@ test('a server that is bound already says on which port', async () => {
   expect(await ask(served.url, 'a')).toBe('a');
 });
 
-test('a server of another copy of grpc-js brings its credentials, and a failed start leaves nothing', async () => {
+test('a server from another copy of grpc-js requires credentials, and can be served after the failed attempt', async () => {
   const server = new older.Server();
   server.addService(ECHO as older.ServiceDefinition, {
     echo: ({ request }: { request: string }, done: older.sendUnaryData<string>) =>
@@ -190,7 +190,7 @@ const ENDS: Readonly<Record<string, (server: Server, at: string) => unknown>> = 
   unbind: (server, at) => server.unbind(at),
 };
 
-test('another server may be bound to its port as soon as its author has ended it', async () => {
+test('another gRPC server can bind the port immediately after the application calls forceShutdown', async () => {
   const server = echoServer();
   const served = await stage.serve('author-next', server);
   const at = new URL(served.url).host;
@@ -204,7 +204,7 @@ test('another server may be bound to its port as soon as its author has ended it
   expect(await bound).toBe(Number(new URL(served.url).port));
 });
 
-test.each(Object.keys(ENDS))('%s by its author: callers hear first', async (end) => {
+test.each(Object.keys(ENDS))('when the application calls %s, callers are notified before the gRPC server stops', async (end) => {
   const server = echoServer();
   const service = `author-${end}`;
   const served = await stage.serve(service, server);
@@ -217,7 +217,7 @@ test.each(Object.keys(ENDS))('%s by its author: callers hear first', async (end)
   await expect(ask(served.url, 'c')).rejects.toThrow('UNAVAILABLE');
 });
 
-test('another port of the same server is unbound at once', async () => {
+test('unbinding an unregistered port of a gRPC server takes effect immediately and keeps the registration', async () => {
   const server = echoServer();
   const served = await stage.serve('two-ports', server);
   const other = await new Promise<number>((resolve, reject) => {

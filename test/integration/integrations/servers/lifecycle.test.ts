@@ -25,7 +25,7 @@ const text = async (url: string) => (await fetch(url)).text();
 const hasInstances = async (client: Client, service: string) =>
   (await client.instances(service)).instances.length > 0;
 
-test('all that a server says of itself reaches the roll', async () => {
+test('serve registers all instance fields that are passed as options', async () => {
   const place = { address: 'localhost', ports: { metrics: 9100 }, protocol: 'https' };
   const rest = { basePath: '/api', weight: 7, zone: 'a', tags: { v: '2' } };
   const said: RegistrationFields = { ...place, ...rest, state: 'DRAINING' };
@@ -33,7 +33,7 @@ test('all that a server says of itself reaches the roll', async () => {
   expect(await stage.find('said')).toMatchObject(said);
 });
 
-describe('a cluster out of reach', () => {
+describe('with an unreachable cluster', () => {
   async function unreachable() {
     const cluster = await startTestCluster({ members: 1 });
     onTestFinished(() => cluster.close());
@@ -41,7 +41,7 @@ describe('a cluster out of reach', () => {
     return { cluster, client: cluster.connect({ failFast: true }) };
   }
 
-  test('at the start: it serves, and joins when the cluster is there', async () => {
+  test('serve starts without a reachable cluster and registers once the cluster is back', async () => {
     const { cluster, client } = await unreachable();
     const served = await serve(client, 'web', hello(), TEST_SERVE_OPTIONS);
     onTestFinished(() => served.stop());
@@ -53,7 +53,7 @@ describe('a cluster out of reach', () => {
     expect(await hasInstances(client, 'web')).toBe(true);
   });
 
-  test('at the start, when it must join: it fails and listens no more', async () => {
+  test('serve with requireRegistration fails and stops listening when the cluster is unreachable', async () => {
     const { client } = await unreachable();
     const server = hello();
     const options = { ...TEST_SERVE_OPTIONS, requireRegistration: true };
@@ -61,7 +61,7 @@ describe('a cluster out of reach', () => {
     expect(server.listening).toBe(false);
   });
 
-  test('at the start, and stopped before it is there: nothing is asked for any more', async () => {
+  test('a server stopped before the cluster becomes reachable never registers', async () => {
     const { cluster, client } = await unreachable();
     const served = await serve(client, 'web', hello(), TEST_SERVE_OPTIONS);
     await served.stop();
@@ -71,7 +71,7 @@ describe('a cluster out of reach', () => {
     expect(await hasInstances(other, 'web')).toBe(false);
   });
 
-  test('at the end: it closes in bounded time', async () => {
+  test('stop() completes in bounded time when the cluster is unreachable', async () => {
     const cluster = await startTestCluster({ members: 1 });
     onTestFinished(() => cluster.close());
     const served = await serve(cluster.connect(), 'web', hello(), TEST_SERVE_OPTIONS);
@@ -82,7 +82,7 @@ describe('a cluster out of reach', () => {
     await expect(text(served.url)).rejects.toThrow();
   });
 
-  test('in between: what the check says is told when the cluster is back', async () => {
+  test('a health change during a cluster outage is reported once the cluster is back', async () => {
     const cluster = await startTestCluster({ members: 1 });
     onTestFinished(() => cluster.close());
     let isFit = true;
@@ -101,8 +101,8 @@ describe('a cluster out of reach', () => {
   });
 });
 
-describe('a refusal', () => {
-  test('of the id is final: it fails and listens no more', async () => {
+describe('a rejected or revoked registration', () => {
+  test('serve fails with ID_IN_USE and stops listening when the instance ID is taken', async () => {
     const holder = stage.cluster.connect();
     await holder.register('taken', { port: 1 }, { id: 'one' });
     const server = hello();
@@ -112,7 +112,7 @@ describe('a refusal', () => {
     expect(server.listening).toBe(false);
   });
 
-  test('by an operator later is final, too, and it serves on', async () => {
+  test('a server deregistered by an operator stays deregistered but keeps serving', async () => {
     const served = await stage.serve('removed', hello(), { id: 'one' });
     await stage.client.deregister('removed', 'one');
     await until(() => served.registration?.state === 'DEREGISTERED', 'deregistered');
@@ -127,7 +127,7 @@ describe('stopping', () => {
   afterEach(() => void process.off(SIGNAL, own));
   const told = () => process.listenerCount(SIGNAL);
 
-  test('any number of times is stopping once', async () => {
+  test('repeated calls to stop() return the same promise', async () => {
     const served = await stage.serve('once', hello());
     const stopped = served.stop();
     expect(served.stop()).toBe(stopped);
@@ -135,7 +135,7 @@ describe('stopping', () => {
     expect(served.registration?.state).toBe('CLOSED');
   });
 
-  test('a signal stops every server of the process, again and again has no further effect', async () => {
+  test('a signal stops every server in the process, and a repeated signal has no further effect', async () => {
     const client = stage.cluster.connect();
     const options = { ...TEST_SERVE_OPTIONS, signals: [SIGNAL] } as const;
     const all = [
@@ -150,7 +150,7 @@ describe('stopping', () => {
     await until(() => told() === 0, 'the signal listener is removed');
   });
 
-  test('an application that handles the signal itself keeps its client', async () => {
+  test('the client stays open after a signal if the application has its own handler for it', async () => {
     process.on(SIGNAL, own);
     const client = stage.cluster.connect();
     const served = await serve(client, 'shared', hello(), {
@@ -163,7 +163,7 @@ describe('stopping', () => {
     expect(client.state).toBe('READY');
   });
 
-  test('a signal before it is on the roll takes back what was asked for', async () => {
+  test('a signal that arrives before registration completes rolls the registration back', async () => {
     const client = stage.cluster.connect();
     const server = hello();
     const serving = serve(client, 'early', server, { ...TEST_SERVE_OPTIONS, signals: [SIGNAL] });
@@ -177,7 +177,7 @@ describe('stopping', () => {
   });
 });
 
-describe('what cannot be served is told apart', () => {
+describe('invalid arguments to serve', () => {
   const unknown: readonly unknown[] = [
     undefined,
     null,
@@ -190,7 +190,7 @@ describe('what cannot be served is told apart', () => {
     createHttp2(),
   ];
 
-  test.each(unknown.map((app, i) => [i, app]))('nothing known: %i', async (_, app) => {
+  test.each(unknown.map((app, i) => [i, app]))('serve rejects unsupported app value #%i with INVALID_ARGUMENT', async (_, app) => {
     await expect(stage.serve('none', app as App)).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
     });
@@ -211,7 +211,7 @@ describe('what cannot be served is told apart', () => {
     [{ signals: ['SIGNAL'] }, 'signals'],
     [{ boundPort: 0 }, 'boundPort'],
     [{ healthNames: 'Echo' }, 'healthNames'],
-  ])('%o', async (options, word) => {
+  ])('serve rejects the options %o with INVALID_ARGUMENT, without listening', async (options, word) => {
     const server = hello();
     await expect(stage.serve('none', server, options as object)).rejects.toThrow(
       errorWith('INVALID_ARGUMENT', word),
@@ -219,7 +219,7 @@ describe('what cannot be served is told apart', () => {
     expect(server.listening).toBe(false);
   });
 
-  test('a server on a unix socket', async () => {
+  test('serve and register reject a server that listens on a Unix socket', async () => {
     const path = join(tmpdir(), `rollcall-${process.pid}.sock`);
     const server = hello().listen(path);
     onTestFinished(() => void server.close());
@@ -232,7 +232,7 @@ describe('what cannot be served is told apart', () => {
     );
   });
 
-  test('a port that is taken, and a name of a service that is none', async () => {
+  test('serve fails for a port in use and for an invalid service name', async () => {
     const first = await stage.serve('first', hello());
     const port = Number(new URL(first.url).port);
     await expect(stage.serve('second', hello(), { port })).rejects.toThrow('EADDRINUSE');
@@ -242,13 +242,13 @@ describe('what cannot be served is told apart', () => {
   });
 });
 
-test('a server that listens everywhere is registered at an address that callers can use', async () => {
+test('a server listening on all interfaces is registered at a routable address', async () => {
   const served = await stage.serve('everywhere', hello(), { host: undefined });
   expect(new URL(served.url).hostname).toBe('127.0.0.1');
   expect(await text(served.url)).toBe('hello');
 });
 
-test('a server on IPv6 is found there', async (context) => {
+test('a server listening on IPv6 is registered with its IPv6 address', async (context) => {
   const all = Object.values(networkInterfaces()).flat();
   if (!all.some((each) => each?.address === '::1')) context.skip('IPv6 is not available');
   const server = hello();

@@ -23,7 +23,7 @@ afterAll(() => consul.stop());
 const register = (body: object) =>
   consul.request('/v1/agent/service/register', { method: 'PUT', body: JSON.stringify(body) });
 
-test('a tag that somebody wrote himself makes no member change what belongs to others', async () => {
+test('a forged Consul check tag does not make a member change the state of other clients’ instances', async () => {
   const Check = { TCP: '127.0.0.1:1', Interval: '1s', Status: 'passing' };
   await register({ Name: 'forged', ID: 'a', Port: 1, Check });
   const [held] = (await consul.client.instances('forged')).instances;
@@ -44,7 +44,7 @@ test('a tag that somebody wrote himself makes no member change what belongs to o
   ]);
 });
 
-test('nothing that is written into a tag keeps a member from looking after others', async () => {
+test('malformed Consul check tags do not stop a member from running checks for other instances', async () => {
   const { port } = await serve((_, response) => response.end());
   const own = { id: 'x', from: '', tags: [], meta: [] };
   const probe = { everyMs: 1e9, withinMs: 1e9 };

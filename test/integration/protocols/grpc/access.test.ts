@@ -39,7 +39,7 @@ const setRule = (rule: object, headers = {}) =>
   harness.call(services.Access.SetRule, { rule, allowUnauthenticatedPeers: true }, headers);
 const bearing = (token: string) => ({ authorization: `Bearer ${token}` });
 
-test('whoever shows a token may do what its roles allow, at once', async () => {
+test('a gRPC client with a token immediately gets the permissions of its roles', async () => {
   await harness.call(services.Catalog.Services, {}, bearing(CALLER));
   await expect(
     harness.call(services.Tree.Get, { path: '/config' }, bearing(CALLER)),
@@ -50,7 +50,7 @@ test('whoever shows a token may do what its roles allow, at once', async () => {
   await harness.call(services.Tree.Get, { path: '/config' }, bearing(ADMIN));
 });
 
-test('a stranger learns nothing: not the members, and not whether a node is there', async () => {
+test('an unauthorized gRPC client cannot list members or find out whether a node exists', async () => {
   const refused = { code: status.PERMISSION_DENIED };
   await expect(harness.call(services.Cluster.Members, {})).rejects.toMatchObject(refused);
   await expect(harness.call(services.Cluster.Status, {})).rejects.toMatchObject(refused);
@@ -71,14 +71,14 @@ test.each([
   ['with a wrong secret', formatToken('root', 't'.repeat(43))],
   ['that has expired', formatToken('old', SECRET)],
   ['of an unknown format', 'eyJhbGciOi'],
-])('a token %s is refused, and why', async (_, token) => {
+])('a token %s is rejected with UNAUTHENTICATED and a reason', async (_, token) => {
   const call = harness.call(services.Cluster.Status, {}, bearing(token));
   const failure = await call.catch((error) => error);
   expect(failure.code).toBe(status.UNAUTHENTICATED);
   expect(redact(failure.details)).toMatchSnapshot();
 });
 
-test('whoever may read the data directory is admin, on that machine, until the member starts again', async () => {
+test('the owner token in the data directory has mode 0600, grants admin access and cannot be forged', async () => {
   const owner = await harness.readDataFile('owner.token');
   await harness.call(services.Tree.Get, { path: '/config' }, bearing(owner.trim()));
   const forged = formatToken('owner', SECRET);
@@ -90,7 +90,7 @@ test('whoever may read the data directory is admin, on that machine, until the m
   expect((await harness.getDataFileMode('owner.token')) & 0o777).toBe(0o600);
 });
 
-test('a stream ends when its token is revoked, or has ended', async () => {
+test('a gRPC stream closes when its token is revoked or expires', async () => {
   const expiresAt = Date.now() + 1_500;
   const rule = { kind: 'token', name: 'brief', roles: ['caller'], hash, expiresAt };
   await setRule(rule, bearing(ADMIN));
@@ -106,7 +106,7 @@ test('a stream ends when its token is revoked, or has ended', async () => {
   expect(stays!.failure).toBeUndefined();
 });
 
-test('a session keeps its whole timeout when the token of its stream ends: its client has not left', async () => {
+test('a session keeps its full timeout, not the grace period, when its stream closes on token expiry', async () => {
   const expiresAt = Date.now() + 1_000;
   const rule = { kind: 'token', name: 'brief', roles: ['service'], hash, expiresAt };
   await setRule(rule, bearing(ADMIN));
@@ -120,7 +120,7 @@ test('a session keeps its whole timeout when the token of its stream ends: its c
   expect(found.session).toMatchObject({ detached: false });
 });
 
-test('whoever is in a namespace is not told how much there is in the whole cluster', async () => {
+test('Cluster.Status hides cluster-wide counts from a client in a non-default namespace', async () => {
   await harness.call(services.Cluster.CreateNamespace, { name: 'staging' }, bearing(ADMIN));
   const countsIn = async (namespace: string) => {
     const headers = { ...bearing(ADMIN), 'rollcall-namespace': namespace };
@@ -131,7 +131,7 @@ test('whoever is in a namespace is not told how much there is in the whole clust
   expect(await countsIn('staging')).toEqual([0, 0]);
 });
 
-test('only who may operate the whole cluster is told how much its members have to do', async () => {
+test('Cluster.Status returns load statistics only to cluster-wide operators', async () => {
   await harness.call(services.Cluster.CreateNamespace, { name: 'staging' }, bearing(ADMIN));
   const loadFor = async (headers: Record<string, string>) => {
     const { requests, cpuMs } = await harness.call(services.Cluster.Status, {}, headers);

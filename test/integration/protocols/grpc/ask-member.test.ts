@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../../../../src/testing/index.js';
 
-test('one that stands still is told of in time, and the member that was asked goes on', async () => {
+test('a status request forwarded to a hung member fails with UNAVAILABLE, and the forwarding member keeps serving', async () => {
   await using cluster = await startTestCluster({ members: 3 });
   const client = cluster.connect();
   await client.ready();

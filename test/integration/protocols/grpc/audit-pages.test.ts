@@ -14,7 +14,7 @@ afterAll(() => harness.stop());
 
 const { Cluster, Tree } = services;
 
-test('acts with the longest words come in pages that every client takes, none left out', async () => {
+test('audit entries with maximum-length fields are paginated within the default gRPC message size, with none missing', async () => {
   const word = 'w'.repeat(1_000);
   const path = `/${Array.from({ length: 16 }, () => 'p'.repeat(250)).join('/')}`;
   await harness.call(Tree.SetQuota, {

@@ -23,7 +23,7 @@ async function begins(...endpoints: string[]): Promise<boolean> {
   return false;
 }
 
-test('every member gives all that was acknowledged', async () => {
+test('a backup from any member contains all acknowledged writes', async () => {
   await using cluster = await startTestCluster();
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
@@ -55,7 +55,7 @@ function idleCall(): Parameters<typeof backup>[1] & { readonly ends: status[] } 
   return Object.assign(call, peer, { write: () => false }) as never;
 }
 
-test('who takes nothing for a minute is not waited for, and only so many are served at once', async () => {
+test('a backup whose client stalls for a minute is aborted, and concurrent backups are limited', async () => {
   const alarms: (() => void)[] = [];
   const after = (ms: number, act: () => void) => {
     expect(ms).toBe(BACKUP_STALL_MS);
@@ -85,7 +85,7 @@ test('who takes nothing for a minute is not waited for, and only so many are ser
   for (const { ends } of calls) expect(ends[0]).toBe(status.DEADLINE_EXCEEDED);
 });
 
-test('without a quorum there is none, since nobody knows what was acknowledged', async () => {
+test('a backup fails with NO_QUORUM when the member cannot confirm what was acknowledged', async () => {
   await using cluster = await startTestCluster();
   await cluster.connect().create('/a', '');
   const [survivor, ...others] = cluster.members;

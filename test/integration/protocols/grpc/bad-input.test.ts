@@ -30,8 +30,8 @@ const methods = (): readonly Method<never, never>[] =>
     .flatMap((service) => Object.values(service) as Method<never, never>[])
     .filter(({ requestStream }) => !requestStream);
 
-describe('bytes that are no request', () => {
-  it('F1: bytes that are no message of their type are PROTOCOL errors', async () => {
+describe('malformed gRPC requests', () => {
+  it('F1: bytes that do not decode as the request type are rejected with PROTOCOL', async () => {
     const create = Tree.Create.requestSerialize({ path: '/f1', data: Buffer.alloc(50) });
     await expectErrorCodes([
       ['truncated string', raw(Tree.Create, field(1, utf8('/f1')).subarray(0, 3)), 'PROTOCOL'],
@@ -52,7 +52,7 @@ describe('bytes that are no request', () => {
     ]);
   });
 
-  it('F1: every method says so of its own request', async () => {
+  it('F1: every method rejects an undecodable request with PROTOCOL', async () => {
     for (const method of methods())
       expect([method.path, await thrower.send(method, Buffer.of(0x0f, 1))]).toEqual([
         method.path,
@@ -60,7 +60,7 @@ describe('bytes that are no request', () => {
       ]);
   });
 
-  it('F1: random bytes never get further than an error of theirs', async () => {
+  it('F1: random bytes cause only client errors, never an internal error, in every method', async () => {
     const allowed = new Set(['PROTOCOL', 'INVALID_ARGUMENT', 'OK', 'NO_NODE', 'SESSION_EXPIRED']);
     for (const method of methods()) {
       const tries = Array.from({ length: 12 }, (_, i) =>
@@ -70,7 +70,7 @@ describe('bytes that are no request', () => {
     }
   });
 
-  it('F2: a message above the limit is refused, on a stream too', async () => {
+  it('F2: an oversized message is rejected in both unary and streaming calls', async () => {
     const large = Buffer.alloc(REQUEST_BYTES_MAX + 128 * 1024);
     await expectErrorCodes([
       ['unary', raw(Tree.Create, large), 'RESOURCE_EXHAUSTED'],
@@ -84,7 +84,7 @@ describe('bytes that are no request', () => {
     expect((await talk.items.end())?.code).toBe(status.RESOURCE_EXHAUSTED);
   });
 
-  it('F3: nothing that is compressed is taken, and nothing is inflated', async () => {
+  it('F3: compressed messages are rejected without being decompressed', async () => {
     const bomb = gzipSync(Buffer.alloc(64 * 1024 * 1024));
     const session = connectHttp2(`http://${thrower.harness.address}`);
     const claiming = (encoding: string, body: Buffer) => sendCompressed(session, encoding, body);
@@ -99,7 +99,7 @@ describe('bytes that are no request', () => {
     session.destroy();
   });
 
-  it('F4: messages nested without end, groups, and groups within groups', async () => {
+  it('F4: deeply nested messages and protobuf groups are rejected', async () => {
     let deep: Buffer = Buffer.alloc(0);
     for (let i = 0; i < 5_000; i++) deep = field(2, deep);
     const group = (n: number) => Buffer.alloc(n, (15 << 3) | 3);
@@ -112,7 +112,7 @@ describe('bytes that are no request', () => {
     ]);
   });
 
-  it('F5: names that mean something to JavaScript are plain data, or refused by name', async () => {
+  it('F5: names such as __proto__ are stored as plain data or rejected, without prototype pollution', async () => {
     const instance = { service: 'f5', id: 'x', port: 1, static: true };
     const proto = Object.fromEntries([['__proto__', 'x']]);
     const names = ['__proto__', 'constructor', 'prototype', 'toString', 'hasOwnProperty'];
@@ -149,7 +149,7 @@ describe('bytes that are no request', () => {
     expect(Object.entries(instances[0]!.tags)).toEqual([['constructor', 'x']]);
   });
 
-  it('F6: texts that are no UTF-8 are refused as bytes; a BOM is a character like any other', async () => {
+  it('F6: strings with invalid UTF-8 are rejected with PROTOCOL, and a BOM is an ordinary character', async () => {
     const path = (...bytes: number[]) => field(1, Buffer.from([0x2f, ...bytes]));
     const name = (...bytes: number[]) => [
       field(1, Buffer.from(bytes)),
@@ -183,8 +183,8 @@ describe('bytes that are no request', () => {
   });
 });
 
-describe('bad input without end', () => {
-  it('leaves the memory as it was', async () => {
+describe('sustained malformed input', () => {
+  it('a sustained stream of malformed requests does not grow the member’s memory', async () => {
     const bodies = [
       Buffer.alloc(REQUEST_BYTES_MAX + 128 * 1024),
       randomBytes(1024 * 1024),

@@ -47,7 +47,7 @@ function ask(client: Client): Promise<ServiceError | undefined> {
 
 const countsOf = ({ member }: Harness) => member.service.connections;
 
-test('a connection past the limit is told so, and when to try again; those inside go on', async () => {
+test('a connection beyond the limit gets OVERLOADED with a retry delay, and existing connections keep working', async () => {
   const harness = await start(2);
   const [first, second, third] = [another(harness), another(harness), another(harness)];
   expect(await ask(first)).toBeUndefined();
@@ -63,7 +63,7 @@ test('a connection past the limit is told so, and when to try again; those insid
   expect(harness.member.service.status().connections).toBe(2);
 });
 
-test('a place that is free again is taken by the next', async () => {
+test('a new connection is accepted once a connection slot is freed', async () => {
   const harness = await start(1);
   const first = another(harness);
   expect(await ask(first)).toBeUndefined();
@@ -73,7 +73,7 @@ test('a place that is free again is taken by the next', async () => {
   expect(countsOf(harness).opened).toBe(2);
 });
 
-test('what passes over connections is counted, also after they are closed', async () => {
+test('connection traffic counters keep their totals after the connections close', async () => {
   const harness = await start(5);
   const client = another(harness);
   await ask(client);
@@ -87,7 +87,7 @@ test('what passes over connections is counted, also after they are closed', asyn
   expect(after.sent).toBeGreaterThanOrEqual(during.sent);
 });
 
-test('a crowd that is refused and says nothing costs nothing for long', async () => {
+test('a flood of idle connections beyond the limit is closed promptly without affecting other clients', async () => {
   const harness = await start(1);
   const client = another(harness);
   await ask(client);

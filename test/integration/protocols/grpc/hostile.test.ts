@@ -54,12 +54,12 @@ async function sendUntilClosed(...parts: Buffer[]): Promise<void> {
   await eventually(() => isClosed);
 }
 
-describe('raw bytes on the port', () => {
-  it('that are no HTTP/2 end their connection', async () => {
+describe('raw bytes sent to the gRPC port', () => {
+  it('the gRPC listener closes a connection that does not speak HTTP/2', async () => {
     await sendUntilClosed(Buffer.from('GET / HTTP/1.1\r\nhost: x\r\n\r\n'), Buffer.alloc(200, 7));
   });
 
-  it('with frames that break the protocol end their connection', async () => {
+  it('the gRPC listener closes a connection that sends invalid HTTP/2 frames', async () => {
     const badHpack = frame(1, 4, 1, Buffer.alloc(64, 0xff));
     await sendUntilClosed(PREFACE, SETTINGS, badHpack);
     const hugeFrame = Buffer.from([0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1]);
@@ -69,13 +69,13 @@ describe('raw bytes on the port', () => {
     await sendUntilClosed(PREFACE, SETTINGS, windowUpdate, windowUpdate);
   });
 
-  it('with endless continuations of a header end their connection', async () => {
+  it('the gRPC listener closes a connection that sends a CONTINUATION flood', async () => {
     const continuation = frame(9, 0, 1, Buffer.alloc(16_000, 0x00));
     const flood = Array.from({ length: 200 }, () => continuation);
     await sendUntilClosed(PREFACE, SETTINGS, frame(1, 0, 1, Buffer.alloc(10)), ...flood);
   });
 
-  it('of every random kind harm nobody', async () => {
+  it('random bytes after the HTTP/2 preface do not affect the member', async () => {
     const samples = fc.sample(fc.uint8Array({ minLength: 9, maxLength: 400 }), 40);
     for (const bytes of samples) {
       const socket = await open();
@@ -87,7 +87,7 @@ describe('raw bytes on the port', () => {
   });
 });
 
-it('a client with many unfinished requests is refused more of them, and what others ask is answered', async () => {
+it('requests beyond a connection’s budget for incomplete requests are rejected, and later requests succeed', async () => {
   const session = connectHttp2(`http://${harness.address}`, { maxSessionMemory: 1_000 });
   session.on('error', () => {});
   const headers = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };

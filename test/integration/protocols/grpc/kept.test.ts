@@ -17,8 +17,8 @@ import {
 const { Catalog, Cluster } = services;
 const { cluster, callers, call, waitForDeparture } = useTtlCluster();
 
-describe('a registration that is said again', () => {
-  test('stays for longer than its ttl through whichever member, and leaves when nobody says it any more', async () => {
+describe('a renewed TTL registration', () => {
+  test('a TTL registration can be renewed through any member, and expires when renewals stop', async () => {
     const said = { ...WEB, service: 'lasting' };
     const { instance, renewAfterMs } = await call(Catalog.RegisterTtl, said);
     expect(renewAfterMs).toBe(Math.floor(TTL_MS / 3));
@@ -31,7 +31,7 @@ describe('a registration that is said again', () => {
     expect(await waitForDeparture('lasting')).toMatchObject({ reason: 'expired' });
   });
 
-  test('writes nothing while nothing differs', async () => {
+  test('renewing an unchanged TTL registration writes no log entries', async () => {
     const said = { ...LONG_TTL_WEB, service: 'quiet' };
     const { instance } = await call(Catalog.RegisterTtl, said);
     // Renew once through each member, so that all of them know the registration.
@@ -52,7 +52,7 @@ describe('a registration that is said again', () => {
     expect(again).toBeLessThanOrEqual(2);
   });
 
-  test('gets the ttl that it asks for now', async () => {
+  test('renewing a TTL registration with a shorter TTL applies the new TTL', async () => {
     const said = { ...LONG_TTL_WEB, service: 'patient' };
     await call(Catalog.RegisterTtl, said);
     await call(Catalog.RegisterTtl, { ...said, ttlMs: TTL_MS });
@@ -60,7 +60,7 @@ describe('a registration that is said again', () => {
   });
 });
 
-test('a registration outlives the member that took it', async () => {
+test('a TTL registration survives the loss of the member that accepted it', async () => {
   const own = await startTestCluster({ seed: 2 });
   onTestFinished(() => own.close());
   const clients = own.members.map(({ name, endpoint }) => {

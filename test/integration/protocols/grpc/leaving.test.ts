@@ -6,7 +6,7 @@ import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import { codec, services } from '../../../../src/rpc/definitions.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 
-it('a leaving member sends its streams elsewhere, ends nobody’s session, and is gone in time', async () => {
+it('a member that shuts down ends its streams with a retryable UNAVAILABLE, expires no session, and exits in time', async () => {
   const harness = await Harness.start({ time: systemTime });
   const talk = harness.stream();
   const open = { secret: Buffer.alloc(16, 1), graceMs: 250 };
@@ -27,7 +27,7 @@ it('a leaving member sends its streams elsewhere, ends nobody’s session, and i
   expect(performance.now() - startedAt).toBeLessThan(5_000);
 });
 
-it('a client that hangs, and never closes its connection, holds up nobody who leaves', async () => {
+it('a hanging client that never closes its connection does not delay member shutdown', async () => {
   const harness = await Harness.start({ time: systemTime });
   const [host, port] = harness.address.split(':');
   const hung = connect({ host: host!, port: Number(port), allowHalfOpen: true });
@@ -39,7 +39,7 @@ it('a client that hangs, and never closes its connection, holds up nobody who le
   expect(performance.now() - startedAt).toBeLessThan(5_000);
 });
 
-it('health follows the quorum, for the member and for each service', async () => {
+it('grpc.health.v1 reports SERVING for the member and each API service once there is a quorum', async () => {
   const harness = await Harness.start({ time: systemTime });
   const check = (service: string) => {
     const name = Buffer.from(service);

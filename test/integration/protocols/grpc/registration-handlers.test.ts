@@ -33,7 +33,7 @@ async function setUp(members: 1 | 3) {
   return { cluster, client, caller, hold, held };
 }
 
-test('a hold that began without a quorum has one session when there is one again', async () => {
+test('a stream-bound registration started without a quorum has exactly one session after the quorum returns', async () => {
   const { cluster, client, hold, held } = await setUp(3);
   const [, second, third] = cluster.members.map(({ name }) => name);
   for (const name of [second!, third!]) cluster.pause(name);
@@ -46,7 +46,7 @@ test('a hold that began without a quorum has one session when there is one again
   for (const { call } of holds) call.cancel();
 });
 
-test('a held instance stays registered through a loss of the quorum that outlasts its timeout', async () => {
+test('a stream-bound registration survives a loss of quorum that outlasts its session timeout', async () => {
   const { cluster, client, hold } = await setUp(3);
   const timeoutMs = 3_000;
   const { call } = hold('a', 1, 2_000, timeoutMs);
@@ -63,7 +63,7 @@ test('a held instance stays registered through a loss of the quorum that outlast
   call.cancel();
 });
 
-test('holds that are refused leave no session', async () => {
+test('rejected stream-bound registrations leave no session behind', async () => {
   const { client, hold, held } = await setUp(1);
   const { call } = hold('x', 1);
   await until(async () => (await client.instances('held')).instances.length === 1, 'the instance is registered');
@@ -74,7 +74,7 @@ test('holds that are refused leave no session', async () => {
   call.cancel();
 });
 
-test('whoever may only register holds his place, and hears who takes it', async () => {
+test('a client with only the register permission can use RegisterStream and is notified of drain and takeover', async () => {
   const { cluster, client, caller } = await setUp(1);
   const { access } = client.admin;
   await access.setRole('web', ['register web-*']);

@@ -40,7 +40,7 @@ function ask(method: string, body: Buffer) {
   return call;
 }
 
-test('a crowd of unread watches on one connection is told everything once it reads', async () => {
+test('many unread watches on one connection all receive the latest value once the client reads', async () => {
   await harness.call(services.Tree.Create, { path: '/large' });
   const calls = Array.from({ length: 60 }, () => watch('/large'));
   await eventually(() => harness.member.service.status().watches === 60);
@@ -70,7 +70,7 @@ function heldBytes(): number {
   return process.memoryUsage().arrayBuffers;
 }
 
-test('unary answers that nobody reads cost a bound, changes go on beside them, and each comes once it is read', async () => {
+test('unread unary responses use bounded memory, do not block writes, and all arrive once the client reads', async () => {
   const data = Buffer.alloc(1_000_000, 'x');
   await harness.call(services.Tree.Create, { path: '/heavy', data });
   const before = heldBytes();
@@ -95,7 +95,7 @@ test('unary answers that nobody reads cost a bound, changes go on beside them, a
   expect(Math.min(...lengths)).toBeGreaterThan(data.length);
 });
 
-test('where unread answers are more than a member keeps, who reads nothing is sent away, and nobody else', async () => {
+test('when the member’s send budget is exceeded, only the client that does not read is disconnected', async () => {
   const { sendBufferBudget } = harness.member.service.connections;
   await harness.call(services.Tree.Create, { path: '/big', data: Buffer.alloc(900_000, 'x') });
   const idle = connect(`http://${harness.address}`);

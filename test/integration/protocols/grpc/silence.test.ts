@@ -43,7 +43,7 @@ async function connect(path: string) {
 const exists = async (path: string) =>
   (await harness.call(services.Tree.Get, { path })).node !== undefined;
 
-it('a connection that fell silent is dropped, and begins no grace', async () => {
+it('a connection that misses keepalive pings is dropped without starting the session’s grace period', async () => {
   const client = await connect('/silent');
   expect(harness.member.service.status().watches).toBe(1);
   proxy.blackhole();
@@ -54,7 +54,7 @@ it('a connection that fell silent is dropped, and begins no grace', async () => 
   proxy.heal();
 });
 
-it('a member that stood still itself keeps its quiet connections', async () => {
+it('a member whose own event loop stalls does not drop idle connections for a missed ping', async () => {
   const quiet = `
     const { parentPort, workerData } = require('node:worker_threads');
     const session = require('node:http2').connect(workerData);
@@ -72,14 +72,14 @@ it('a member that stood still itself keeps its quiet connections', async () => {
   expect(said).toEqual([]);
 });
 
-it('a connection that was closed begins the grace', async () => {
+it('closing a connection starts the session’s grace period', async () => {
   const client = await connect('/closed');
   proxy.closeConnections();
   while (await exists('/closed'));
   client.close();
 });
 
-it('a client that ends its streams without an error begins the grace of each of its sessions', async () => {
+it('a client that ends its streams without an error starts the grace period of each of its sessions', async () => {
   const session = connectHttp2(`http://${harness.address}`);
   session.on('error', () => {});
   for (const id of ['a', 'b', 'c']) {
@@ -108,7 +108,7 @@ it('a client that ends its streams without an error begins the grace of each of 
   while ((await held()) > 0);
 });
 
-it('only a connection that says nothing is asked for a sign of life', async () => {
+it('the member sends keepalive pings only on idle connections', async () => {
   const pings = async (speak: (session: ClientHttp2Session) => void) => {
     const session = connectHttp2(`http://${harness.address}`);
     let count = 0;
@@ -127,7 +127,7 @@ it('only a connection that says nothing is asked for a sign of life', async () =
   expect(ofSpeaking).toBe(0);
 });
 
-it('a spare connection, which has no call, is asked later than one that has', async () => {
+it('a standby connection without calls is pinged less often than one with an open call', async () => {
   const order: string[] = [];
   const open = async (name: string, path: string, body: Buffer) => {
     const session = connectHttp2(`http://${harness.address}`);

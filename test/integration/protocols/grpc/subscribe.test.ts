@@ -56,8 +56,8 @@ async function settingsOf(roll: MessageQueue<SubscribeResponse>) {
   return settings;
 }
 
-describe('settings', () => {
-  it('come after the first snapshot and at every change, joins in between or not', async () => {
+describe('service settings', () => {
+  it('Subscribe sends the service settings after the first snapshot and after every settings change', async () => {
     const roll = harness.openServerStream(Catalog.Subscribe, { service: 's1' });
     expect((await next(roll)).kind).toBe('snapshot');
     expect(await settingsOf(roll)).toMatchObject({ policy: '', revision: 0 });
@@ -77,7 +77,7 @@ describe('settings', () => {
     late.cancel();
   });
 
-  it('are no instance, and neither is what stands below one', async () => {
+  it('Subscribe does not report nodes below an instance as instances', async () => {
     await harness.call(Catalog.Register, { service: 's2', id: 'x', port: 1, static: true });
     await harness.call(Tree.Create, { path: '/services/s2/x/below' });
     const roll = harness.openServerStream(Catalog.Subscribe, { service: 's2' });
@@ -92,8 +92,8 @@ describe('settings', () => {
 });
 
 // An instance with weight 0 moves the subscribers of its service to the shared effective view.
-describe.each([1, 0])('a reader that stops reading, with a lowest weight of %i', (lowest) => {
-  it('is told of each instance once, without a snapshot, while others hear everything', async () => {
+describe.each([1, 0])('a subscriber that stops reading, with a lowest weight of %i', (lowest) => {
+  it('a slow subscriber gets coalesced changes without a new snapshot, while a fast one gets every change', async () => {
     const service = `slow-${lowest}`;
     const register = (weight: number) => {
       const tags = { note: 'x'.repeat(2_000) };
@@ -157,7 +157,7 @@ async function registerMany(talk: SessionStream, service: string): Promise<void>
 }
 
 describe('a service of 20 000 instances', () => {
-  it('goes through Subscribe, Instances and the SDK, and its end is one revision', async () => {
+  it('20,000 instances are delivered by Subscribe, Instances and an SDK watch, and removed in one revision', async () => {
     const service = 'many';
     // The member caches the services of earlier tests for a while, each with a watch.
     const cached = harness.member.service.status().watches;

@@ -54,7 +54,7 @@ function watch({ caller, metadata }: Caller, path: string, told: Told, hear = ()
   });
 }
 
-test('who has one watch is told before most of those of somebody who has thousands', async () => {
+test('a client with one watch is notified before most watches of a client that has thousands', async () => {
   const { client, greedy, ann } = await setUp();
   await client.create('/seen', '');
   const ofGreedy = { begun: 0, told: 0 };
@@ -72,7 +72,7 @@ test('who has one watch is told before most of those of somebody who has thousan
   await until(async () => ofGreedy.told === MANY, 'all watches are notified');
 });
 
-test('calls of a new connection keep their order while it is found out whose it is', async () => {
+test('calls on a new connection keep their order while the member determines its quota key', async () => {
   const { cluster, client } = await setUp();
   await client.create('/last', '');
   const token = await client.admin.access.createToken('ben', { roles: ['service'] });

@@ -51,7 +51,7 @@ function frameOf(operations: number) {
   return codec('StreamRequest').decode(codec('StreamRequest').encode({ operations: nonsense }));
 }
 
-it('is sent away before its refusals fill the memory, however few frames they came in', () => {
+it('a client that never reads is disconnected before its error responses exhaust memory, even from a few large frames', () => {
   const { service, metrics } = harness.member;
   const call = new UnreadCall();
   const ends: unknown[] = [];
@@ -69,7 +69,7 @@ it('is sent away before its refusals fill the memory, however few frames they ca
   expect(call.written).toBeLessThan(16 * 1024 * 1024);
 });
 
-it('costs nothing more once it has gone: no answer is made for a call that is over', async () => {
+it('the member builds no response for a unary call that has already ended', async () => {
   const { service, metrics } = harness.member;
   const context = createContext({
     service,

@@ -92,7 +92,7 @@ const register = (service: string, id: string, size = 700_000) =>
     tags: { large: 'x'.repeat(size) },
   });
 
-it('changes that wait are given up for a marked snapshot once the reader reads again', async () => {
+it('a slow subscriber’s backlog is dropped at the limit and replaced by a resync snapshot when it reads again', async () => {
   await register('w1', 'a');
   const waiting = { total: SUBSCRIPTIONS_WAITING_MAX - 1 };
   const call = new HeldCall('w1');
@@ -118,7 +118,7 @@ it('changes that wait are given up for a marked snapshot once the reader reads a
   expect([waiting.total, call.errors]).toEqual([SUBSCRIPTIONS_WAITING_MAX - 101, []]);
 });
 
-it('who has no changes to give up is sent away, and leaves nothing behind', async () => {
+it('at the backlog limit, a subscriber with no changes to drop is disconnected and its backlog is released', async () => {
   for (const id of ['a', 'b', 'c']) await register('w2', id);
   const waiting = { total: SUBSCRIPTIONS_WAITING_MAX };
   const call = new HeldCall('w2');
@@ -131,7 +131,7 @@ it('who has no changes to give up is sent away, and leaves nothing behind', asyn
   await eventually(() => waiting.total === SUBSCRIPTIONS_WAITING_MAX);
 });
 
-it('a crowd that begins at once is shown everything, a few at a time', async () => {
+it('many subscribers that start at once all get a full snapshot, a few at a time', async () => {
   const count = 2_000;
   const ids = Array.from({ length: count }, (_, i) => `i${i}`);
   for (let at = 0; at < count; at += 500)
@@ -150,7 +150,7 @@ it('a crowd that begins at once is shown everything, a few at a time', async () 
   expect(waiting.total).toBe(SUBSCRIPTIONS_WAITING_MAX - free);
 });
 
-it('a reader that takes nothing holds up the others for a moment only', async () => {
+it('subscribers that never read delay another subscriber’s snapshot only briefly', async () => {
   for (const id of ['a', 'b']) await register('w4', id);
   const context = contextWith({ total: 0 }) as never;
   const slow = Array.from({ length: SNAPSHOTS_AT_ONCE_MAX }, () => new HeldCall('w4'));
@@ -186,7 +186,7 @@ async function stalledUnderSplit(service: string, waiting: { total: number }) {
   return calls;
 }
 
-it('slow subscribers under a split share one outdated view, and get coalesced changes', async () => {
+it('slow subscribers of a service with a traffic split share one outdated view and get coalesced changes', async () => {
   const waiting = { total: 0 };
   const calls = await stalledUnderSplit('w5', waiting);
   for (const id of ['b', 'c']) await register('w5', id, 1);
@@ -200,7 +200,7 @@ it('slow subscribers under a split share one outdated view, and get coalesced ch
   expect(waiting.total).toBe(0);
 });
 
-it('a slow subscriber under a split gets a marked snapshot if the bound is exceeded', async () => {
+it('a slow subscriber of a service with a traffic split gets a resync snapshot when the backlog limit is exceeded', async () => {
   const waiting = { total: SUBSCRIPTIONS_WAITING_MAX };
   const [call] = await stalledUnderSplit('w6', waiting);
   await register('w6', 'b', 1);

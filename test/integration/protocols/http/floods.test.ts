@@ -41,7 +41,7 @@ function asked(verb: string, path: string, body = ''): string {
   return `${verb} /api/v1${path} HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
 }
 
-test('requests that a connection sends at once are done one after the other', async () => {
+test('pipelined HTTP requests on one connection are executed in order', async () => {
   const socket = open().setEncoding('utf8');
   let text = '';
   socket.on('data', (more) => {
@@ -55,7 +55,7 @@ test('requests that a connection sends at once are done one after the other', as
   expect(text.match(/"version":(\d+)/g)).toEqual(names.map((_, i) => `"version":${i}`));
 });
 
-test('who sends hundreds of requests and reads no answer is cut off', async () => {
+test('an HTTP client that pipelines hundreds of requests without reading responses is disconnected', async () => {
   await http.put('/nodes/large', 'x'.repeat(1024 * 1024));
   const socket = open().pause();
   const closed = new Promise((resolve) => socket.once('close', resolve));
@@ -65,7 +65,7 @@ test('who sends hundreds of requests and reads no answer is cut off', async () =
   expect(socket.bytesRead).toBeLessThan(HTTP_PIPELINED_REQUESTS_MAX * 1024 * 1024);
 });
 
-test('a thousand who come at the same moment are all answered', async () => {
+test('a burst of four times the HTTP connection limit is served completely', async () => {
   const sockets = Array.from({ length: 4 * HTTP_CONNECTIONS_MAX }, () => open());
   await Promise.all(sockets.map((socket) => once(socket, 'connect')));
   const answers = sockets.map(async (socket) => {
@@ -78,7 +78,7 @@ test('a thousand who come at the same moment are all answered', async () => {
   expect(new Set(await Promise.all(answers))).toEqual(new Set(['HTTP/1.1 200 OK']));
 });
 
-test('what a client does not read is counted as that of all others, and too much of it ends long answers', async () => {
+test('unread HTTP responses count against the shared send budget, and large responses fail with 503 when it is exceeded', async () => {
   const { sendBufferBudget } = http.harness.member.service.connections;
   await http.put('/nodes/large', 'x'.repeat(1024 * 1024));
   const socket = open().pause();
@@ -96,7 +96,7 @@ test('what a client does not read is counted as that of all others, and too much
   expect((await http.request('/nodes/large')).status).toBe(200);
 });
 
-test('others have their turn between two long answers', async () => {
+test('the member yields to the event loop between two large HTTP responses', async () => {
   const turns = new ResponseScheduler(systemTime, { share: HTTP_IMMEDIATE_RESPONSE_BYTES_MAX });
   const order: string[] = [];
   setImmediate(() => setImmediate(() => order.push('other')));
@@ -107,7 +107,7 @@ test('others have their turn between two long answers', async () => {
   expect(order).toEqual(['first', 'other', 'second']);
 });
 
-test('who asks for the headers of a stream alone gets them, and nothing else', async () => {
+test('a HEAD request for an event stream returns only the headers', async () => {
   for (const path of ['/services/headers?watch=true', '/nodes/services?watch=true']) {
     const socket = open().setEncoding('utf8');
     socket.write(asked('HEAD', path));
@@ -117,7 +117,7 @@ test('who asks for the headers of a stream alone gets them, and nothing else', a
   }
 });
 
-test('a body that breaks off is the fault of its sender, and not one of the member', async () => {
+test('a truncated request body fails with INVALID_ARGUMENT and releases its memory budget', async () => {
   const incoming = new Readable({ read: () => {} });
   incoming.push('half of it');
   const bodies = new SharedBudget(HTTP_BODIES_BYTES_MAX);
@@ -127,7 +127,7 @@ test('a body that breaks off is the fault of its sender, and not one of the memb
   expect(bodies.used).toBe(0);
 });
 
-test('values that many send and never finish take no more than their room', async () => {
+test('many unfinished uploads are limited by the request body budget, and small writes still succeed', async () => {
   const size = 1024 * 1024;
   const { host } = new URL(http.base);
   const slow = Array.from({ length: 2 * (HTTP_BODIES_BYTES_MAX / size) }, async () => {

@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => http.stop());
 
-test('readers that never read hold nobody up, and are let go when they leave', async () => {
+test('event stream clients that never read block no other client, and their buffers are freed on disconnect', async () => {
   const { connections } = http.harness.member.service;
   await http.put('/nodes/busy', '');
   const port = Number(new URL(http.base).port);
@@ -35,7 +35,7 @@ test('readers that never read hold nobody up, and are let go when they leave', a
   await until(() => connections.sendBufferBudget.used === 0, 'the send buffers are released');
 });
 
-test('more services than one page names are all there', async () => {
+test('the Prometheus discovery endpoint lists all services when they span several pages', async () => {
   const names = Array.from({ length: PAGE_NODES_MAX + 1 }, (_, i) => `many-${i}`);
   await http.put('/nodes/services', '');
   const client = connect(http.harness.address);

@@ -43,7 +43,7 @@ beforeAll(async () => {
 });
 afterAll(() => http.stop());
 
-test('the document is valid, and says in words what the fields mean', async () => {
+test('the OpenAPI document is valid and includes field descriptions', async () => {
   const { valid, errors } = await new Validator().validate(structuredClone(document));
   expect(errors).toBeUndefined();
   expect(valid).toBe(true);
@@ -187,7 +187,7 @@ function rightRequests(session: number): Made[] {
   return [...by('put'), ...by('get'), ...by('delete').reverse()];
 }
 
-test('whatever is asked, the member answers as it says, and lives', {
+test('random requests get responses that match the OpenAPI document, and the member stays healthy', {
   timeout: 600_000,
 }, async () => {
   const ajv = new Ajv2020({ strict: false });

@@ -41,7 +41,7 @@ it.each([
   ['a length above the limit', int(1024 * 1024 + 1)],
   ['an empty frame', int(0)],
   ['a frame that is too short to connect', Buffer.concat([int(4), int(0)])],
-])('%s is sent away', async (_, bytes) => {
+])('the ZooKeeper listener closes a new connection that sends %s', async (_, bytes) => {
   const talk = new ZooKeeperWireClient(cluster.zookeeper);
   talk.writeRaw(bytes);
   await talk.ended();
@@ -51,7 +51,7 @@ it.each([
   ['a negative length', int(-5)],
   ['a length above the limit', int(2 ** 30)],
   ['a frame without a header', Buffer.concat([int(4), int(1)])],
-])('who has a session and sends %s loses its connection, not its session', async (_, bytes) => {
+])('a ZooKeeper client that sends %s loses its connection but keeps its session', async (_, bytes) => {
   const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
   talk.writeRaw(bytes);
   await talk.ended();
@@ -60,7 +60,7 @@ it.each([
   again.close();
 });
 
-it('a request of the largest size is taken, byte by byte if need be', async () => {
+it('a ZooKeeper request with data close to the maximum node size is accepted', async () => {
   const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
   const data = 'x'.repeat(NODE_DATA_BYTES_MAX - 100);
   expect((await talk.do(...create('/large', data))).code).toBe(OK);
@@ -104,7 +104,7 @@ async function askUntilHeldBack(
   }
 }
 
-it('who reads nothing is not heard on, and gets every answer when it reads again', async () => {
+it('a ZooKeeper client that does not read gets backpressure, and receives every response once it resumes', async () => {
   const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
   await talk.do(...create('/big', 'x'.repeat(500_000)));
   talk.pause();
@@ -119,7 +119,7 @@ it('who reads nothing is not heard on, and gets every answer when it reads again
   talk.close();
 });
 
-it('a list of watches that is longer than what sockets hold reaches whoever reads it late', async () => {
+it('a wchc output larger than the socket buffers is delivered completely to a client that reads it late', async () => {
   const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
   const paths = Array.from({ length: 4_000 }, (_, i) => `/${i}/${'x'.repeat(4_000)}`);
   for (let i = 0; i < paths.length; i += 200)
@@ -136,7 +136,7 @@ it('a list of watches that is longer than what sockets hold reaches whoever read
   talk.close();
 });
 
-it('who sends pings and reads no answers is not heard on either', async () => {
+it('a ZooKeeper client that sends pings without reading responses gets backpressure', async () => {
   const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
   talk.pause();
   const [some, answerBytes] = [Array.from({ length: 6_000 }, () => PING), 20];

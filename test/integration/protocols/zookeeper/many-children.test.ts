@@ -10,7 +10,7 @@ import {
   ZooKeeperWireClient,
 } from '../../../support/protocols/zookeeper/talk.js';
 
-it('all children are answered, however many, in their place among the answers', async () => {
+it('getChildren returns all 60,000 children, in order with the other pipelined responses', async () => {
   await using cluster = await startTestCluster({ members: 1, zookeeper: true });
   const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
   const root = '/test';

@@ -26,7 +26,7 @@ async function begin(): Promise<{ cluster: TestCluster; leader: TestMember; othe
   return { cluster, leader, other: cluster.members.find((member) => member.name !== name)! };
 }
 
-it('a session outlives the leader that it was opened at, with its nodes', async () => {
+it('a ZooKeeper session and its ephemeral nodes survive the loss of the leader that opened it', async () => {
   const { cluster, leader, other } = await begin();
   const before = await ZooKeeperWireClient.begin(leader.zookeeper);
   const { zxid } = await before.do(...create('/stays', 'x', EPHEMERAL));
@@ -42,7 +42,7 @@ it('a session outlives the leader that it was opened at, with its nodes', async 
   after.close();
 });
 
-it('a member without a leader sends its clients away, and lets in those who only want to read', async () => {
+it('a member without a leader disconnects read-write ZooKeeper clients and accepts read-only ones', async () => {
   const { cluster, other } = await begin();
   const writer = await ZooKeeperWireClient.begin(other.zookeeper, { isReadOnly: false });
   await writer.do(...create('/known', 'x'));

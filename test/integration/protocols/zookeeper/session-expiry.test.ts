@@ -10,7 +10,7 @@ import { create, PING, ZooKeeperWireClient } from '../../../support/protocols/zo
 
 const EPHEMERAL = 1;
 
-it('a client that pings stays; one that falls silent is sent away when its session has ended', async () => {
+it('a pinging ZooKeeper client keeps its session, and an idle one is disconnected when its session expires', async () => {
   await using cluster = await startTestCluster({ zookeeper: true });
   const [first, second] = cluster.members.map(({ zookeeper }) => zookeeper) as [string, string];
   const [lively, silent] = await Promise.all(

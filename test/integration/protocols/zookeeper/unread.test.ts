@@ -11,7 +11,7 @@ import { create, get, ZooKeeperWireClient } from '../../../support/protocols/zoo
 
 const MEGABYTE = 1_000_000;
 
-test('answers that a client leaves unread are counted until it takes them, or has gone', async () => {
+test('unread ZooKeeper responses count against the send budget until the client reads them or disconnects', async () => {
   const harness = await Harness.start();
   onTestFinished(() => harness.stop());
   const { service } = harness.member;

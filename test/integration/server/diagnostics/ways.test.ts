@@ -9,7 +9,7 @@ import { probePeers } from '../../../../src/server/diagnostics/self-check.js';
 import type { MemberView } from '../../../../src/server/service.js';
 import { freePorts } from '../../../support/ports.js';
 
-test('each port of the other members is tried, and says why it cannot be reached', async () => {
+test('a member probes the peer and client ports of the other members and reports why a port is unreachable', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const open = `127.0.0.1:${(server.address() as AddressInfo).port}`;

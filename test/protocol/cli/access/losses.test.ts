@@ -7,7 +7,7 @@ import { revokeRoles, revokeToken, runMode } from '../../../../src/cli/commands/
 import { mentioning } from '../../../support/errors.js';
 import { startTestCluster } from '../../../support/test-cluster.js';
 
-test('a change of the rules says what leaves the roll, and wants --yes where that is much', async () => {
+test('an access rule change lists the instances it would deregister, and needs --yes if there are many', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const out = vi.spyOn(process.stdout, 'write').mockReturnValue(true);

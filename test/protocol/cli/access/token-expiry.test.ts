@@ -68,7 +68,7 @@ afterEach(async () => {
   await http.stop();
 });
 
-test('a token is reported from two weeks, or half its TTL, before its expiry until a day after', async () => {
+test('a token is reported as expiring from two weeks (or half its TTL) before expiry until a day after', async () => {
   await addToken('forever', {});
   await addToken('far', { ttlMs: 365 * DAY, leftMs: 14 * DAY + HOUR });
   await addToken('near', { ttlMs: 365 * DAY, leftMs: 14 * DAY - HOUR });
@@ -80,7 +80,7 @@ test('a token is reported from two weeks, or half its TTL, before its expiry unt
   expect(await warnedOf(admin)).toEqual(['just-expired', 'old-week', 'unknown-ttl', 'near']);
 });
 
-test('a one-hour token is reported only in its second half, while a session uses it', async () => {
+test('a one-hour token is reported as expiring only in its second half, and only while a session uses it', async () => {
   await addToken('fresh', { ttlMs: HOUR, leftMs: 40 * MINUTE });
   await addToken('used', { ttlMs: HOUR, leftMs: 20 * MINUTE });
   await addToken('unused', { ttlMs: HOUR, leftMs: 20 * MINUTE });
@@ -89,7 +89,7 @@ test('a one-hour token is reported only in its second half, while a session uses
   expect(await warnedOf(admin)).toEqual(['used']);
 });
 
-test('a client is warned only of its own token and of namespaces that it operates', async () => {
+test('a client is warned only about its own token and the tokens of namespaces that it operates', async () => {
   await admin.admin.createNamespace('staging');
   const due = { ttlMs: 365 * DAY, leftMs: DAY };
   await addToken('web', due);
@@ -107,7 +107,7 @@ test('a client is warned only of its own token and of namespaces that it operate
   });
 });
 
-test('status, doctor, the web UI and the metric warn 40 s before an expiry', async () => {
+test('status, doctor, the web UI and the metrics all report a token that expires in 40 s', async () => {
   await addToken('fleet', { ttlMs: 365 * DAY, leftMs: 40_000 });
   await addToken('caller', { role: 'caller' });
   const advice = mentioning('fleet expires in', 'access token create fleet --replace');
@@ -135,7 +135,7 @@ test('status, doctor, the web UI and the metric warn 40 s before an expiry', asy
   expect(await fetchText('/metrics', 'caller')).toContain('\nrollcall_access_tokens_expiring 0\n');
 });
 
-test('why names the expiry for SDK and TTL registrations, and not for an earlier exit', async () => {
+test('rollcall why names token expiry as the cause for SDK and TTL registrations, but not for a clean exit', async () => {
   await addToken('brief', { ttlMs: 5_000, leftMs: 5_000 });
   const server = clientOf('brief');
   await (await server.register('web', AT, { id: 'stopped' })).close();

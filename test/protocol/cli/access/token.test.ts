@@ -42,7 +42,7 @@ function listen(): () => string {
   return () => [...out.mock.calls, ...notes.mock.calls].map(([text]) => text).join('');
 }
 
-test('a token that is in use is replaced only when that was asked for, and the audit says so', async () => {
+test('an existing token is replaced only with --replace or --leaked, and the audit log records it', async () => {
   const said = listen();
   await createToken(client, WEB);
   await expect(createToken(client, WEB)).rejects.toMatchObject({
@@ -96,7 +96,7 @@ test('a token without --ttl does not expire, before or after a rotation', async 
   expect(await ruleOf('plain')).toMatchObject({ expiresAt: 0, roles: ['caller'] });
 });
 
-test('a rotation keeps the roles and the TTL, unless the command names others', async () => {
+test('rotating a token keeps its roles and TTL, unless the command specifies new ones', async () => {
   listen();
   const ttlMs = 30 * 86_400_000;
   await createToken(client, { name: 'job', service: 'job', role: ['caller'], ttl: ttlMs });
@@ -108,19 +108,19 @@ test('a rotation keeps the roles and the TTL, unless the command names others', 
   expect(await ruleOf('job')).toMatchObject({ roles: ['caller'], ttlMs: 0, expiresAt: 0 });
 });
 
-test('a new token without --service or --role is a usage error', async () => {
+test('creating a token without --service or --role is a usage error', async () => {
   await expect(createToken(client, { name: 'bare' })).rejects.toMatchObject({
     message: mentioning('--service', '--role'),
   });
 });
 
-test('a token with the role service comes with a hint at --service', async () => {
+test('creating a token with the role "service" prints a hint about --service', async () => {
   const said = listen();
   await createToken(client, { name: 'agent', role: ['service'] });
   expect(said()).toEqual(mentioning('--service'));
 });
 
-test('the list shows the grants of a service role while a token has it', async () => {
+test('the access list shows the grants of a per-service role only while a token has that role', async () => {
   const said = listen();
   const listed = async () => {
     vi.mocked(process.stdout.write).mockClear();
@@ -133,7 +133,7 @@ test('the list shows the grants of a service role while a token has it', async (
   expect(await listed()).not.toContain('register shop');
 });
 
-test('a token that has ended may be made anew', () => {
+test('an expired token does not count as existing, so its name can be reused', () => {
   const rule = { kind: 'token', name: 'web', expiresAt: 1_000 } as const;
   expect(hasToken([rule], 'web', 999)).toBe(true);
   expect(hasToken([rule], 'web', 1_000)).toBe(false);
@@ -141,7 +141,7 @@ test('a token that has ended may be made anew', () => {
   expect(hasToken([{ ...rule, name: 'shop' }], 'web', 999)).toBe(false);
 });
 
-test('a token of a namespace is called by its whole name, as it is in rules', async () => {
+test('a token created in a namespace is printed with its full name, as used in rules', async () => {
   await client.admin.createNamespace('staging');
   await using there = connect(harness.address, { namespace: 'staging' });
   const said = listen();
@@ -153,7 +153,7 @@ test('a token of a namespace is called by its whole name, as it is in rules', as
   );
 });
 
-test('a role that is none brings the one that was meant', async () => {
+test('an unknown role name is rejected with a suggestion of the closest role', async () => {
   const unknown = { identity: 'cert:ann', roles: ['callr'], reason: undefined };
   await expect(grantRoles(client, unknown)).rejects.toMatchObject({
     message: mentioning('callr', 'caller'),

@@ -13,7 +13,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-it('instances are those on the roll, then those that left, with how', async () => {
+it('tab completion lists registered instances first, then departed ones with the reason', async () => {
   const client = cluster.connect();
   await client.register('web', { port: 1 }, { id: 'here' });
   for (const id of ['gone', 'here-again']) {

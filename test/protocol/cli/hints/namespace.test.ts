@@ -19,7 +19,7 @@ beforeAll(async () => {
 
 afterAll(() => harness.stop());
 
-test('an admin reads which one was meant', async () => {
+test('an admin who mistypes a namespace gets a suggestion of the closest name', async () => {
   expect(await checkNamespaceExists([harness.address], 'stagin')).toMatchObject({
     message: mentioning('"stagin"', 'staging'),
     hint: expect.stringContaining('rollcall namespace list'),
@@ -27,7 +27,7 @@ test('an admin reads which one was meant', async () => {
   expect(await checkNamespaceExists([harness.address], 'staging')).toBeUndefined();
 });
 
-test('a stranger learns nothing', async () => {
+test('an unauthorized client gets no hint about which namespaces exist', async () => {
   await using admin = connect(harness.address, {
     token: (await harness.readDataFile('owner.token')).trim(),
   });

@@ -51,7 +51,7 @@ async function startServer(): Promise<string> {
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test('a ping that is answered before an earlier question is not taken for its answer', async () => {
+test("a ping response that overtakes an earlier request is not mistaken for that request's response", async () => {
   // Freeze the clock, so that a slow test machine does not make the server appear to time out.
   const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());

@@ -55,14 +55,14 @@ const queue = (top: string): PortableNode[] => [
   ),
 ];
 
-test('the next sequential node sorts last, and versions go on', async () => {
+test('after an import, sequential names and versions continue from the imported counters', async () => {
   expect(countsOf(await write(queue('/queue')))).toEqual({ created: 21 });
   const { path } = await client.create('/queue/job-', '', { sequential: true });
   expect(path).toBe('/queue/job-0000001000');
   expect((await client.get('/queue'))?.stat.version).toBe(7);
 });
 
-test('a run that was cut off is completed by the next, and the one after that writes nothing', async () => {
+test('a second import run completes an interrupted one, and a third run writes nothing', async () => {
   const nodes = queue('/cut');
   const stats = new ImportStats();
   const cut = new TreeWriter(client, { stats, overwrite: false });
@@ -76,7 +76,7 @@ test('a run that was cut off is completed by the next, and the one after that wr
   expect((await client.list('/')).revision).toBe(revision);
 });
 
-test('a list that lets nobody create comes into force behind the last child', async () => {
+test('an imported ACL that forbids creating children is applied only after the last child is created', async () => {
   const nodes = [node('/listed', { acl: READERS }), node('/listed/a', { acl: READERS })];
   expect(countsOf(await write(nodes))).toEqual({ created: 2 });
   for (const { path } of nodes) expect((await client.acl(path))?.acl).toEqual(READERS);
@@ -87,7 +87,7 @@ test('a list that lets nobody create comes into force behind the last child', as
   );
 });
 
-test('what differs stays, unless it is to be replaced', async () => {
+test('an import keeps an existing node that differs, unless --overwrite is given', async () => {
   await write([node('/differs'), node('/differs/a')]);
   const other = [node('/differs'), node('/differs/a', { data: null, version: 9 })];
   expect((await write(other)).describe()).toMatchInlineSnapshot(
@@ -99,7 +99,7 @@ test('what differs stays, unless it is to be replaced', async () => {
   expect(await client.get('/differs/a')).toMatchObject({ isNull: true, stat: { version: 9 } });
 });
 
-test('what is missing above is made, for a part of a tree and for lines that were picked', async () => {
+test('an import creates missing parent nodes, as needed for a subtree or a filtered export', async () => {
   const picked = ['/deep/er/a', '/deep/er/b', '/deep/x/y/z', '/deep/er/c'].map((path) =>
     node(path),
   );
@@ -125,7 +125,7 @@ async function copy(from: string, to: string): Promise<ImportStats> {
   return stats;
 }
 
-test('a live ZooKeeper is read with lists and counts, but for what belongs to sessions', async () => {
+test('an import from a live ZooKeeper copies ACLs and counters, and skips ephemeral nodes', async () => {
   await write([node('/zk'), ...queue('/zk/queue'), node('/zk/secret', { acl: READERS })]);
   await client.create('/zk/nobody', 'x', { acl: [{ ...READERS[1]!, permissions: 31 }] });
   await using session = await client.session();
@@ -138,7 +138,7 @@ test('a live ZooKeeper is read with lists and counts, but for what belongs to se
   expect((await client.acl('/moved/secret'))?.acl).toEqual(READERS);
 });
 
-test('a ZooKeeper that goes away is named, and nobody that is not one is waited for', async () => {
+test('an import fails promptly, naming the cause, if ZooKeeper is down, is no ZooKeeper or lacks the path', async () => {
   const other = await startTestCluster({ members: 1, zookeeper: true });
   const connection = await ZooKeeperConnection.open([other.zookeeper], NOBODY);
   const reading = new ZooKeeperTree(connection, new ImportStats()).read('/');

@@ -31,25 +31,25 @@ async function denial(client: Client, path: string) {
   );
 }
 
-it('another holds it: 1, or the code that was asked for', () => {
+it('rollcall lock exits with 1, or the configured conflict code, when the lock is held elsewhere', () => {
   expect(failure(new LockHeldError(1, 'held')).exitCode).toBe(1);
   expect(failure(new LockHeldError(99, 'held')).exitCode).toBe(99);
 });
 
-it.each(ERROR_CODES)('%s does not end with 1', (code) => {
+it.each(ERROR_CODES)('rollcall lock exits with a code above 1 for the error %s', (code) => {
   expect(failure(new RollcallError(code, 'because')).exitCode).toBeGreaterThan(1);
 });
 
-it.each([new Exit(1, 'no namespace'), new TypeError('a bug')])('%s does not either', (error) => {
+it.each([new Exit(1, 'no namespace'), new TypeError('a bug')])('rollcall lock exits with 125 for the unrelated error %s', (error) => {
   expect(failure(error)).toMatchObject({ exitCode: 125, message: expect.stringMatching(/no|bug/) });
 });
 
-it('without a quorum it is 3, with the endpoints that do not answer', () => {
+it('rollcall lock exits with 3 without a quorum, and names the endpoints that are unreachable', () => {
   expect(failure(new RollcallError('NO_QUORUM', 'x')).exitCode).toBe(3);
   expect(failure(new RollcallError('UNAVAILABLE', 'x')).message).toContain('r1:8655');
 });
 
-it('who lacks a grant is told those of the lock, not of a node that has another name each time', async () => {
+it("a denied lock suggests grants for the lock's path, not for its generated sequential node", async () => {
   await using cluster = await startTestCluster({ members: 1 });
   const { access } = cluster.connect().admin;
   const admin = cluster.connect({ token: await access.createToken('ann', { roles: ['admin'] }) });
@@ -69,7 +69,7 @@ it('who lacks a grant is told those of the lock, not of a node that has another 
   });
 });
 
-it('a lock denied by an access list keeps the original error and suggests no role', async () => {
+it('a lock denied by an ACL keeps the original error and suggests no role', async () => {
   await using cluster = await startTestCluster({ members: 1 });
   const client = cluster.connect();
   await client.create('/private', '', { acl: [{ scheme: 'world', id: 'anyone', permissions: 1 }] });
@@ -80,7 +80,7 @@ it('a lock denied by an access list keeps the original error and suggests no rol
   });
 });
 
-it('who names another limit than the others is not sent to the help: it says itself what to do', async () => {
+it('a semaphore limit mismatch exits with 2 and its own message, without the --help hint', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const client = cluster.connect();
@@ -99,7 +99,7 @@ it('who names another limit than the others is not sent to the help: it says its
   expect(failure(invalid)).toMatchObject({ exitCode: 2, hint: mentioning('--help') });
 });
 
-it('-n 3, which means a limit elsewhere, is refused with what to write', () => {
+it('rollcall lock -n 3 is rejected with an explanation, because -n does not set a limit', () => {
   const check = (path: string, nonblock?: true) => () =>
     rejectNumericLockName({ path, flags: { conflictExitCode: 1, ...(nonblock && { nonblock }) } });
   expect(check('/locks/3', true)).toThrowErrorMatchingInlineSnapshot(

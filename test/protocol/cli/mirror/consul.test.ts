@@ -9,7 +9,7 @@ import { startHttpServer } from '../../../support/cli/check/servers.js';
 const NODE = { Node: 'n1', Address: '10.0.0.1' };
 const SERVICE = { ID: 'web/1', Service: 'web', Address: '', Port: 8080 };
 
-test('an instance without an address of its own is at that of its node', () => {
+test('a Consul instance without its own address is mirrored with the address of its node', () => {
   const found = fromConsulEntry({ Node: NODE, Service: { ...SERVICE, Tags: null }, Checks: null });
   expect(found).toMatchObject({
     service: 'web',
@@ -22,7 +22,7 @@ test('an instance without an address of its own is at that of its node', () => {
   });
 });
 
-test('tags, weight and zone come along, and a critical check of its node counts, too', () => {
+test('a mirrored Consul instance keeps its tags, weight and zone, and is DOWN if any check is critical', () => {
   const more = { Tags: ['version=2', 'canary'], Meta: { zone: 'a' }, Weights: { Passing: 3 } };
   const Checks = [{ Status: 'passing' }, { Status: 'critical' }];
   const found = fromConsulEntry({ Node: NODE, Service: { ...SERVICE, ...more }, Checks });
@@ -34,7 +34,7 @@ test('tags, weight and zone come along, and a critical check of its node counts,
   });
 });
 
-test('an answer that does not end is given up', async () => {
+test('the Consul mirror aborts a response whose body never ends', async () => {
   const more = Buffer.alloc(1024 * 1024, ' ');
   const port = await startHttpServer((_, response) => {
     const say = (): unknown => response.write(more, (error) => !error && say());
@@ -47,7 +47,7 @@ test('an answer that does not end is given up', async () => {
   );
 });
 
-test('a passing instance that Rollcall marks as a suspect is copied as DOWN', () => {
+test('a passing Consul instance that Rollcall marks as a suspect is mirrored as DOWN', () => {
   const Checks = [{ Status: 'passing', Notes: 'suspect' }];
   expect(fromConsulEntry({ Node: NODE, Service: SERVICE, Checks }).state).toBe('DOWN');
 });

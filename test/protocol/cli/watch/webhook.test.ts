@@ -66,7 +66,7 @@ function post(url: string, signal = new AbortController().signal) {
   return postWithRetries(url, NOTICE, { timing: FAST, signal });
 }
 
-it('posts the notice as JSON, with its revision and a key of its own', async () => {
+it('a webhook posts the event as JSON, with revision and idempotency key headers', async () => {
   const { url, received } = await receiver(204);
   expect(await post(url)).toBeUndefined();
   expect(JSON.parse(received[0]!.body)).toEqual(NOTICE);
@@ -77,7 +77,7 @@ it('posts the notice as JSON, with its revision and a key of its own', async () 
   });
 });
 
-it('tries again after 5xx and after silence, with the same key', async () => {
+it('a webhook retries after a 5xx response or a timeout, with the same idempotency key', async () => {
   const { url, received } = await receiver(500, 'hang', 503, 200);
   expect(await post(url)).toBeUndefined();
   const keys = received.map(({ headers }) => headers['idempotency-key']);
@@ -85,7 +85,7 @@ it('tries again after 5xx and after silence, with the same key', async () => {
   expect(AbortSignal.timeout).toHaveBeenLastCalledWith(FAST.timeoutMs);
 });
 
-it('gives up after so many tries, and says why', async () => {
+it('a webhook gives up after the maximum number of attempts and reports the reason', async () => {
   const { url, received } = await receiver(500);
   expect(await post(url)).toEqual({ reason: mentioning('500'), attempts: 4 });
   expect(received).toHaveLength(4);
@@ -93,13 +93,13 @@ it('gives up after so many tries, and says why', async () => {
   expect(await post(closed)).toEqual({ reason: 'ECONNREFUSED', attempts: 4 });
 });
 
-it.each([301, 400, 404, 410, 422])('does not try again what was answered %i', async (status) => {
+it.each([301, 400, 404, 410, 422])('a webhook does not retry after the response status %i', async (status) => {
   const { url, received } = await receiver(status, 200);
   expect(await post(url)).toEqual({ reason: mentioning(String(status)), attempts: 1 });
   expect(received).toHaveLength(1);
 });
 
-it('tries no further when it is to stop', async () => {
+it('a webhook stops retrying when its signal is aborted', async () => {
   const stop = new AbortController();
   const port = await startHttpServer((_, response) => {
     stop.abort();

@@ -40,7 +40,7 @@ async function comeAndGo(prefix: string, many: number): Promise<void> {
 const why = (id: string): Promise<InstanceDetails> =>
   fetchInstanceDetails(client, { service: 'web', id });
 
-it('those whose departures are not recorded any more left with others', async () => {
+it('rollcall why uses the bulk change event for an instance whose departure record was evicted', async () => {
   const recorded = new Set((await client.admin.departures('web')).map(({ id }) => id));
   const ids = Array.from({ length: MANY }, (_, i) => `m${i}`).filter((id) => !recorded.has(id));
   expect(ids).toHaveLength(MANY - DEPARTURES_PER_SERVICE_MAX);
@@ -55,7 +55,7 @@ it('those whose departures are not recorded any more left with others', async ()
   }
 });
 
-it('one whose departure is recorded needs no crowd, and one that never was has none', async () => {
+it('rollcall why uses no bulk change event for a recorded departure or an unknown instance', async () => {
   const [last] = await client.admin.departures('web');
   expect(await why(last!.id)).toMatchObject({
     departures: [{ id: last!.id }],

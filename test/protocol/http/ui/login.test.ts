@@ -87,7 +87,7 @@ function credentialsOf({ cookie, body }: Answer) {
 const statusWith = async (headers: Headers) =>
   (await ask('GET', '/ui/views/overview', headers)).status;
 
-test('a session has the permissions of its token', async () => {
+test('a UI session has the permissions of the token that it was created from', async () => {
   expect(await ask('GET', '/ui/views/overview')).toMatchObject({
     status: 401,
     body: { code: 'UNAUTHENTICATED' },
@@ -109,7 +109,7 @@ test('a session has the permissions of its token', async () => {
   expect(out.cookie).toMatch(/=; Path=\/a\/b\/; .*Max-Age=0$/);
 });
 
-test('behind TLS the cookie goes over nothing else', async () => {
+test('the session cookie has the Secure attribute when the origin is HTTPS', async () => {
   const headers = { ...own(), origin: `https://${address}` };
   expect((await signIn(ANN, headers)).cookie).toMatch(/; Secure;/);
 });
@@ -118,14 +118,14 @@ test.each([
   ['that does not exist', formatToken('bo', SECRET), 'UNAUTHENTICATED'],
   ['that has expired', OLD, 'UNAUTHENTICATED'],
   ['that would inject cookie attributes', 'x; Path=/', 'INVALID_ARGUMENT'],
-])('a token %s signs nobody in, and he hears why', async (_, token, code) => {
+])('sign-in with a token %s fails with the reason and sets no cookie', async (_, token, code) => {
   const { status, cookie, body } = await signIn(token);
   expect(status).toBeGreaterThanOrEqual(400);
   expect([cookie, body.code]).toEqual(['', code]);
   expect(redact(body.detail)).toMatchSnapshot();
 });
 
-test("another page's question is not asked in his name", async () => {
+test("a cross-site request is not authenticated by the user's UI session", async () => {
   const session = credentialsOf(await signIn(ANN));
   const strangers: readonly [string, Headers][] = [
     ['GET', { origin: 'http://evil.example' }],
@@ -144,7 +144,7 @@ test("another page's question is not asked in his name", async () => {
   expect((await signIn(ANN, form)).status).toBe(400);
 });
 
-test('neither the cookie nor the key authenticates alone, or as a bearer token', async () => {
+test('neither the session cookie nor the session key authenticates alone, or as a bearer token', async () => {
   const session = credentialsOf(await signIn(ANN));
   const other = credentialsOf(await signIn(ANN));
   const { cookie, [UI_SESSION_HEADER]: key } = session;
@@ -160,7 +160,7 @@ test('neither the cookie nor the key authenticates alone, or as a bearer token',
   expect(await statusWith(session)).toBe(200);
 });
 
-test('a sign-in at another port of the host sets another cookie, which counts only there', async () => {
+test('signing in on another port of the same host sets a separate cookie that is valid only on that port', async () => {
   const here = credentialsOf(await signIn(ANN));
   const origin = `http://${harness.member.protocolServers[2]!.address}`;
   const response = await fetch(`${origin}/ui/session`, {
@@ -192,7 +192,7 @@ const ENDINGS: Readonly<Record<string, (name: string, session: Headers) => Promi
   expiry: () => harness.time.advance(LIFETIME_MS),
 };
 
-test.each(Object.keys(ENDINGS))('%s ends a session and its open streams', async (name) => {
+test.each(Object.keys(ENDINGS))('%s ends a UI session and closes its open streams', async (name) => {
   const expiresAt = name === 'expiry' ? Math.round(harness.time.wallMs()) + LIFETIME_MS : 0;
   await setToken(name, { expiresAt });
   const session = credentialsOf(await signIn(formatToken(name, SECRET)));

@@ -24,13 +24,13 @@ beforeAll(async () => {
 });
 afterAll(() => harness.stop());
 
-test('a browser is sent to the page, and curl is told what is there', async () => {
+test('the root path redirects a browser to the web UI and lists the endpoints for curl', async () => {
   const browser = await fetch(base, { headers: { accept: 'text/html' }, redirect: 'manual' });
   expect([browser.status, browser.headers.get('location')]).toEqual([302, 'ui/']);
   expect(await (await fetch(base)).text()).toContain('/readyz');
 });
 
-test('a proxy may show the page at any place, whether it takes that off or not', async () => {
+test('the web UI works under any proxy path prefix, whether or not the proxy strips it', async () => {
   const behind = await fetch(`${base}/tools/rollcall/ui/views/overview`);
   expect(behind.status).toBe(200);
   expect(withoutPrefix('/a/b/ui')).toBe('/ui');
@@ -40,7 +40,7 @@ test('a proxy may show the page at any place, whether it takes that off or not',
   expect(withoutPrefix('/now/ui/views/overview')).toBe('/ui/views/overview');
 });
 
-test('the page comes with the strictest policy, its parts are kept for ever, and nothing else is given away', async () => {
+test('the web UI is served with a strict CSP and immutable assets, and no other file is exposed', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-page-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   mkdirSync(join(folder, 'assets'));
@@ -63,7 +63,7 @@ test('the page comes with the strictest policy, its parts are kept for ever, and
     expect((await app.request(`/ui/assets/${path}`)).status).toBe(404);
 });
 
-test('the first view says which service is short', async () => {
+test('the overview counts a newly registered service and its instance', async () => {
   const register = (id: string) =>
     fetch(`${base}/api/v1/services/web/instances/${id}?ttl=600s`, {
       method: 'PUT',

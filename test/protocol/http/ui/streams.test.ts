@@ -52,7 +52,7 @@ class Page {
 const register = (id: string) =>
   member.put(`/services/web/instances/${id}?ttl=600s`, { port: 8080, address: '10.0.0.1' });
 
-test('all who look at the same are told the same, twice a second at most', async () => {
+test('all subscribers of a view receive the same updates, at most twice a second', async () => {
   const pages = await Promise.all(Array.from({ length: 20 }, () => Page.open('overview')));
   // The view may change while the tabs are opening, so start comparing once all have the same
   // version.
@@ -79,7 +79,7 @@ test('all who look at the same are told the same, twice a second at most', async
   }
 });
 
-test('a page that has not changed is not sent again', async () => {
+test('a conditional request for an unchanged view returns 304', async () => {
   // The view may be refreshed, and change, between the two requests.
   await expect.poll(revalidate).toBe(304);
 });
@@ -100,13 +100,13 @@ test.each([
   ['values?path=x', 400],
   ['services?from=-1', 400],
   ['constructor', 404],
-])('what makes no sense is refused: %s', async (view, status) => {
+])('rejects the invalid view request %s, both as a plain GET and as a stream', async (view, status) => {
   expect((await fetch(`${member.base}/ui/views/${view}`)).status).toBe(status);
   const headers = { accept: 'text/event-stream' };
   expect((await fetch(`${member.base}/ui/views/${view}`, { headers })).status).toBe(status);
 });
 
-test('a member that stops sends its pages to another one', async () => {
+test('a member that shuts down tells its open UI streams to reconnect to another member', async () => {
   const page = await Page.open('services');
   await vi.waitFor(() => expect(page.events).toEqual(['view']), WAIT_TIMEOUT_MS);
   const closed = member.stop();

@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-test('who asks while a view is made, for however long, gets that one', async () => {
+test('a request for a view that is still being computed shares that result, however long it takes', async () => {
   const { service } = member.harness.member;
   const { deps: parts, close } = createApi({ ...createFakeMemberContext({}), service });
   let laterMs = 0;
@@ -38,7 +38,7 @@ test('who asks while a view is made, for however long, gets that one', async () 
 
 // The test controls the clock. After computing a view, the cache pauses in proportion to the CPU
 // time that it took, so no fixed wait would be long enough.
-test('a page is told what somebody else has asked for before it', async () => {
+test("a subscriber receives a new version of a view even if another client's request computed it first", async () => {
   const { service } = member.harness.member;
   const { deps: parts, close } = createApi({ ...createFakeMemberContext({}), service });
   let nowMs = 0;
@@ -69,7 +69,7 @@ test('a page is told what somebody else has asked for before it', async () => {
   await member.delete('/services/web/instances/asked-for');
 });
 
-test('who looks at hundreds of different views leaves room for others', async () => {
+test('a client that requests hundreds of different views gets OVERLOADED, while other clients are still served', async () => {
   const { service } = member.harness.member;
   const { deps, close } = createApi({ ...createFakeMemberContext({}), service });
   const makings = new ViewCache(deps);

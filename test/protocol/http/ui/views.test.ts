@@ -52,8 +52,8 @@ const register = (place: string, tags: object = {}) => {
 
 const redactSession = (text: string) => redact(text, { session: /0x[0-9a-f]+/g });
 
-describe('a service', () => {
-  test('shows its instances, who left, and why', async () => {
+describe('the service view', () => {
+  test('the service view lists current instances, and departed instances with the reason', async () => {
     await register('web/a', { version: '7' });
     await register('web/b');
     await send('DELETE', 'services/web/instances/b');
@@ -70,7 +70,7 @@ describe('a service', () => {
   });
 });
 
-test('a service page says where its rollout stands', async () => {
+test('the service view reports the progress of a rollout', async () => {
   await register('rolled/a', { version: '8' });
   const split = { tag: 'version', value: '8', weight: 5, seed: 'x' };
   const fields = toRolloutFields({ ...INITIAL_ROLLOUT, split, steps: [5, 100], since: 4_711 });
@@ -88,7 +88,7 @@ test('a service page says where its rollout stands', async () => {
   expect(rollout!.text).toMatchInlineSnapshot(`"version=8 has 5 % of the users; then 100 %"`);
 });
 
-test('a service that nobody serves any more is a problem, until it is taken off the list', async () => {
+test('the overview reports a service with no instances as broken until the service is deleted', async () => {
   await register('hello/a');
   await send('DELETE', 'services/hello/instances/a');
   const problem = { level: 'broken', cause: 'services/hello?tab=left' };
@@ -99,7 +99,7 @@ test('a service that nobody serves any more is a problem, until it is taken off 
   await refreshUntil(harness, async () => expect(await problems()).toEqual([]));
 });
 
-test('a service page says since when it is short as soon as it is', async () => {
+test('the service view updates its since timestamp as soon as the service falls below its expected count', async () => {
   await register('few/a');
   const before = await view('service', 'name=few');
   await send('PUT', 'services/few/settings', { fields: { expected: '2' } });
@@ -108,7 +108,7 @@ test('a service page says since when it is short as soon as it is', async () => 
   await send('PUT', 'services/few/settings', { fields: { expected: '1' } });
 });
 
-test('who left and came back stands among those that left, with why, and not as gone', async () => {
+test('an instance that deregistered and registered again is listed as departed, with the reason, and flagged as back', async () => {
   await register('back/a');
   await send('DELETE', 'services/back/instances/a');
   await register('back/a');
@@ -124,7 +124,7 @@ test('who left and came back stands among those that left, with why, and not as 
   await refreshUntil(harness, async () => expect(await latest()).toBe('joined'));
 });
 
-test('a problem leads to where its cause is seen: who drains has not left', async () => {
+test('a warning caused by a drained instance links to the instance list, not to the departed instances', async () => {
   await register('held/a');
   await send('PUT', 'services/held/settings', { fields: { expected: '2' } });
   await send('PUT', 'services/held/instances/a/override', { action: 'drain', reason: 'disk' });
@@ -140,7 +140,7 @@ test('a problem leads to where its cause is seen: who drains has not left', asyn
   await refreshUntil(harness, async () => expect(await find()).toBeUndefined());
 });
 
-test('every view answers where there is next to nothing', async () => {
+test('every view responds when the cluster has almost no data', async () => {
   const now = await view('overview');
   expect(now).toMatchObject({ problems: [], unseen: '', survival: expect.any(String) });
   expect(now.happenings.map(({ kind }) => kind)).toContain('left');
@@ -150,7 +150,7 @@ test('every view answers where there is next to nothing', async () => {
   expect((await view('cluster')).members).toMatchObject([{ name: 'a', role: 'leader' }]);
 });
 
-test('a search finds who is here, who has left and why, and values', async () => {
+test('the search view finds registered instances, departed instances with the reason, and nodes', async () => {
   await register('shop/till-1', { team: 'blue' });
   await register('shop/till-2');
   await send('DELETE', 'services/shop/instances/till-2');
@@ -172,7 +172,7 @@ test('a search finds who is here, who has left and why, and values', async () =>
  * Regression test: the service list showed the service as healthy while the overview reported a
  * lost instance.
  */
-test('a service that has lost somebody says so in each view, though nobody has said how many are to be there', async () => {
+test('a service that lost an instance is flagged in every view, even without an expected instance count', async () => {
   await register('losing/stays');
   const said = { port: 8080, address: '10.0.0.1' };
   await send('PUT', 'services/losing/instances/goes?ttl=2s', said);

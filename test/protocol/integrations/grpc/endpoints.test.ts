@@ -52,7 +52,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await server[Symbol.asyncDispose]();
   });
 
-  test('each endpoint carries its instance, once, whatever its weight', async () => {
+  test('a custom policy receives one endpoint per instance, with the instance attached, regardless of weight', async () => {
     const client = cluster.connect();
     const target = { address: '127.0.0.1', port: server.port, weight: 300, zone: 'east' };
     await client.register('web', target, { id: 'a' });

@@ -49,7 +49,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     }, `responses come from ${names.join()}`);
   }
 
-  test('who says NOT_SERVING is not called until it says SERVING', async () => {
+  test('an instance that reports NOT_SERVING receives no calls until it reports SERVING', async () => {
     const a = await serve('a', { health: 'SERVING' });
     await serve('b', { health: 'SERVING' });
     await settled('a', 'b');
@@ -59,13 +59,13 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await settled('a', 'b');
   });
 
-  test('a server without health checks counts as serving', async () => {
+  test('a server that does not implement health checks is treated as SERVING', async () => {
     await serve('a', { health: 'NOT_SERVING' });
     await serve('b');
     await settled('b');
   });
 
-  test('when nobody serves, calls are told so', async () => {
+  test('calls fail with an error that names the service when no instance is SERVING', async () => {
     await serve('a', { health: 'NOT_SERVING' });
     await until(async () => {
       const error = await caller.fetchServerName().catch((found: unknown) => found);
@@ -73,7 +73,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     }, 'calls are rejected');
   });
 
-  test('a server that comes back is asked again', async () => {
+  test('health checking resumes when a server restarts on the same port', async () => {
     const a = await serve('a', { health: 'NOT_SERVING' });
     await serve('b', { health: 'SERVING' });
     await settled('b');
@@ -82,7 +82,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await settled('a', 'b');
   });
 
-  test('only the service that was named is asked for', async () => {
+  test('the health check queries only the configured gRPC service name', async () => {
     installResolver(client, { grpc, scheme: 'named', health: { service: 'orders' } });
     await serve('a', { health: 'SERVING' });
     const named = createCaller(grpc, 'named:///web');

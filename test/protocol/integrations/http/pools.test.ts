@@ -33,7 +33,7 @@ const instance = (id: string, fields: Partial<Instance> = {}): Instance =>
     ...fields,
   }) as Instance;
 
-test('of too many that are still busy the oldest is cut off', async () => {
+test('destroys the oldest busy retired pools when their number exceeds the limit', async () => {
   const pools = new Pools({}, () => {});
   const ended: number[] = [];
   const requests = Array.from({ length: RETIRED_POOLS_MAX + 2 }, async (_, i) => {
@@ -49,7 +49,7 @@ test('of too many that are still busy the oldest is cut off', async () => {
   await expect.poll(() => server.sockets).toBe(0);
 });
 
-test('a pool is kept while its instance is the same, and replaced when it is another', () => {
+test('reuses a pool when only weight or tags change, and replaces it when port, protocol or create revision change', () => {
   const pools = new Pools({}, () => {});
   const first = pools.poolFor(instance('a', { weight: 1 }));
   pools.retainOnly([instance('a', { weight: 2, tags: { zone: 'z' } })]);
@@ -60,7 +60,7 @@ test('a pool is kept while its instance is the same, and replaced when it is ano
   return pools.close();
 });
 
-test('a retired pool takes no new request, and another is opened in its place', async () => {
+test('a retired pool rejects new requests, and a new pool is opened for its instance', async () => {
   const pools = new Pools({}, () => {});
   const first = pools.poolFor(instance('a'));
   pools.retainOnly([instance('a', { state: 'DRAINING' })]);

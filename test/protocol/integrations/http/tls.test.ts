@@ -40,7 +40,7 @@ afterAll(async () => {
   server.close();
 });
 
-test('a dispatcher expects the certificate of the instance', async () => {
+test("a dispatcher verifies the certificate against the instance's host name and rejects an untrusted CA", async () => {
   const request = { origin: 'http://web.rollcall', path: '/', method: 'GET' as const };
   const trusting = createDispatcher(world.discovery, { pool: { connect: { ca } } });
   const { body } = await trusting.request(request);
@@ -50,12 +50,12 @@ test('a dispatcher expects the certificate of the instance', async () => {
   await Promise.all([trusting.close(), other.close()]);
 });
 
-test('a fetch does as well', async () => {
+test("createFetch connects with TLS and verifies the certificate against the instance's host name", async () => {
   const ask = createFetch(world.discovery, { pool: { connect: { ca } } });
   expect(await (await ask('/')).text()).toBe('localhost localhost');
 });
 
-test('an agent expects it, also for a request of node:http', async () => {
+test("an agent uses TLS and verifies the instance's certificate, even for a node:http request", async () => {
   const agent = createAgent(world.discovery, { ca });
   const [answer] = await once(get('http://web/', { agent }), 'response');
   expect(await text(answer as IncomingMessage)).toBe('localhost localhost');

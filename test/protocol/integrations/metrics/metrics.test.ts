@@ -68,7 +68,7 @@ function countListeners(discovery: Discovery): () => number {
   return () => listening.size;
 }
 
-test('requests are counted by result, and retries among them', async () => {
+test('client metrics count requests by result, and count retries', async () => {
   const registry = new Registry();
   const discovery = await view(['a', 'b']);
   using _ = instrument(discovery, { registry });
@@ -89,7 +89,7 @@ test('requests are counted by result, and retries among them', async () => {
   );
 });
 
-test('who finds nobody is counted by the reason', async () => {
+test('client metrics count failed picks by error code', async () => {
   const registry = new Registry();
   const discovery = await view(['a'], { balancing: { limits: { maxRequests: 1 } } });
   using _ = instrument(discovery, { registry });
@@ -107,7 +107,7 @@ test('who finds nobody is counted by the reason', async () => {
   );
 });
 
-test('latencies are spread over buckets, each with those below; a cancelled one says nothing', async () => {
+test('the latency histogram has cumulative buckets and ignores cancelled requests', async () => {
   const registry = new Registry();
   const discovery = await view(['a']);
   using _ = instrument(discovery, { registry });
@@ -131,7 +131,7 @@ test('latencies are spread over buckets, each with those below; a cancelled one 
   );
 });
 
-test('ejections, breakers and panic show as they are, and as events', async () => {
+test('client metrics report ejections, circuit breakers and panic mode as gauges and as event counters', async () => {
   const registry = new Registry();
   const balancing = { ejection: { consecutiveErrors: 2 }, breaker: { minCalls: 4 } };
   const discovery = await view(['a', 'b', 'c', 'd', 'e'], { balancing });
@@ -155,7 +155,7 @@ test('ejections, breakers and panic show as they are, and as events', async () =
   );
 });
 
-test('the list shows with its state, its age and the states of its instances', async () => {
+test("client metrics report the view's state, its age and the number of instances in each state", async () => {
   const registry = new Registry();
   const discovery = await view(['a', 'b']);
   using _ = instrument(discovery, { registry });
@@ -178,7 +178,7 @@ test('the list shows with its state, its age and the states of its instances', a
     );
 });
 
-test('a suspect is counted as a suspect, not as UP', async () => {
+test('client metrics count a suspect instance as suspect, not as UP', async () => {
   const registry = new Registry();
   const discovery = await view(['a']);
   using _ = instrument(discovery, { registry });
@@ -192,8 +192,8 @@ test('a suspect is counted as a suspect, not as UP', async () => {
     .toEqual(expect.arrayContaining(['instances{state="UP"} 1', 'instances_suspect 1']));
 });
 
-describe('a registry', () => {
-  test('takes several views of a client, each by its service', async () => {
+describe('a metrics registry', () => {
+  test('one registry holds several views of a client, labelled by service', async () => {
     const registry = new Registry();
     const [one, other] = [await view(['a']), await view(['a', 'b'])];
     using _ = instrument(one, { registry });
@@ -205,7 +205,7 @@ describe('a registry', () => {
     expect(names).toHaveLength(METRIC_DEFINITIONS.length);
   });
 
-  test('takes one view of a service under one prefix, and another when the first is closed', async () => {
+  test('a registry accepts one view per service and prefix, and another once the first is closed', async () => {
     const registry = new Registry();
     const first = await view(['a']);
     const second = client.discover(first.service);
@@ -222,7 +222,7 @@ describe('a registry', () => {
     expect(await scrape(registry, third)).toContain('retries_total 0');
   });
 
-  test('has nothing left of a view that is no longer instrumented, nor counts for it', async () => {
+  test("disposing the instrumentation removes the view's metrics and listeners", async () => {
     const registry = new Registry();
     const discovery = await view(['a']);
     const listeners = countListeners(discovery);
@@ -237,7 +237,7 @@ describe('a registry', () => {
     expect(await scrape(registry, discovery)).toContain('requests_total{result="ok"} 0');
   });
 
-  test('that was cleared shows them again with the next view', async () => {
+  test('after a registry is cleared, instrumenting another view restores the metrics of earlier views', async () => {
     const registry = new Registry();
     const [one, other] = [await view(['a']), await view(['a'])];
     using _ = instrument(one, { registry });
@@ -246,7 +246,7 @@ describe('a registry', () => {
     expect(await scrape(registry, one)).toContain('instances{state="UP"} 1');
   });
 
-  test('that has a metric of such a name is left as it is', async () => {
+  test('instrument() throws and leaves the registry unchanged if a metric name is already taken', async () => {
     const registry = new Registry();
     const name = 'rollcall_client_panic';
     new Counter({ name, help: 'Somebody else.', registers: [registry] });
@@ -255,7 +255,7 @@ describe('a registry', () => {
     expect(registry.getMetricsAsArray()).toHaveLength(1);
   });
 
-  test('that speaks OpenMetrics names counters once, however often it is asked', async () => {
+  test('an OpenMetrics registry does not repeat the _total suffix of counters across scrapes', async () => {
     const registry = new Registry();
     registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE as never);
     const [one, other] = [await view(['a']), await view(['a'])];
@@ -269,7 +269,7 @@ describe('a registry', () => {
   });
 });
 
-test('what makes no sense is refused by name', async () => {
+test('instrument() rejects invalid arguments with an error that names the argument', async () => {
   const registry = new Registry();
   const discovery = await view(['a']);
   const bad = instrument as (discovery: unknown, options: unknown) => unknown;
@@ -283,7 +283,7 @@ test('what makes no sense is refused by name', async () => {
   expect(registry.getMetricsAsArray()).toEqual([]);
 });
 
-test('no label holds an instance, whatever the instances are called', async () => {
+test('no client metric label contains an instance ID', async () => {
   const registry = new Registry();
   const discovery = await view(['named-a', 'named-b']);
   using _ = instrument(discovery, { registry });
@@ -291,7 +291,7 @@ test('no label holds an instance, whatever the instances are called', async () =
   expect(await registry.metrics()).not.toContain('named-');
 });
 
-test('docs/guides/balancing.md lists every metric with its type, its label and what it says', () => {
+test('docs/guides/balancing.md lists every client metric with its type, labels and help text', () => {
   const file = new URL('../../../../docs/guides/balancing.md', import.meta.url);
   const rows = readFileSync(file, 'utf8').match(/^\| `rollcall_client_.*$/gm);
   const wanted = METRIC_DEFINITIONS.map(({ name, type, label = '', help }) => {

@@ -68,8 +68,8 @@ beforeEach(() => exporter.reset());
 
 const spans = () => exporter.getFinishedSpans();
 
-describe('a call', () => {
-  test('is a client span with the place and the name of its instance', async () => {
+describe('a traced call', () => {
+  test("a traced call creates a client span with the instance's address, port, service and id", async () => {
     const run = trace(discovery, { tracer });
     const { id, port } = await run(async (instance) => instance);
     expect(spans()).toHaveLength(1);
@@ -84,7 +84,7 @@ describe('a call', () => {
     });
   });
 
-  test('that is tried again has a span for each attempt, beside each other', async () => {
+  test('a retried call creates one sibling span for each attempt', async () => {
     const run = trace(discovery, { tracer });
     await tracer.startActiveSpan('page', async (page) => {
       const fails = async (_: unknown, { attempt }: { attempt: number }) => {
@@ -103,7 +103,7 @@ describe('a call', () => {
     expect(parents).toEqual([page!.spanContext().spanId, page!.spanContext().spanId]);
   });
 
-  test('has what it makes itself below it, also after it has waited', async () => {
+  test('a span started inside a traced call becomes its child, also after an await', async () => {
     const run = trace(discovery, { tracer });
     await run(async () => {
       await new Promise((resolve) => setImmediate(resolve));
@@ -114,7 +114,7 @@ describe('a call', () => {
     expect(context.active()).toBe(ROOT_CONTEXT);
   });
 
-  test('that throws at once, and something that is no error, ends its span all the same', async () => {
+  test('a traced call that synchronously throws a non-Error value still ends its span', async () => {
     const run = trace(discovery, { tracer });
     const thrown = run(() => {
       throw 'no';
@@ -125,7 +125,7 @@ describe('a call', () => {
     ]);
   });
 
-  test('that never settles ends its span when its time is up, once', async () => {
+  test('a traced call that never settles ends its span exactly once, at the timeout', async () => {
     const run = trace(discovery, { tracer });
     let settle = (): void => undefined;
     const call = run(() => new Promise<void>((resolve) => (settle = resolve)), { timeoutMs: 10 });
@@ -136,7 +136,7 @@ describe('a call', () => {
     expect(spans()[0]!.attributes['error.type']).toBe('TIMEOUT');
   });
 
-  test('that fails after its time was up touches no span that has ended', async () => {
+  test('a traced call that fails after its timeout does not modify its already ended span', async () => {
     const warned: string[] = [];
     const warn = (message: string) => void warned.push(message);
     const quiet = () => undefined;
@@ -152,7 +152,7 @@ describe('a call', () => {
     expect([spans().length, warned]).toEqual([1, []]);
   });
 
-  test('for which there is nobody has no span, and fails as without tracing', async () => {
+  test('a traced call with no available instance creates no span and fails with NO_INSTANCE', async () => {
     const run = trace(discovery, { tracer });
     const call = run(async () => 1, { exclude: ['a', 'b'] });
     await expect(call).rejects.toMatchObject({ code: 'NO_INSTANCE' });
@@ -160,12 +160,12 @@ describe('a call', () => {
   });
 });
 
-test('without an SDK calls go on as ever', async () => {
+test('traced calls work normally when no OpenTelemetry SDK is installed', async () => {
   expect(await trace(discovery)(async ({ service }) => service)).toBe('web');
   expect(spans()).toEqual([]);
 });
 
-test('what makes no sense is refused', async () => {
+test('trace() rejects an argument that is not a Discovery, and a missing function', async () => {
   const bad = trace as (discovery: unknown) => Discovery['run'];
   expect(() => bad(undefined)).toThrow(/discovery/);
   expect(() => bad(client)).toThrow(/discovery/);

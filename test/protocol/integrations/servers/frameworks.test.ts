@@ -12,7 +12,7 @@ import {
 
 const stage = useServeFixture();
 
-test('a Fastify instance closes what it has opened only when it is off the roll', async () => {
+test("Fastify's onClose hooks run only after the instance is deregistered", async () => {
   const app = Fastify();
   const states: (string | undefined)[] = [];
   app.addHook('onClose', async () => {
@@ -23,7 +23,7 @@ test('a Fastify instance closes what it has opened only when it is off the roll'
   expect(states).toEqual([undefined]);
 });
 
-test('hooks of a Fastify instance that never end do not keep it from having stopped', async () => {
+test('stop() completes at its deadline even if a Fastify onClose hook never finishes', async () => {
   const app = Fastify();
   app.addHook('onClose', () => new Promise(() => undefined));
   const served = await stage.serve('endless', app, { deadlineMs: 100 });
@@ -31,7 +31,7 @@ test('hooks of a Fastify instance that never end do not keep it from having stop
   expect(served.registration?.state).toBe('CLOSED');
 });
 
-test('hooks that fail tell whoever stops it, when all is done', async () => {
+test('a failing Fastify onClose hook rejects stop(), after the server is closed and deregistered', async () => {
   const app = Fastify();
   app.addHook('onClose', async () => {
     throw new Error('not closed');
@@ -41,7 +41,7 @@ test('hooks that fail tell whoever stops it, when all is done', async () => {
   expect([served.registration?.state, app.server.listening]).toEqual(['CLOSED', false]);
 });
 
-test('what listens already is taken as it is, and asked for no other place', async () => {
+test('serve() uses an already listening server as it is, and rejects a conflicting port option', async () => {
   const server = createServer((_, response) => response.end('hello')).listen(0, '127.0.0.1');
   await once(server, 'listening');
   await expect(stage.serve('there', server, { port: 1 })).rejects.toThrow(

@@ -14,7 +14,7 @@ import { useServeFixture } from '../../../support/integrations/servers/setup.js'
 
 const INTERVAL_MS = 100;
 
-describe('the check', () => {
+describe('the health check loop', () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
 
@@ -31,7 +31,7 @@ describe('the check', () => {
     return { health, verdicts, troubles };
   }
 
-  test('two failures in a row make it down, one success makes it up again', async () => {
+  test('two consecutive failed health checks mark a server down, and one success marks it up again', async () => {
     const answers = [true, false, true, false, false, false, true, true];
     const { health, verdicts } = setUp(() => answers.shift() ?? true);
     await health.start();
@@ -43,7 +43,7 @@ describe('the check', () => {
     health.stop();
   });
 
-  test('what throws, rejects or answers something else than true has failed', async () => {
+  test('a health check that throws, rejects or returns anything but true counts as failed', async () => {
     const checks = [
       () => {
         throw new Error('thrown');
@@ -60,7 +60,7 @@ describe('the check', () => {
     health.stop();
   });
 
-  test('one that never answers is given up at the interval, and the next one may do better', async () => {
+  test('a hanging health check is aborted after one interval, and a later check can succeed', async () => {
     const under: AbortSignal[] = [];
     const openMost: number[] = [];
     const { health, verdicts, troubles } = setUp(({ signal }) => {
@@ -81,7 +81,7 @@ describe('the check', () => {
     health.stop();
   });
 
-  test('what a check that was given up answers later is no answer', async () => {
+  test('a late result from a health check that already timed out is ignored', async () => {
     const answers: ((isFit: boolean) => void)[] = [];
     const { health, verdicts } = setUp(() => new Promise((resolve) => void answers.push(resolve)));
     void health.start();
@@ -95,7 +95,7 @@ describe('the check', () => {
     health.stop();
   });
 
-  test('stopped, it asks no more and says no more', async () => {
+  test('a stopped health check loop runs no more checks and reports no more results', async () => {
     let begun = 0;
     let answer: (isFit: boolean) => void = () => undefined;
     const { health, verdicts } = setUp(() => {
@@ -113,14 +113,14 @@ describe('the check', () => {
   });
 });
 
-describe('on the roll', () => {
+describe('health check results in the catalog', () => {
   const stage = useServeFixture();
   const server = () => createServer((_, response) => response.end());
   const state = async (service: string) => (await stage.find(service))?.state;
   const untilState = (service: string, wanted: string) =>
     until(async () => (await state(service)) === wanted, wanted);
 
-  test('a server is UP, DOWN and UP again with its check', async () => {
+  test('an instance goes UP, DOWN and UP again as its health check result changes', async () => {
     let isFit = true;
     const options = { health: () => isFit, healthIntervalMs: 20 };
     await stage.serve('checked', server(), options);
@@ -131,7 +131,7 @@ describe('on the roll', () => {
     await untilState('checked', 'UP');
   });
 
-  test('one that has never been fit joins as STARTING and gets no calls', async () => {
+  test('a server whose health check has never passed registers as STARTING', async () => {
     let isFit = false;
     const options = { health: async () => isFit, healthIntervalMs: 60, healthFailures: 1_000 };
     await stage.serve('starting', server(), options);
@@ -140,7 +140,7 @@ describe('on the roll', () => {
     await untilState('starting', 'UP');
   });
 
-  test('a check and a logger that throw hurt nobody', async () => {
+  test('a throwing health check and a throwing logger mark the instance DOWN without breaking the server', async () => {
     const fail = (): never => {
       throw new Error('thrown');
     };
@@ -152,7 +152,7 @@ describe('on the roll', () => {
     expect(served.registration?.state).toBe('CLOSED');
   });
 
-  test('without a check it is what the application says', async () => {
+  test('without a health check, an instance has the state that the application sets', async () => {
     const served = await stage.serve('said', server(), { state: 'STARTING' });
     expect(await state('said')).toBe('STARTING');
     await served.registration!.setState('UP');

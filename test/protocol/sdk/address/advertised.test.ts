@@ -11,7 +11,7 @@ async function setUp() {
   return cluster.connect();
 }
 
-test('the outer place is on the roll, in the URL and in the id', async () => {
+test("the advertised address and port appear in the instance's URL and id", async () => {
   const client = await setUp();
   const rows = [
     [32768, 'http://127.0.0.1:32768'],
@@ -29,7 +29,7 @@ test('the outer place is on the roll, in the URL and in the id', async () => {
   }
 });
 
-test('what is no place is refused, with what to write', async () => {
+test('an invalid advertise value is rejected with a message that shows the expected format', async () => {
   const client = await setUp();
   const invalid = ['web', 'web:0', 70_000, '2001:db8::1:80', 'http://web:80', ':80', '0.0.0.0:80'];
   for (const advertise of invalid) {

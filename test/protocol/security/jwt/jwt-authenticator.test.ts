@@ -63,8 +63,8 @@ function ruleWith(some: Partial<IssuerRule> = {}): IssuerRule {
 
 const secondsFromNow = (seconds: number) => START_MS / SECOND + seconds;
 
-describe('a JWT names its bearer', () => {
-  test.each(['RS256', 'PS256', 'ES256', 'EdDSA'])('signed by %s', async (alg) => {
+describe('a valid JWT', () => {
+  test.each(['RS256', 'PS256', 'ES256', 'EdDSA'])('a JWT signed with %s authenticates its subject', async (alg) => {
     await issuer.rotate('key', alg);
     const sub = 'system:serviceaccount:prod:web';
     const exp = secondsFromNow(60);
@@ -78,14 +78,14 @@ describe('a JWT names its bearer', () => {
   test.each([
     ['inline in the issuer rule', () => JSON.stringify(issuer.keys)],
     ['at a configured URL', () => `${issuer.url}/keys`],
-  ])('with keys %s', async (_, keys) => {
+  ])('a JWT is verified without OIDC discovery when the keys are %s', async (_, keys) => {
     const token = await issuer.sign();
     issuers = new Map([['corp', ruleWith({ keys: keys() })]]);
     delete issuer.responsesByPath['/.well-known/openid-configuration'];
     expect(await bearers.identify(token)).toMatchObject({ identity: 'jwt:corp:web' });
   });
 
-  test('at once when it was shown before, until it ends or its issuer is trusted no more', async () => {
+  test('a verified JWT is served from the cache until it expires or its issuer is no longer trusted', async () => {
     const token = await issuer.sign({ exp: secondsFromNow(60) });
     const together = await Promise.all([bearers.identify(token), bearers.identify(token)]);
     expect(together[0]).toBe(together[1]);
@@ -106,7 +106,7 @@ describe('a JWT names its bearer', () => {
  */
 const reasonOf = (failure: unknown) => String((failure as Error).cause ?? failure);
 
-describe('a JWT is worth nothing', () => {
+describe('an invalid JWT', () => {
   const claims: [string, Claims, string][] = [
     ['from another issuer', { iss: 'https://elsewhere.example' }, 'https://elsewhere.example'],
     ['check another identity', { aud: 'billing' }, 'billing'],
@@ -116,7 +116,7 @@ describe('a JWT is worth nothing', () => {
     ['without a subject', { sub: undefined }, 'missing required "sub" claim'],
     ['whose subject injects a second identity', { sub: 'web\ncert:ann' }, '(sub)'],
   ];
-  test.each(claims)('%s', async (_, some, why) => {
+  test.each(claims)('rejects a JWT %s with UNAUTHENTICATED', async (_, some, why) => {
     const failure = await bearers.identify(await issuer.sign(some));
     expect(failure).toMatchObject({ code: 'UNAUTHENTICATED' });
     expect(reasonOf(failure)).toContain(why);
@@ -131,7 +131,7 @@ describe('a JWT is worth nothing', () => {
     ['that is malformed', async () => 'eyJhbGciOi'],
     ['that is a truncated Rollcall token', async () => 'rct_web.x'],
   ];
-  test('and whoever wrote it himself hears what it says, and nothing of whom the cluster trusts', async () => {
+  test('the error for a forged JWT echoes only its own claims and does not reveal the trusted issuers', async () => {
     const made = [
       ...forged.slice(0, 2).map(([, make]) => make),
       signedElsewhere,
@@ -150,7 +150,7 @@ describe('a JWT is worth nothing', () => {
     `);
   });
 
-  test.each(forged)('%s', async (_, make, why) => {
+  test.each(forged)('rejects a forged JWT %s with UNAUTHENTICATED', async (_, make, why) => {
     const failure = await bearers.identify(await make());
     expect(failure).toMatchObject({ code: 'UNAUTHENTICATED' });
     // The reasons in the table come from the JWT library. Rollcall's own reasons are checked by
@@ -178,7 +178,7 @@ describe('a JWT is worth nothing', () => {
   }
 });
 
-test('a new key of the issuer is found, and one that it withdrew is good no more', async () => {
+test('after the issuer rotates its key, the new key is accepted and the withdrawn key is rejected', async () => {
   const old = await issuer.sign();
   await bearers.identify(old);
   await issuer.rotate('second');
@@ -194,7 +194,7 @@ test('a new key of the issuer is found, and one that it withdrew is good no more
 /** `kid` is optional, and some issuers leave it out. */
 const NAMELESS = { kid: undefined };
 
-test('a JWT that names no key is good when any key of its issuer has signed it', async () => {
+test('a JWT without a kid is accepted if any key of its issuer signed it', async () => {
   const former = issuer.keys.keys;
   await issuer.rotate('second');
   const [second] = issuer.keys.keys;
@@ -215,7 +215,7 @@ test('a JWT that names no key is good when any key of its issuer has signed it',
   expect(await bearers.identify(strange)).toMatchObject({ code: 'UNAUTHENTICATED' });
 });
 
-test('a JWT that names no key is good with the next key of its issuer too', async () => {
+test('a JWT without a kid is accepted after the issuer rotates its key', async () => {
   await bearers.identify(await issuer.sign({}, NAMELESS));
   await issuer.rotate('second');
   passedMs += 3 * SECOND;
@@ -227,7 +227,7 @@ test('a JWT that names no key is good with the next key of its issuer too', asyn
 test.each([
   ['that is not responding to as it should', () => `${issuer.url}/internal?key=secret`],
   ['that contains credentials', () => issuer.url.replace('//', '//ann:secret@')],
-])('whoever writes a JWT himself is not told the URL of keys %s', async (_, keys) => {
+])('the error for an unverified JWT does not reveal a JWKS URL %s', async (_, keys) => {
   issuers = new Map([['corp', ruleWith({ keys: keys() })]]);
   const failure = await bearers.identify(await issuer.sign());
   expect(failure).toMatchObject({ code: 'UNAVAILABLE' });
@@ -235,7 +235,7 @@ test.each([
   expect(String(failure)).not.toContain('secret');
 });
 
-test('keys are read again when they are old, without anybody waiting', async () => {
+test('stale issuer keys are refreshed in the background without blocking authentication', async () => {
   const token = await issuer.sign();
   const bearer = await bearers.identify(token);
   await issuer.rotate('second');
@@ -244,7 +244,7 @@ test('keys are read again when they are old, without anybody waiting', async () 
   await expect.poll(() => bearers.identify(token)).not.toBe(bearer);
 });
 
-test('an issuer that is gone: known keys stay good, and others are asked for later', async () => {
+test('while the issuer is unreachable, cached keys stay valid and unknown keys get a retryable UNAVAILABLE', async () => {
   await bearers.identify(await issuer.sign());
   await issuer.stop();
   passedMs += 6 * MINUTE;
@@ -260,7 +260,7 @@ test('an issuer that is gone: known keys stay good, and others are asked for lat
   });
 });
 
-test('an issuer that says nothing is not waited for', async () => {
+test('fetching keys from an unresponsive issuer times out with UNAVAILABLE', async () => {
   issuer.responsesByPath['/keys'] = null;
   const token = await issuer.sign();
   const identified = bearers.identify(token);
@@ -281,7 +281,7 @@ test.each([
     'http://192.0.2.1/keys',
   ],
   ['is too large', { padding: 'x'.repeat(70_000) }, `${JWKS_BYTES_MAX}`],
-])('an issuer that %s gives no keys', async (_, some, why) => {
+])("authentication fails with UNAVAILABLE if the issuer's discovery document %s", async (_, some, why) => {
   const page = '/.well-known/openid-configuration';
   issuer.responsesByPath[page] = { ...(issuer.responsesByPath[page] as object), ...some };
   const failure = await bearers.identify(await issuer.sign());

@@ -12,7 +12,7 @@ import {
 
 beforeEach(useVirtualTimers);
 
-test('every request has its time, and a stall of the generator loses none', async () => {
+test('schedules requests at a fixed rate and loses none when the load generator stalls', async () => {
   const due: number[] = [];
   const startMs = virtualTime.nowMs();
   const startRequest = (dueMs: number): void => {
@@ -33,7 +33,7 @@ test('every request has its time, and a stall of the generator loses none', asyn
   expect(virtualTime.nowMs() - startMs).toBeGreaterThanOrEqual(99);
 });
 
-test('none begins once nobody wants them', async () => {
+test('starts no more requests after the signal is aborted', async () => {
   const over = new AbortController();
   let begun = 0;
   const startRequest = (): void => {

@@ -27,11 +27,11 @@ test.each([
   ['the disk of a follower that spends 90% of the time in fsync', 0.2, costOf({ disk: 0.9 }, 1)],
   ['the CPUs of the local machine, when they are 99% busy', 0.2, costOf({}, 0.99)],
   ['none, when no measured resource is saturated', 0.2, { members: [], machine: 0.1 }],
-])('%s', (_summary, busy, cost) => {
+])('reports as the bottleneck: %s', (_summary, busy, cost) => {
   expect(describeBottleneck({ busy }, cost)).toMatchSnapshot();
 });
 
-test('a member that was started anew meanwhile has no cost', () => {
+test('omits the resource usage of a member that restarted between two readings', () => {
   const reading = (atMs: number, cpuSeconds: number): ResourceSample => ({
     atMs,
     members: [{ name: 'r1', role: 'leader', cpuSeconds, fsyncSeconds: 0, residentBytes: 5 }],
@@ -51,14 +51,14 @@ function outcomeOf(ms: number, failures: [string, number][] = [], unsent = 0): L
   return { latencies, failures: new Map(failures), unsent, seconds: 1, busy: 0 };
 }
 
-test('a rate is held when nearly all are answered within a second', () => {
+test('a request rate counts as sustained when nearly all requests complete within one second', () => {
   expect(isRateSustained(outcomeOf(900))).toBe(true);
   expect(isRateSustained(outcomeOf(1_100))).toBe(false);
   expect(isRateSustained(outcomeOf(1, [['TIMEOUT', 1]]))).toBe(true);
   expect(isRateSustained(outcomeOf(1, [['TIMEOUT', 1]], 1))).toBe(false);
 });
 
-test('what threads report is one figure', () => {
+test('merges the latencies and failures of all worker threads into one result', () => {
   const merged = mergeResults([
     outcomeOf(10, [['TIMEOUT', 1]]),
     outcomeOf(30, [['TIMEOUT', 2]], 4),

@@ -11,8 +11,8 @@ import {
 } from '../../../../src/cli/commands/bench/scenario.js';
 import { createProgram } from '../../../../src/cli/program.js';
 
-describe('a scenario', () => {
-  test('is as the help shows it when nothing is stated', async () => {
+describe('benchmark scenario parsing', () => {
+  test('the default scenario matches the example in the help text', async () => {
     let help = '';
     const program = await createProgram(['bench']);
     const bench = program.commands.find((command) => command.name() === 'bench')!;
@@ -22,7 +22,7 @@ describe('a scenario', () => {
     expect(await parseScenario('')).toEqual(DEFAULT_SCENARIO);
   });
 
-  test('may state a part of it', async () => {
+  test('a partial scenario takes the defaults for omitted fields', async () => {
     const stated = await parseScenario('services: 2\nmix:\n  crash: 1\n');
     expect(stated).toEqual({ ...DEFAULT_SCENARIO, services: 2, mix: { crash: 1 } });
   });
@@ -39,12 +39,12 @@ describe('a scenario', () => {
     '- 1',
     'services: [',
     'a: &a [1]\nb: *a',
-  ])('is refused: %s', async (text) => {
+  ])('rejects the invalid scenario %s', async (text) => {
     await expect(parseScenario(text)).rejects.toThrowErrorMatchingSnapshot();
   });
 });
 
-test('every operation keeps its share, over any stretch', () => {
+test('each operation occurs in its configured proportion over any range of requests', () => {
   const mix = { get: 3, set: 1, crash: 0.1, boot: 0 };
   for (const from of [0, 12_345, 1e6]) {
     const drawn = Array.from({ length: 4_100 }, (_, i) => pickOperation(mix, from + i));

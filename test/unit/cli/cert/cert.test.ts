@@ -21,7 +21,7 @@ const failure = (...line: string[]): Promise<string> =>
     ({ message }: Error) => redact(message, { dir }),
   );
 
-it('makes credentials that a member takes', async () => {
+it('creates member credentials that a member can load, valid for 365 days', async () => {
   const files = { cert: pathOf('r1.crt'), key: pathOf('r1.key'), ca: pathOf('ca.crt') };
   const member = { cluster: 'demo', member: 'r1' };
   const { identities, expiresAt } = await readCredentials(files, Date.now(), member);
@@ -29,7 +29,7 @@ it('makes credentials that a member takes', async () => {
   expect(Math.round((expiresAt - Date.now()) / 86_400_000)).toBe(365);
 });
 
-it('keeps keys for their owner, in PKCS#8, which Java needs', () => {
+it('writes private keys readable only by the owner, in the PKCS#8 format that Java needs', () => {
   expect(statSync(dir).mode & 0o777).toBe(0o700);
   for (const name of ['ca.key', 'r1.key']) {
     expect(statSync(pathOf(name)).mode & 0o777).toBe(0o600);
@@ -37,7 +37,7 @@ it('keeps keys for their owner, in PKCS#8, which Java needs', () => {
   }
 });
 
-it('has the extensions without which some client refuses', () => {
+it('certificates include the X.509 extensions that strict TLS clients require', () => {
   const describeOne = (name: string) =>
     new X509Certificate(textOf(name)).extensions.map(({ type, critical }) => [type, critical]);
   const [basic, usage, own, issuer] = ['2.5.29.19', '2.5.29.15', '2.5.29.14', '2.5.29.35'];
@@ -57,7 +57,7 @@ it('has the extensions without which some client refuses', () => {
   ]);
 });
 
-it('overwrites nothing, and leaves nothing half done', async () => {
+it('refuses to overwrite existing certificate files and leaves no partial output', async () => {
   const before = ['ca.crt', 'ca.key', 'r1.crt', 'r1.key'].map(textOf);
   expect(await failure('init')).toMatchInlineSnapshot(`"<dir>/ca.key already exists"`);
   expect(await failure('member', 'r1')).toMatchInlineSnapshot(`"<dir>/r1.key already exists"`);
@@ -73,7 +73,7 @@ it('overwrites nothing, and leaves nothing half done', async () => {
   expect(['ca.crt', 'ca.key', 'r1.crt', 'r1.key'].map(textOf)).toEqual(before);
 });
 
-it('renews with the names that were there', async () => {
+it('--renew keeps the host names of the existing certificate', async () => {
   const before = textOf('r1.crt');
   chmodSync(pathOf('r1.key'), 0o640);
   await cert('member', 'r1', '--renew');
@@ -88,7 +88,7 @@ it('renews with the names that were there', async () => {
   expect(shown.match(/^problems .*/m)?.[0]).toMatchInlineSnapshot(`"problems  none"`);
 });
 
-it('makes one for all members, and never by accident', async () => {
+it('creates a certificate shared by all members only when --any is given explicitly', async () => {
   const created = await cert('member', '--any', '--host', '*.rollcall.example');
   expect(
     redact(created, { dir, date: /[A-Z][a-z]{2} +\d+ [\d:]{8} \d{4} GMT/g }),
@@ -116,11 +116,11 @@ it.each([
   [['member', 'r2', '--days', '0']],
   [['member', 'r2', '--days', '99999']],
   [['show', 'package.json']],
-])('%j is refused', async (line) => {
+])('rejects the invalid cert arguments %j', async (line) => {
   expect(await failure(...line)).toMatchSnapshot();
 });
 
-it('outlives its CA in no case', async () => {
+it('a member certificate never expires later than its CA', async () => {
   await cert('member', 'r3', '--days', '36500');
   expect(new X509Certificate(textOf('r3.crt')).notAfter).toEqual(
     new X509Certificate(textOf('ca.crt')).notAfter,

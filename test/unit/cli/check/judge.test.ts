@@ -20,11 +20,11 @@ it.each([
   ['++--+--', ['STARTING', 'UP', 'UP', 'UP', 'UP', 'UP', 'UP'], 'a success resets the failure count'],
   ['+---', ['STARTING', 'STARTING', 'STARTING', 'DOWN'], 'can go DOWN after a single success'],
   ['++---++', ['STARTING', 'UP', 'UP', 'UP', 'DOWN', 'DOWN', 'UP'], 'recovers from DOWN'],
-])('%s gives %j (%s)', (answers, states) => {
+])('health check results %s produce the states %j (%s)', (answers, states) => {
   expect(statesOf(answers)).toEqual(states);
 });
 
-it('is UP only by enough successes and DOWN only by enough failures since the last of the other kind', () => {
+it('the state changes to UP only after `rise` consecutive successes, and to DOWN only after `fall` consecutive failures', () => {
   const answers = fc.array(fc.boolean(), { maxLength: 60 });
   const thresholds = fc.record({
     rise: fc.integer({ min: 1, max: 4 }),

@@ -17,18 +17,18 @@ it.each([
   ['/health', { type: 'http', url: 'http://10.0.0.5:8080/health' }],
   [':8081/health?full=1', { type: 'http', url: 'http://10.0.0.5:8081/health?full=1' }],
   [':8081', { type: 'http', url: 'http://10.0.0.5:8081/' }],
-])('%s asks %j', (text, target) => {
+])('parses the health check %s as the target %j', (text, target) => {
   expect(parseCheckPlan(text)?.(WEB)).toEqual(target);
 });
 
-it('asks an instance that speaks TLS over TLS, at its own port', () => {
+it('a path-only check of an https instance uses HTTPS and the port of the instance', () => {
   const plan = parseCheckPlan('/health')!;
   expect(plan({ ...WEB, protocol: 'https' })).toMatchObject({
     url: 'https://10.0.0.5:8080/health',
   });
 });
 
-it('puts an IPv6 address in brackets', () => {
+it('puts an IPv6 address in brackets in the health check URL', () => {
   const plan = parseCheckPlan(':8081/health')!;
   expect(plan({ ...WEB, address: 'fd00::5' })).toMatchObject({
     url: 'http://[fd00::5]:8081/health',
@@ -47,6 +47,6 @@ it.each([
   'ftp://h:21',
   'http://',
   '/a b',
-])('%j is no check', (text) => {
+])('rejects %j as a health check target', (text) => {
   expect(parseCheckPlan(text)).toBeUndefined();
 });

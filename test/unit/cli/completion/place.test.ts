@@ -14,7 +14,7 @@ function at(line: string) {
   return { ...rest, values: candidates.map(({ value }) => value), before: prefix, word, endpoints };
 }
 
-it('offers commands, each with what it does, and none that is hidden', () => {
+it('completes command names with their descriptions and omits hidden commands', () => {
   const { candidates } = resolveCompletion(program, ['']);
   const names = candidates.map(({ value }) => value);
   expect(names).toEqual(expect.arrayContaining(['dev', 'register', 'watch', 'completion']));
@@ -22,11 +22,11 @@ it('offers commands, each with what it does, and none that is hidden', () => {
   expect(candidates.every(({ description }) => description !== '')).toBe(true);
 });
 
-it('offers the commands below a command', () => {
+it('completes the subcommands of a command', () => {
   expect(at('tree ').values).toEqual(expect.arrayContaining(['ls', 'get', 'rm']));
 });
 
-it('offers the options of a command and those of all, by their long names', () => {
+it('completes command options and global options by their long names', () => {
   const { values } = at('wait web --');
   expect(values).toEqual(expect.arrayContaining(['--min', '--until', '--timeout', '--endpoints']));
   expect(at('serve -').values).not.toContain('--exit-with-parent');
@@ -46,7 +46,7 @@ it.each([
   ['--endpoints ', { live: 'members' }],
   ['instances --endpoints h:1 ', { live: 'services', endpoints: 'h:1' }],
   ['--endpoints=h:1 instances ', { live: 'services', endpoints: 'h:1' }],
-])('%j asks the cluster: %j', (line, place) => {
+])('completing %j fetches candidates from the cluster: %j', (line, place) => {
   expect(at(line)).toMatchObject(place);
 });
 
@@ -58,29 +58,29 @@ it.each([
     'services set web --policy ',
     ['p2c', 'p2c-ewma', 'round-robin', 'weighted-round-robin', 'random', 'ring-hash', 'rendezvous'],
   ],
-])('%j offers %j', (line, values) => {
+])('completing %j offers %j', (line, values) => {
   expect(at(line).values).toEqual(values);
 });
 
-it('offers values behind an equals sign, and keeps what stands in front', () => {
+it('completes the value in --option=value and keeps the "--option=" prefix', () => {
   const place = at('instances --output=js');
   expect(place).toMatchObject({ before: '--output=', word: 'js' });
   expect(place.values).toContain('json');
 });
 
-it('knows that the value of an option is no argument', () => {
+it('completion does not count the value of an option as a positional argument', () => {
   expect(at('wait --min 3 ')).toMatchObject({ live: 'services' });
   expect(at('wait --min 3 web ')).toMatchObject({ values: [] });
   expect(at('wait --min 3 web ').live).toBeUndefined();
 });
 
-it('takes an option that needs no value for just that', () => {
+it('completion does not expect a value after a boolean flag', () => {
   expect(at('watch --each ')).toMatchObject({ live: 'services' });
   expect(at('watch web --exec --')).toMatchObject({ word: '--' });
 });
 
 it.each(['dev --data-dir ', 'register web -- ', 'register web -- node --', 'watch web --exec '])(
-  '%j is left to the shell',
+  'leaves the completion of %j to the shell',
   (line) => {
     expect(at(line)).toMatchObject({ useShellDefault: true, values: [] });
   },

@@ -32,7 +32,7 @@ function record(terminal: { rows: number } | undefined) {
   return { written, screen: createScreen(out as unknown as NodeJS.WriteStream) };
 }
 
-test('the picture has a line for each member and each server, whichever are more', () => {
+test('the demo status table shows members and servers side by side, with as many rows as the longer list', () => {
   const lines = renderStateTable(PICTURE).map((line) => line.replace(/ +/g, ' ').trim());
   expect(lines).toEqual([
     'MEMBER ROLE TERM APPLIED PID INSTANCE STATE REQ/S OK FAILED',
@@ -42,7 +42,7 @@ test('the picture has a line for each member and each server, whichever are more
   ]);
 });
 
-test('without a terminal there is one plain line per event and no picture', () => {
+test('without a TTY, the demo prints one plain line per event and no status table', () => {
   const { written, screen } = record(undefined);
   screen.print('ready');
   screen.draw(PICTURE);
@@ -51,7 +51,7 @@ test('without a terminal there is one plain line per event and no picture', () =
   expect(written).toEqual(['ready\n', '12:04:09 join\n']);
 });
 
-test('a picture covers the one before, never what was said above', () => {
+test('a redraw of the demo screen erases only the previous frame, not the output above it', () => {
   const { written, screen } = record({ rows: 50 });
   screen.draw(PICTURE);
   const lines = written.at(-1)!.split('\n').length - 1;
@@ -59,7 +59,7 @@ test('a picture covers the one before, never what was said above', () => {
   expect(written.at(-2)).toBe(`\x1b[${lines}A\r\x1b[J`);
 });
 
-test('a low terminal shows fewer events, so that the picture never scrolls', () => {
+test('a short terminal shows fewer events, so that the demo screen never scrolls', () => {
   const { written, screen } = record({ rows: 18 });
   for (let i = 0; i < 20; i++) screen.event(`event ${i}`);
   screen.draw(PICTURE);
@@ -69,7 +69,7 @@ test('a low terminal shows fewer events, so that the picture never scrolls', () 
   expect(written.at(-1)).not.toContain('event 15');
 });
 
-test('the cursor comes back', () => {
+test('closing the demo screen shows the cursor again', () => {
   const { written, screen } = record({ rows: 50 });
   screen.close();
   expect(written.at(-1)).toBe('\x1b[?25h');

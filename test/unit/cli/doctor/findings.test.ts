@@ -92,7 +92,7 @@ function found(...given: Parameters<typeof facts>) {
   };
 }
 
-it('finds nothing where all is well, and says what it looked at', () => {
+it('reports no findings for a healthy cluster and lists the checks that passed', () => {
   const well = facts(member('r3'));
   expect(runAllChecks(well)).toEqual([]);
   expect(formatReport(well, [], (text) => text)).toMatchInlineSnapshot(`
@@ -103,7 +103,7 @@ it('finds nothing where all is well, and says what it looked at', () => {
   `);
 });
 
-describe('of r3 it finds', () => {
+describe('doctor findings for a single member', () => {
   const way = { member: 'r2', address: 'r2:8656', ms: 1, error: 'ECONNREFUSED' };
   const day = 86_400_000;
   const rows: [string, DiagnosedMember][] = [
@@ -142,14 +142,14 @@ describe('of r3 it finds', () => {
     ],
   ];
 
-  it.each(rows)('%s', (_, third) => {
+  it.each(rows)('reports one finding with a hint for %s', (_, third) => {
     const { lines, remedies } = found(third);
     expect(lines).toHaveLength(1);
     expect({ line: lines[0], hint: remedies[0] }).toMatchSnapshot();
   });
 });
 
-it('machines that it may not examine are one finding, and nothing of them is said to be well', () => {
+it('reports one finding, and no machine check as ok, when diagnostics are denied on all members', () => {
   const refused = { examination: undefined, unexamined: 'not permitted' };
   const members = ['r1', 'r2', 'r3'].map((name) => ({ ...member(name), ...refused }));
   const all = { ...facts(members[2]!), members };
@@ -167,7 +167,7 @@ it('machines that it may not examine are one finding, and nothing of them is sai
   `);
 });
 
-it('a member that strangers may join through is found once rules keep clients out', () => {
+it('warns about a member that accepts unauthenticated peers when access control is enforced', () => {
   const third = member('r3', {}, { accessMode: 'enforce' });
   const of = (peerAuth: string, accessMode: string) => {
     const members = [member('r1'), member('r2'), third].map((one) => ({
@@ -183,7 +183,7 @@ it('a member that strangers may join through is found once rules keep clients ou
     expect(of(proof, 'enforce')).toMatchObject([{ check: 'access', level: 'warning', who: 'r3' }]);
 });
 
-it('a dead member is broken, and what it does to the quorum comes beside it', () => {
+it('reports an unreachable member as broken, with a warning about the quorum', () => {
   const { lines, remedies } = found(member('r3', {}, null));
   expect(lines).toMatchInlineSnapshot(`
     [
@@ -196,7 +196,7 @@ it('a dead member is broken, and what it does to the quorum comes beside it', ()
   );
 });
 
-it('a member that others hear and that was not examined is no dead one, and nothing of it is said to be well', () => {
+it('reports a reachable member without diagnostics as a warning, and excludes it from the checks marked ok', () => {
   const third = member('r3', {}, null);
   const heard = { ...third, member: { ...third.member, role: 'follower' } };
   const { lines, remedies } = found(heard);
@@ -219,7 +219,7 @@ it('a member that others hear and that was not examined is no dead one, and noth
   `);
 });
 
-it('without a leader nobody is blamed for following none, and nothing is said to be well that was not looked at', () => {
+it('without quorum, reports only the lost quorum and unreachable members, and marks no skipped check as ok', () => {
   const alone = member('r1', {}, { leader: undefined, hasQuorum: false });
   const gone = ['r2', 'r3'].map((name) => member(name, {}, null));
   const status = { ...alone.view!, clusterVersion: 8, autoUpgrade: false, targetVoters: 3 };
@@ -238,13 +238,13 @@ it('without a leader nobody is blamed for following none, and nothing is said to
   expect(formatReport(lost, findings, (text) => text).join()).not.toContain('services');
 });
 
-it('a clock is not blamed for what the others took to answer', () => {
+it('does not report clock skew that is within the measurement error caused by slow responses', () => {
   const late = (name: string) => ({ ...member(name), clock: { aheadMs: 600, withinMs: 700 } });
   const third = { ...member('r3'), clock: { aheadMs: 0, withinMs: 1 } };
   expect(runAllChecks({ ...facts(third), members: [late('r1'), late('r2'), third] })).toEqual([]);
 });
 
-it('a service that is down is broken, and a degraded one is a warning', () => {
+it('reports a service that is down as broken, and a degraded service as a warning', () => {
   const of = (service: string, up: number) => makeServiceSummary({ service, expected: 10, up });
   const { lines } = found(member('r3'), { unhealthy: [of('web', 1), of('api', 0)] });
   expect(lines).toMatchInlineSnapshot(`
@@ -255,7 +255,7 @@ it('a service that is down is broken, and a degraded one is a warning', () => {
   `);
 });
 
-it('a service with suspects is named, and what to do about them', () => {
+it('warns about a service with suspect instances and suggests how to deregister them', () => {
   const web = makeServiceSummary({ service: 'web', expected: 0, up: 6, suspect: 4 });
   const { lines, remedies } = found(member('r3'), { unhealthy: [web] });
   expect(lines).toMatchInlineSnapshot(`

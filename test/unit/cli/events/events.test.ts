@@ -48,26 +48,26 @@ const seenBy = (member: string, since: number, ...events: MemberEvents['events']
 const past = (...members: MemberEvents[]) =>
   mergeEvents({ members, auditEntries: [], since: NOW - 60_000 });
 
-describe('what members remember', () => {
-  it('is told once, by the one that saw all of it', () => {
+describe('merging the events of several members', () => {
+  it('a bulk change seen by several members is reported once, from the member that saw all of it', () => {
     const rest = { ...CROWD, time: NOW + 5_000, count: 80, sample: 80 };
     expect(past(seenBy('r1', 0, CROWD), seenBy('r2', 0, CROWD), seenBy('r3', 0, rest))).toEqual([
       CROWD,
     ]);
   });
 
-  it('keeps apart what one member saw as two', () => {
+  it('two bulk changes that one member saw separately stay separate after merging', () => {
     const next = { ...CROWD, time: NOW + 60_000, until: NOW + 61_000 };
     expect(past(seenBy('r1', 0, CROWD, next), seenBy('r2', 0, CROWD, next))).toHaveLength(2);
   });
 
-  it('dates a leader by the first that followed it', () => {
+  it('a leader change gets the time of the first member that observed it', () => {
     const first = leads('r2', 8, NOW, 620);
     const late = leads('r2', 8, NOW + 9_000);
     expect(past(seenBy('r3', 0, late), seenBy('r1', 0, first))).toEqual([first]);
   });
 
-  it('does not tell of a leader that led before, and whom a member found when it started', () => {
+  it('reports no leader change when a starting member merely discovers the existing leader', () => {
     const found = leads('r2', 8, NOW);
     const started = seenBy('r3', NOW - 1_000, found);
     expect(
@@ -81,7 +81,7 @@ describe('what members remember', () => {
     expect(past(started)).toContainEqual(found);
   });
 
-  it('tells how long there was no leader by whoever was awake all the time', () => {
+  it('takes the leaderless duration from the member that was not paused', () => {
     const awake = seenBy('r3', 0, leads('', 3, NOW - 14_000), leads('r3', 4, NOW + 20, 14_020));
     const asleep = ['r1', 'r2'].map((name) => seenBy(name, 0, leads('r3', 4, NOW, 9)));
     expect(past(...asleep, awake).map(describeEvent)).toMatchInlineSnapshot(`
@@ -91,7 +91,7 @@ describe('what members remember', () => {
     `);
   });
 
-  it('tells of a leader that was asleep, and comes back in its term', () => {
+  it('reports a leader that resumes in the same term after a pause', () => {
     const since = NOW - 50_000;
     const elected = leads('r2', 2, since + 400, 300);
     const back = leads('r2', 2, NOW, 23_000);
@@ -108,7 +108,7 @@ describe('what members remember', () => {
     `);
   });
 
-  it('does not take a member that starts for a leader that comes back', () => {
+  it('does not report a leader as resumed when another member starts', () => {
     const elected = leads('r2', 2, NOW - 30_000, 300);
     const started = seenBy('r3', NOW - 1_000, leads('r2', 2, NOW, 17));
     for (const since of [0, NOW - 31_000]) {
@@ -117,13 +117,13 @@ describe('what members remember', () => {
     }
   });
 
-  it('says that nobody leads only when nobody knows a leader', () => {
+  it('reports a leaderless cluster only when no member knows a leader', () => {
     const none = leads('', 9, NOW + 1);
     expect(past(seenBy('r1', 0, leads('r2', 8, NOW)), seenBy('r3', 0, none))).toHaveLength(1);
     expect(past(seenBy('r1', 0, none), seenBy('r3', 0, none))).toEqual([none]);
   });
 
-  it('shows who started meanwhile, and what operators did', () => {
+  it('the merged events include member starts and operator actions within the time range', () => {
     const act = {
       revision: 7,
       time: NOW,
@@ -144,13 +144,13 @@ describe('what members remember', () => {
   });
 });
 
-describe('what members warn of', () => {
+describe('merging warnings from member logs', () => {
   const text = 'refused: token:shop lacks "write /x"';
   const warned = (time: number) => {
     return { type: 'log', time, level: 'warn', event: 'access.denied', text } as const;
   };
 
-  it('is one row while it goes on, with who says it and how often', () => {
+  it('a repeated warning is merged into one row with the reporting members and a count', () => {
     const often = [0, 60_000, 120_000].map((after) => warned(NOW + after));
     const events = past(seenBy('r1', 0, ...often), seenBy('r3', 0, warned(NOW + 1_000)));
     expect(events.map(describeEvent)).toMatchInlineSnapshot(`
@@ -161,20 +161,20 @@ describe('what members warn of', () => {
     expect(toEventJson(events[0]!)).toMatchObject({ members: ['r1', 'r3'], count: 4 });
   });
 
-  it('is told again when it comes back later', () => {
+  it('a warning that recurs after a long gap gets a new row', () => {
     const events = past(seenBy('r1', 0, warned(NOW), warned(NOW + 600_000)));
     expect(events.map(describeEvent)).toEqual([`r1: ${text}`, `r1: ${text}`]);
   });
 });
 
-describe('in words', () => {
-  it('a crowd begins with what its instances have in common', () => {
+describe('event descriptions', () => {
+  it('the description of a bulk change starts with the attributes that its instances share', () => {
     expect(describeEvent(CROWD)).toMatchInlineSnapshot(
       `"200 instances within 8s: zone b; attached through r1 (187 of 200); expired; web 150, api 50"`,
     );
   });
 
-  it('what they have in common explains the loss when nobody else with it stayed', async () => {
+  it('a bulk loss says "all of" an attribute when no instance with that attribute remains registered', async () => {
     const commonAttributes = [
       ...CROWD.commonAttributes,
       { name: 'version', value: '4', count: 200 } as const,
@@ -202,7 +202,7 @@ describe('in words', () => {
     expect(asked).toEqual(['web', 'api']);
   });
 
-  it('is told without that to whoever may not see the services', async () => {
+  it('a bulk loss is shown without remaining-instance counts if the caller may not read its services', async () => {
     const instances = async (service: string) => {
       if (service === 'api') throw new Error('denied');
       return [];
@@ -210,12 +210,12 @@ describe('in words', () => {
     expect(await annotateSurvivors(instances, [CROWD])).toEqual([CROWD]);
   });
 
-  it('nobody can say who stayed where not all services are named', async () => {
+  it('remaining instances are not looked up when a bulk loss does not list all its services', async () => {
     const crowd = { ...CROWD, sample: 300, count: 300 };
     expect(await annotateSurvivors(undefined as never, [crowd])).toEqual([crowd]);
   });
 
-  it('a single one is named', () => {
+  it('the loss of a single instance is described by the name of the instance', () => {
     const commonAttributes = CROWD.commonAttributes
       .slice(2, 4)
       .map((share) => ({ ...share, count: 1 }));
@@ -223,20 +223,20 @@ describe('in words', () => {
     expect(describeEvent(one)).toMatchInlineSnapshot(`"web/a: zone b; expired"`);
   });
 
-  it('what only the record says may be less than it was', () => {
+  it('a bulk change rebuilt from partial records is described as "at least" its count', () => {
     expect(describeEvent({ ...CROWD, isPartial: true })).toMatchInlineSnapshot(
       `"at least 200 instances within 8s: zone b; attached through r1 (187 of 200); expired; web 150, api 50"`,
     );
   });
 
-  it('a leader is told with the time without one', () => {
+  it('a leader change is described with the preceding leaderless duration', () => {
     expect(describeEvent(leads('r2', 8, NOW, 620))).toMatchInlineSnapshot(
       `"r2 leads, term 8, after 620ms without a leader"`,
     );
   });
 });
 
-it('rows for programs have a time, a type and a text, whatever they speak of', () => {
+it('JSON event rows start with the fields time, type and text for every event type', () => {
   for (const event of [CROWD, leads('r1', 1, NOW), { type: 'start', time: NOW, member: 'r1' }])
     expect(Object.keys(toEventJson(event as never)).slice(0, 3)).toEqual(['time', 'type', 'text']);
 });

@@ -32,12 +32,12 @@ test.each<Partial<PortableNode>>([
   { kind: 'ttl', ttlMs: 5_000 },
   { kind: 'container' },
   { acl: [{ scheme: 'digest', id: 'ann:hash=', permissions: 31 }] },
-])('a node comes back as it was: %j', (changes) => {
+])('a node round-trips through an NDJSON line: %j', (changes) => {
   const node = { ...NODE, ...changes };
   expect(parseNodeLine(formatNodeLine(node))).toEqual(node);
 });
 
-test('text stays readable, and a path alone is a node', () => {
+test('UTF-8 data is exported as readable text, and a line with only a path is a valid node', () => {
   expect(formatNodeLine(NODE)).toContain('"data":"größer\\n","encoding":"utf8"');
   expect(parseNodeLine('{"path":"/a"}')).toMatchObject({ path: '/a', version: 0, acl: [] });
 });
@@ -73,11 +73,11 @@ test.each<[string, string | Uint8Array]>([
   ['not UTF-8', Buffer.from([0x22, 0xff, 0x22])],
   ['too large: data has 1048577 bytes', JSON.stringify({ path: '/a', data: 'x'.repeat(1048577) })],
   ['longer than 6356992 bytes', 'x'.repeat(6_500_000)],
-])('a line that is wrong is told by its number: %s', async (_summary, line) => {
+])('reports an invalid NDJSON line with its line number: %s', async (_summary, line) => {
   expect(await read('{"path":"/first"}', '', line)).toMatchSnapshot();
 });
 
-test('lines that lie in several pieces are put together, the last without its end too', async () => {
+test('reassembles an NDJSON line that spans several read chunks', async () => {
   const long = JSON.stringify({ path: '/b', data: 'y'.repeat(200_000) });
   expect(await read('{"path":"/a"}', long, '{"path":"/c"}')).toBe('/a /b /c');
 });
@@ -90,6 +90,6 @@ test.each([
   ['/a', '/', '/x', '/x/a'],
   ['/', '/', '/x', '/x'],
   ['/ab', '/a', '/x', undefined],
-])('%s of %s stands below %s as %s', (path, from, to, moved) => {
+])('importing %s from the root %s into %s gives the path %s', (path, from, to, moved) => {
   expect(rebasePath(path, from, to)).toBe(moved);
 });

@@ -25,7 +25,7 @@ it.each([
   [5_000, 5_000],
   // A short timeout is extended to leave enough time for one response.
   [1_000, 2_500],
-])('--timeout of %i ms ends after %i ms', async (timeout, ends) => {
+])('lock --timeout of %i ms fails with TIMEOUT after %i ms when the cluster is unresponsive', async (timeout, ends) => {
   const flags = { timeout, conflictExitCode: 1 };
   const since = virtualTime.nowMs();
   const ended = acquire(silent, { path: '/locks/nightly', flags }).catch((error) => {
@@ -35,7 +35,7 @@ it.each([
   expect(await ended).toEqual({ code: 'TIMEOUT', afterMs: ends });
 });
 
-it('-n does not wait for a deadline once no member has had a quorum for as long as an election takes', async () => {
+it('lock -n fails with NO_QUORUM once no member has had a quorum for the duration of an election', async () => {
   const members = async () => [{ name: 'r1', address: 'h:1' }];
   const status = async () => ({ hasQuorum: false });
   const cluster = { ...silent, members, status } as unknown as Client;

@@ -38,7 +38,7 @@ function placesOf(values: Values) {
   );
 }
 
-test('a member listens on loopback, on its own peer port, and on the documented ports', () => {
+test('by default a member listens on loopback, with its peer port from --initial-members and the documented other ports', () => {
   const { protocols, ...options } = optionsOf({});
   expect(options).toEqual({
     name: 'r2',
@@ -62,12 +62,12 @@ test('a member listens on loopback, on its own peer port, and on the documented 
   ]);
 });
 
-test('--allowed-hosts is a list of host names', () => {
+test('parses --allowed-hosts as a comma-separated list of host names', () => {
   const { allowedHosts } = optionsOf({ 'allowed-hosts': 'members, rollcall.example.com' });
   expect(allowedHosts).toEqual(['members', 'rollcall.example.com']);
 });
 
-test('ZooKeeper’s clients are let in when somebody says so, and only then', () => {
+test('the ZooKeeper listener is enabled only by --zookeeper, which its other flags require', () => {
   const listenOf = (values: Values) => optionsOf(values).protocols.zookeeper?.listen;
   expect(listenOf({})).toBeUndefined();
   expect(listenOf({ zookeeper: true })).toBe('127.0.0.1:2181');
@@ -105,7 +105,7 @@ test('ZooKeeper’s clients are let in when somebody says so, and only then', ()
   `);
 });
 
-test('listening on every address, it tells clients the one that the members use', () => {
+test('a member that listens on a wildcard address advertises its host from --initial-members', () => {
   const everywhere = { listen: '0.0.0.0', insecure: true };
   expect(placesOf(everywhere)).toEqual({
     client: ['0.0.0.0:8655', '10.0.0.2:8655'],
@@ -122,7 +122,7 @@ test('listening on every address, it tells clients the one that the members use'
   }
 });
 
-test('one that joins needs no founders, and is looked for where it listens', () => {
+test('a joining member needs no --initial-members and advertises its listen address', () => {
   const joins = { 'initial-members': undefined, join: 'r1:8656, r3:8656' };
   const there = { ...joins, listen: '10.0.0.2', insecure: true };
   expect(optionsOf(there).joinVia).toEqual(['r1:8656', 'r3:8656']);
@@ -135,7 +135,7 @@ test('one that joins needs no founders, and is looked for where it listens', () 
   );
 });
 
-test('with both lists the founders are founders, and everybody else joins', () => {
+test('with both --initial-members and --join, listed members bootstrap and all others join', () => {
   const both = { join: '10.0.0.1:8656,10.0.0.2:8756', listen: '10.0.0.4', insecure: true };
   const founder = optionsOf(both);
   expect(founder.initialMembers).toHaveLength(3);
@@ -152,7 +152,7 @@ test('with both lists the founders are founders, and everybody else joins', () =
   `);
 });
 
-test('listening beyond the machine without protection needs the operator’s word', () => {
+test('listening on a non-loopback address without TLS requires --insecure', () => {
   expect(problemsOf({ listen: '10.0.0.2' })).toMatchInlineSnapshot(`
     [
       "--listen 10.0.0.2 is reachable from other machines, and these ports accept unauthenticated connections: client 8655, peer 8756, http 8657; use --insecure only on a trusted network",
@@ -185,7 +185,7 @@ test('listening beyond the machine without protection needs the operator’s wor
   }
 });
 
-test('a folder of certificates stands for the three files, unless one of them is named', () => {
+test('--tls-dir supplies the certificate, key and CA paths unless a flag overrides one', () => {
   const trust = (more: object) => optionsOf({ 'tls-dir': 'certs', ...more }).trust.tls;
   const files = { cert: 'certs/r2.crt', key: 'certs/r2.key', ca: 'certs/ca.crt' };
   expect(trust({})).toEqual({ files, mode: 'require' });
@@ -195,7 +195,7 @@ test('a folder of certificates stands for the three files, unless one of them is
   });
 });
 
-test('a join secret is read from its file, and what is none is named without being shown', () => {
+test('reads the join secret from its file, and rejects an invalid one without printing it', () => {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-secret-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const joinSecretFile = join(folder, 'secret');
@@ -242,13 +242,13 @@ test.each<[string, Values]>([
   ['a non-numeric connection limit', { 'max-connections': 'many' }],
   ['an unknown log level', { 'log-level': 'loud' }],
   ['a very long invalid value', { listen: 'x y'.repeat(99) }],
-])('refused with its reason: %s', (_why, values) => {
+])('rejects invalid member settings with one error: %s', (_why, values) => {
   const problems = problemsOf(values);
   expect(problems).toHaveLength(1);
   expect(problems[0]).toMatchSnapshot();
 });
 
-test('all problems are told at once', () => {
+test('reports all invalid member settings at once', () => {
   expect(
     problemsOf({
       'client-port': 'x',
@@ -259,7 +259,7 @@ test('all problems are told at once', () => {
   ).toHaveLength(4);
 });
 
-test('addresses are split from the right, IPv6 in brackets only', () => {
+test('splitAddress splits at the last colon and accepts IPv6 only in brackets', () => {
   expect(splitAddress('[::1]:80')).toEqual({ host: '::1', port: 80 });
   expect(splitAddress('a.example:80')).toEqual({ host: 'a.example', port: 80 });
   for (const bad of ['::1:80', 'a', 'a:', ':80', 'a:b:80', '[a]:80', 'a:-1', 'a b:80']) {

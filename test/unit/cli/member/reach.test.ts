@@ -29,11 +29,11 @@ test.each([
   ['10.0.0.22', 'r2.example:8656', undefined],
   ['r2.example', '10.0.0.2:8656', undefined],
   ['127.0.0.1', '10.0.0.2:8656', undefined],
-])('at --listen %s, with r2=%s among the founders: %s', (listen, own, problem) => {
+])('checks --listen %s against r2=%s in --initial-members (expected error: %s)', (listen, own, problem) => {
   expectProblem({ listen, 'initial-members': `r1=10.0.0.1:8656,r2=${own}` }, problem !== undefined);
 });
 
-test.each(['10.0.0.2', '0.0.0.0'])('another --peer-port than the others know, at %s', (listen) => {
+test.each(['10.0.0.2', '0.0.0.0'])('reports a --peer-port that differs from the port in --initial-members, with --listen %s', (listen) => {
   const founders = { listen, 'initial-members': 'r1=10.0.0.1:8656,r2=10.0.0.2:8756' };
   expectProblem({ ...founders, 'peer-port': 8756 }, false);
   expectProblem({ ...founders, 'peer-port': 8656 }, true);
@@ -52,7 +52,7 @@ test.each([
   ['is used only by clients', { ...NAT, 'initial-members': 'r1=10.0.0.1:8656,r2=10.0.0.2:8656' }],
   ['is forwarded to a joining member', { ...NAT, listen: '127.0.0.1', join: '203.0.113.1:8656' }],
   ['is the host name of a joining member', { listen: '0.0.0.0', advertise: 'r2.example', join: 'r1.example:8656' }],
-])('nothing is said where the address in --advertise %s', (_what, values) => {
+])('reports no reachability error when the --advertise address %s', (_what, values) => {
   expect(problemOf(values)).toBeUndefined();
 });
 
@@ -61,6 +61,6 @@ test.each([
   [{ listen: '0.0.0.0', join: '10.0.0.1:8656' }, 'add --advertise with one that is'],
   [{ advertise: '0.0.0.0', join: '10.0.0.1:8656' }, '--advertise must be an address at which'],
   [{ advertise: '127.0.0.1', join: '10.0.0.1:8656' }, 'the others are told 127.0.0.1:8656'],
-])('%j: %s', (values, _summary) => {
+])('reports that peers cannot reach a member with the settings %j: %s', (values, _summary) => {
   expect(problemOf(values)).toMatchSnapshot();
 });

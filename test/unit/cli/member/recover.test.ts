@@ -24,7 +24,7 @@ function told(holdings: DataDirSummary[], isDryRun = true, answering: object[] =
   return describeRecovery(recovery as unknown as Recovery, telling).join('\n');
 }
 
-test('what only lost or damaged disks held may be missing; what a majority held is not', () => {
+test('the recovery report warns of possible data loss unless intact data directories of a majority survive', () => {
   const one = told([held('r1')]);
   expect(one).toMatchSnapshot();
   const single = told([held('r1', { commitIndex: 29 })]);
@@ -36,6 +36,6 @@ test('what only lost or damaged disks held may be missing; what a majority held 
   expect(told([held('r1')], true, [voters[2]!])).toMatchSnapshot();
 });
 
-test('once it is done, the next commands are named', () => {
+test('the report of a completed recovery lists the next commands to run', () => {
   expect(told([held('r1')], false)).toMatchSnapshot();
 });

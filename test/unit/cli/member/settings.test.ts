@@ -38,7 +38,7 @@ const GOOD = [
   '',
 ].join('\n');
 
-test('a file holds every setting, under the names of the flags', async () => {
+test('a config file accepts every setting under the name of its flag', async () => {
   const { parsed, sources } = await readSettings({ config: file(GOOD) }, {});
   if (!parsed.ok) throw new Error(parsed.errors.join('\n'));
   expect(parsed.options).toMatchObject({
@@ -56,7 +56,7 @@ test('a file holds every setting, under the names of the flags', async () => {
   expect(sources['client-port']).toMatch(/\.yaml:9: client-port$/);
 });
 
-test('a flag goes before the environment, and that before the file, which may come from it too', async () => {
+test('flags override environment variables, which override the config file named by --config or ROLLCALL_CONFIG', async () => {
   const path = file(GOOD);
   const environment = { ROLLCALL_CLIENT_PORT: '9001', ROLLCALL_HTTP_PORT: '9002' };
   const read = async (flags: ServeFlags, variables: object) => {
@@ -76,7 +76,7 @@ test('a flag goes before the environment, and that before the file, which may co
   expect((await read({ config: path }, named))[1]).toBe(8657);
 });
 
-test('a problem is told in the words of where its value came from', async () => {
+test('a settings error names the flag, environment variable or file line that supplied the value', async () => {
   const founders = 'r1=a:1';
   const problems = async (flags: object, variables: Record<string, string>) => {
     const { parsed } = await readSettings({ name: 'r1', dataDir: 'd', ...flags }, variables);
@@ -140,7 +140,7 @@ test.each<[string, string | Uint8Array]>([
   ['more bytes than the size limit', '# '.repeat(CONFIG_BYTES_MAX)],
   ['UTF-16', Buffer.from('\uFEFFname: r1\n', 'utf16le')],
   ['invalid UTF-8', Uint8Array.of(0xc3, 0x28)],
-])('a file with %s is refused', async (_what, content) => {
+])('rejects a config file with %s', async (_what, content) => {
   const path = file(content);
   const { errors } = readSettingsFile(path);
   expect([...new Set(errors)].map((problem) => redact(problem, { path }))).toMatchSnapshot();
@@ -160,7 +160,7 @@ test.each<[string, string]>([
   ['a sequence', 'initial-members: [r1]'],
   ['a number as address', 'initial-members: {r1: 5}'],
   ['a duplicate address', 'initial-members: {r1: "a:1", r2: "a:1"}'],
-])('a value that is %s is refused with its line and what stood there', async (_what, line) => {
+])('rejects a config value that is %s, reporting its line number and the value', async (_what, line) => {
   const path = file(`# a comment\n${line}\n`);
   const flags = { name: 'r1', dataDir: 'd', initialMembers: 'r1=a:1' };
   const name = line.split(':')[0]!;
@@ -171,25 +171,25 @@ test.each<[string, string]>([
   expect(redact(problems[0]!, { path })).toMatchSnapshot();
 });
 
-test('a file that is not there, or is a folder, is refused', () => {
+test('rejects a config path that does not exist or is a directory', () => {
   expect(readSettingsFile(join(folder, 'none')).errors[0]).toContain('ENOENT');
   expect(redact(readSettingsFile(folder).errors[0]!)).toMatchInlineSnapshot(
     `"<tmp>: is not a file"`,
   );
 });
 
-test('an empty file, and one of comments, give nothing', () => {
+test('an empty or comment-only config file yields no settings and no errors', () => {
   for (const text of ['', '# nothing\n', '---\n', '\n\n']) {
     expect(parseSettingsFile('a.yaml', text)).toEqual({ rawSettings: {}, errors: [] });
   }
 });
 
-test('problems of the file and missing settings are told together', async () => {
+test('reports config file errors and missing settings together', async () => {
   const { parsed } = await readSettings({ config: file('nmae: r1\nlog-level: loud\n') }, {});
   expect(parsed.ok ? [] : parsed.errors).toHaveLength(5);
 });
 
-test('a folder for data may be new, but not below a file', () => {
+test('a data directory may not exist yet, but its path must not be or be inside a regular file', () => {
   expect(validateDataDir(join(folder, 'new', 'newer'))).toBeUndefined();
   const path = file('');
   expect(redact(validateDataDir(path)!, { path })).toMatchInlineSnapshot(

@@ -23,7 +23,7 @@ test.each([
   ['WRONG_CLUSTER', 4],
   ['NEWER_VERSION', 1],
 ] as const)(
-  'after %s it ends with code %d, by which supervisors know whether to start it again',
+  'a start failure with %s exits with code %d, which tells supervisors whether to restart the member',
   (code, exit) => {
     expect(toStartFailure(new RollcallError(code, 'so it is'), PLACES)).toMatchObject({
       code: exit,
@@ -31,7 +31,7 @@ test.each([
   },
 );
 
-test('settings that are wrong send nobody to the help of the command', () => {
+test('a start failure caused by invalid settings suggests `rollcall config check`, not the command help', () => {
   const error = new RollcallError('INVALID_ARGUMENT', '/etc/r1.crt is not there');
   const hint = expect.stringContaining('rollcall config check');
   expect(toStartFailure(error, PLACES)).toMatchObject({ code: 2, message: error.message, hint });
@@ -41,7 +41,7 @@ test.each([
   ['EADDRINUSE', '--peer-port'],
   ['EACCES', '--peer-port'],
   ['EADDRNOTAVAIL', '--listen'],
-])('%s', (code, flag) => {
+])('a listen error %s names the address and the flag to change', (code, flag) => {
   const cause = new Error(`listen ${code}: as the system says it`);
   const wrapped = new RollcallError('UNAVAILABLE', 'peer address h:2: taken', { cause });
   const others = ['listen', 'bind'].map((act) => new Error(`${act} ${code} h:2`));

@@ -13,7 +13,7 @@ const some = (...ids: readonly (string | number)[]) => new Map(ids.map((id) => [
 const many = (count: number) => some(...Array.from({ length: count }, (_, i) => i));
 const there = (expected: DesiredInstances): string => [...expected.specs.keys()].join();
 
-test('one after the other they leave at once', () => {
+test('instances that leave the source registry one at a time are removed immediately', () => {
   const expected = new DesiredInstances(some('a', 'b'));
   expected.replace(some('a'), { ...AT_ONCE, nowMs: 0 });
   expect(there(expected)).toBe('a');
@@ -22,7 +22,7 @@ test('one after the other they leave at once', () => {
   expect(expected.expireMissing(0)).toBe(Number.POSITIVE_INFINITY);
 });
 
-test('whoever is missing when a registry is back has time to come back too', () => {
+test('instances that are missing after a reconnect to the source registry get time to reappear', () => {
   const expected = new DesiredInstances(some('a', 'b', 'c'));
   expected.replace(some('a'), { ...AT_ONCE, isFirst: true, nowMs: 1_000 });
   expect([there(expected), expected.retained]).toEqual(['a,b,c', 2]);
@@ -36,7 +36,7 @@ test('whoever is missing when a registry is back has time to come back too', () 
   expect(there(expected)).toBe('a,c');
 });
 
-test('many at once are doubted, a few of many are not', () => {
+test('a mirror delays the removal of most instances at once, but removes a small share immediately', () => {
   const expected = new DesiredInstances(many(100));
   expected.replace(many(75), { ...AT_ONCE, nowMs: 0 });
   expect(expected.specs.size).toBe(75);
@@ -46,7 +46,7 @@ test('many at once are doubted, a few of many are not', () => {
   expect(expected.specs.size).toBe(10);
 });
 
-test('whoever is back within the grace has never left', () => {
+test('a mirrored instance that reappears within the grace period is never removed', () => {
   const expected = new DesiredInstances(some('a', 'b'));
   const terms = { isFirst: false, graceMs: 2_000 };
   expected.replace(some('a'), { ...terms, nowMs: 0 });

@@ -19,7 +19,7 @@ const CURATOR = {
 const read = (more: object) =>
   parseCuratorInstance('web', 'one', Buffer.from(JSON.stringify({ ...CURATOR, ...more })));
 
-test("Curator's own", () => {
+test('parses a plain Curator service instance', () => {
   expect(read({ payload: { any: 'thing' } })).toMatchObject({
     service: 'web',
     id: 'one',
@@ -35,7 +35,7 @@ test("Curator's own", () => {
   expect(read({ port: null, sslPort: 8443 })).toMatchObject({ port: 8443, protocol: 'https' });
 });
 
-test("Spring Cloud's, whose metadata callers choose by", () => {
+test('parses a Spring Cloud instance, mapping its metadata to state, zone, weight and tags', () => {
   const metadata = { instance_status: 'UP', zone: 'a', weight: '20', version: '2' };
   const payload = { '@class': 'org.springframework.…', id: 'application-1', name: 'web', metadata };
   const wanted = { state: 'UP', zone: 'a', weight: 20, tags: { version: '2' } };
@@ -44,7 +44,7 @@ test("Spring Cloud's, whose metadata callers choose by", () => {
   expect(read({ payload: out })).toMatchObject({ state: 'DOWN', tags: {} });
 });
 
-test('applications of Dubbo 3', () => {
+test('parses a Dubbo 3 application instance and drops its internal metadata', () => {
   const metadata = {
     'dubbo.endpoints': '[{"port":20880,"protocol":"dubbo"}]',
     'dubbo.metadata.revision': 'f3a',
@@ -62,17 +62,17 @@ test.each<[string, object]>([
     'tri://[2001:db8::1]:50051/org.Greeter?group=a&version=1.0&pid=7',
     { id: '2001:db8::1-50051-a-1.0', address: '2001:db8::1', tags: { group: 'a', version: '1.0' } },
   ],
-])('providers of Dubbo: %s', (url, wanted) => {
+])('parses the Dubbo provider URL %s', (url, wanted) => {
   const found = parseDubboInstance('org.Greeter', encodeURIComponent(url));
   expect(found).toMatchObject({ service: 'org.Greeter', basePath: '/org.Greeter', ...wanted });
 });
 
 test.each(['', '%', 'nonsense', 'dubbo%3A%2F%2F10.0.0.1%2Forg.Greeter'])(
-  'no provider: "%s"',
+  'ignores the invalid Dubbo provider node name "%s"',
   (name) => expect(parseDubboInstance('org.Greeter', name)).toBeUndefined(),
 );
 
 test.each(['', '7', '{"address":"10.0.0.1"}', '{"payload":{"metadata":{"zone":"a"}}}'])(
-  'no instance: %s',
+  'ignores the invalid Curator instance data %s',
   (data) => expect(parseCuratorInstance('web', 'one', Buffer.from(data))).toBeUndefined(),
 );

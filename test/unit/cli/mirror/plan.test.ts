@@ -61,9 +61,9 @@ test.each<
     { roll: [instance({ id: 'm-a', port: 9 })] },
     'taken /services/web/m-a',
   ],
-])('%s', (_, ids, standing, wanted) => expect(acts(ids, standing)).toBe(wanted));
+])('the mirror %s', (_, ids, standing, wanted) => expect(acts(ids, standing)).toBe(wanted));
 
-test('copies are no source, and what nobody could call is named', () => {
+test('a mirror skips the copies of other mirrors and reports instances with an unusable address or port', () => {
   const found = copies(
     'm',
     spec({ id: 'a', tags: { 'mirrored-from': 'k' } }),

@@ -18,22 +18,22 @@ it.each([
   [undefined, '--address'],
   ['8080', '--address'],
   ['outside.example:8080', '--advertise'],
-])('an address that was given is explained by its flag: --advertise %s', (advertise, flag) => {
+])('names the flag that supplied the address when --advertise is %s', (advertise, flag) => {
   expect(getAddressFlag({ options: { advertise } })).toBe(flag);
 });
 
-describe('a registration', () => {
-  it('joins when the id is free', () => {
+describe('dry run of a registration', () => {
+  it('a dry run reports a new registration when the instance ID is free', () => {
     expect(taking()).toMatchInlineSnapshot(`"it would be registered"`);
   });
 
-  it('takes its own place again, even a live one', () => {
+  it('a dry run reports a renewal when a live instance has the same ID, address and port', () => {
     expect(taking({ instance: SPEC, session: SESSION })).toMatchInlineSnapshot(
       `"it would renew its registration: same address and port"`,
     );
   });
 
-  it('takes over from who is gone, and from who is displaced', () => {
+  it('a dry run reports the takeover of an ID from a disconnected or a live instance at another address', () => {
     const gone = { ...SESSION, detached: true };
     expect(taking({ instance: ELSEWHERE, session: gone })).toMatchInlineSnapshot(
       `"it would replace a disconnected instance"`,
@@ -41,7 +41,7 @@ describe('a registration', () => {
     expect(taking({ instance: ELSEWHERE, session: SESSION })).toContain('10.0.0.2:80');
   });
 
-  it('shows DRAINING when an operator drains it', () => {
+  it('a dry run reports that the instance would be DRAINING under a drain override', () => {
     const by = { actor: 'ann', reason: 'upgrade', until: 0, revision: asRevision(5) };
     const answer = { takesOver: false, override: { action: 'drain', ...by } } as const;
     expect(describePreview(answer, SPEC, undefined)).toMatchInlineSnapshot(

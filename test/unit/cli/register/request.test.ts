@@ -8,7 +8,7 @@ import {
 } from '../../../../src/cli/commands/register/request.js';
 import type { RegistrationFields } from '../../../../src/model/instance.js';
 
-test('every field of an instance can be said on the command line, its base path too', () => {
+test('every instance field, including the base path, can be set with a flag of `rollcall register`', () => {
   const said: Readonly<Record<keyof RegistrationFields, string>> = {
     address: '10.0.0.1',
     ports: 'metrics=9100',

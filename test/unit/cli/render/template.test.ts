@@ -20,8 +20,8 @@ function render(text: string, lists: Readonly<Record<string, readonly Instance[]
 const at = (port: number, more: Partial<Instance> = {}): Instance =>
   instance({ id: `i${port}`, address: '10.0.0.1', port, ...more });
 
-describe('a template', () => {
-  it('has a line for each server, and another text when there is none', () => {
+describe('template rendering', () => {
+  it('a service section repeats for each server, and an inverted section renders when there is none', () => {
     const text =
       'a\n{{#service web}}\n- {{hostPort}}\n{{/service web}}\n{{^service web}}\nnone\n{{/service web}}\nb\n';
     expect(parseTemplate(text).services).toEqual(['web']);
@@ -29,13 +29,13 @@ describe('a template', () => {
     expect(render(text, { web: [] })).toBe('a\nnone\nb\n');
   });
 
-  it('names several services, whatever is in their names', () => {
+  it('a template can reference several services, including names that contain dots', () => {
     const text = '{{#service a}}a{{port}} {{/service a}}{{#service a.b}}b{{port}}{{/service a.b}}';
     expect(parseTemplate(text).services).toEqual(['a', 'a.b']);
     expect(render(text, { a: [at(1)], 'a.b': [at(2)] })).toBe('a1 b2');
   });
 
-  it('knows tags and ports by name, and asks whether there is one', () => {
+  it('a template can look up tags and named ports, and test whether they exist', () => {
     const text =
       '{{#service web}}{{#tags.new}}{{tags.new}}!{{/tags.new}}{{^tags.new}}old{{/tags.new}} {{ports.metrics}} {{tags.constructor}};{{/service web}}';
     const web = [at(1, { tags: { new: 'yes' }, ports: { metrics: 9 } }), at(2)];
@@ -51,12 +51,12 @@ describe('a template', () => {
     '{{#service web}}',
     '{{#web}}{{/web}}',
     'no service',
-  ])('%j is refused', (text) => {
+  ])('rejects the invalid template %j', (text) => {
     expect(() => parseTemplate(text)).toThrowErrorMatchingSnapshot();
   });
 });
 
-test('what a server says of itself begins no line and no directive', () => {
+test('instance fields are sanitized so that they cannot inject lines or directives, except in triple braces', () => {
   const hostile = 'x;\n} server 6.6.6.6; # "\'`$(id)\\';
   const web = [at(1, { id: hostile, zone: hostile, tags: { t: hostile } })];
   const text = '{{#service web}}{{id}} {{zone}} {{tags.t}}{{/service web}}';
@@ -65,10 +65,10 @@ test('what a server says of itself begins no line and no directive', () => {
   expect(render(raw, { web })).toBe(hostile);
 });
 
-describe('servers', () => {
+describe('server lists for templates', () => {
   const portsOf = (list: readonly Instance[]) => toTemplateServers(list).map(({ port }) => port);
 
-  it('never include a drained, starting or DOWN instance, even when no other is UP', () => {
+  it('a template never lists a DRAINING, STARTING or DOWN instance, even when no other is UP', () => {
     const others = (['DRAINING', 'DOWN', 'STARTING'] as const).map((state, i) =>
       at(i + 2, { state }),
     );
@@ -77,25 +77,25 @@ describe('servers', () => {
     expect(portsOf([])).toEqual([]);
   });
 
-  it('are marked as suspects unless a healthy worker shares the port', () => {
+  it('a template marks a server as suspect unless a healthy instance shares its port', () => {
     const text = '{{#service web}}{{port}}{{#suspect}}?{{/suspect}} {{/service web}}';
     const web = [at(1, { suspect: true }), at(2, { suspect: true }), at(2, { id: 'b' }), at(3)];
     expect(render(text, { web })).toBe('1? 2 3 ');
   });
 
-  it('leave out an instance whose address is not a host name or an IP address', () => {
+  it('a template omits an instance whose address is not a host name or an IP address', () => {
     const addresses = ['a;b', 'a..b', "$(id)'", 'web_1.example.com', 'fd00::1'];
     expect(portsOf(addresses.map((address, i) => at(i + 1, { address })))).toEqual([4, 5]);
   });
 
-  it('keep their shares of a split beside a raw write with an enormous weight', () => {
+  it('template weights preserve a traffic split even if a raw node write has a huge weight', () => {
     const raw = decodeInstance(instanceNode({ port: 2, weight: 1e308 }))!;
     const split = { tag: 'version', value: '8', weight: 50, seed: 's' };
     const servers = toTemplateServers([at(1), raw, at(3, { tags: { version: '8' } })], split);
     expect(servers.map(({ weight }) => weight)).toEqual([128, 128, 256]);
   });
 
-  it('have weights that every proxy takes, and 0 means none', () => {
+  it('template weights are scaled to at most 256, and weight 0 excludes a server unless all are 0', () => {
     const weights = (...said: number[]) =>
       toTemplateServers(said.map((weight, i) => at(i + 1, { weight }))).map(({ weight }) => weight);
     expect(weights(100, 50)).toEqual([100, 50]);
@@ -104,20 +104,20 @@ describe('servers', () => {
     expect(weights(100_000, 50_000, 1)).toEqual([256, 128, 1]);
   });
 
-  it('that share a port are one', () => {
+  it('instances with the same address and port are merged into one server with the summed weight', () => {
     expect(toTemplateServers([at(1), at(1, { id: 'b' }), at(2)])).toMatchObject([
       { port: 1, weight: 200 },
       { port: 2, weight: 100 },
     ]);
   });
 
-  it('with IPv6 have brackets where a port follows', () => {
+  it('the hostPort template variable puts an IPv6 address in brackets', () => {
     const [server] = toTemplateServers([at(1, { address: 'fd00::1' })]);
     expect(server).toMatchObject({ address: 'fd00::1', hostPort: '[fd00::1]:1' });
   });
 });
 
-test('the ready template for Envoy makes what its discovery service answers', () => {
+test('the bundled Envoy template renders a valid ClusterLoadAssignment (EDS) response', () => {
   const file = new URL('../../../../cluster/render/envoy.mustache', import.meta.url);
   const made = (web: readonly Instance[]) => parse(render(readFileSync(file, 'utf8'), { web }));
   const place = (port: number) => ({

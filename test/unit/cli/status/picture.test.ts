@@ -27,7 +27,7 @@ const work = (uptimeMs: number, requests: number, cpuMs: number) => {
   return { uptimeMs, requests, cpuMs, longestRequestMs: 12.4, connections: 2 };
 };
 
-test('requests and processor time are those since the last picture', () => {
+test('request rate and CPU usage are computed since the previous refresh, and omitted after a restart', () => {
   const before = facts(work(10_000, 5_000, 1_000));
   const lines = renderStatus(facts(work(12_000, 5_300, 2_000)), before);
   expect(lines[0]).toMatchInlineSnapshot(
@@ -41,7 +41,7 @@ test('requests and processor time are those since the last picture', () => {
   expect(anew[3]).toMatch(/ - +12ms +-$/);
 });
 
-test('without a quorum nothing is said of services', () => {
+test('the dashboard shows service health as unknown when there is no quorum', () => {
   const lines = renderStatus(facts({ hasQuorum: false }, { unhealthy: undefined }), undefined);
   expect(lines[0]).toMatchInlineSnapshot(
     `"no quorum; no writes: 1 of 1 voters answers, and they have no leader   14:05:31"`,
@@ -51,14 +51,14 @@ test('without a quorum nothing is said of services', () => {
   );
 });
 
-test('callers that nobody may count are not said to be none', () => {
+test('the dashboard shows caller counts as unknown, not as zero, when they are unavailable', () => {
   const lines = renderStatus(facts(work(1, 1, 1), { callers: undefined }), undefined);
   expect(lines.find((line) => line.startsWith('callers'))).toMatchInlineSnapshot(
     `"callers  not known now"`,
   );
 });
 
-test('the latest events fill what is left of a terminal', () => {
+test('the most recent events fill the remaining rows of the terminal', () => {
   const events = Array.from({ length: 50 }, (_, i) => {
     return { type: 'start', time: NOW, member: `r${i}` } as const;
   });

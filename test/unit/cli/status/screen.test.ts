@@ -15,7 +15,7 @@ function open() {
   return { written, screen };
 }
 
-test.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('%s ends it in order', (signal) => {
+test.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('%s stops the status screen, which then restores the cursor and removes its signal handler', (signal) => {
   const before = process.listenerCount(signal);
   const { written, screen } = open();
   process.emit(signal, signal);

@@ -18,56 +18,56 @@ import {
 import { describeSession } from '../../../../src/format/names.js';
 
 describe('SERVICE/ID', () => {
-  it('is a service and an id', () => {
+  it('parses SERVICE/ID into a service name and an instance ID', () => {
     expect(parseInstanceName('web/a-8080')).toEqual({ service: 'web', id: 'a-8080' });
   });
 
   it.each(['web', 'web/', '/a', 'a/b/c', '', 'web/.'])(
-    '%j is none, and the form is named',
+    'rejects %j as an instance name and shows the SERVICE/ID format',
     (text) => {
       expect(() => parseInstanceName(text)).toThrow('SERVICE/ID');
     },
   );
 });
 
-describe('the id of a session', () => {
-  it('is read as it is shown, and in decimal', () => {
+describe('session ID parsing', () => {
+  it('parses a session ID in its displayed hex form and in decimal', () => {
     expect(describeSession(332)).toBe('0x14c');
     expect(parseSessionId('0x14c')).toBe(332);
     expect(parseSessionId('332')).toBe(332);
   });
 
-  it.each(['0', '0x', '-1', '14c', '0x20000000000000', '1.5', ''])('%j is none', (text) => {
+  it.each(['0', '0x', '-1', '14c', '0x20000000000000', '1.5', ''])('rejects %j as a session ID', (text) => {
     expect(() => parseSessionId(text)).toThrow('0x14c');
   });
 });
 
-describe('an entry of an access list', () => {
+describe('ACL entry parsing', () => {
   it.each([
     ['world:anyone:r', { scheme: 'world', id: 'anyone', permissions: 1 }],
     ['auth::cdrwa', { scheme: 'auth', id: '', permissions: 31 }],
     ['digest:ann:kZ5+=:rw', { scheme: 'digest', id: 'ann:kZ5+=', permissions: 3 }],
     ['ip:2001:db8::1:a', { scheme: 'ip', id: '2001:db8::1', permissions: 16 }],
-  ])('%s is read, and shown as it was given', (text, entry) => {
+  ])('the ACL entry %s round-trips through parsing and formatting', (text, entry) => {
     const [parsed] = parseAclEntry(text);
     expect(parsed).toEqual(entry);
     expect(describeAcl([entry])).toEqual([text]);
   });
 
-  it('follows those given before it', () => {
+  it('a repeated ACL option appends to the earlier entries', () => {
     expect(parseAclEntry('world:anyone:r', parseAclEntry('auth::a'))).toHaveLength(2);
   });
 
   it.each(['world:anyone', 'world:anyone:', 'world:anyone:x', ':a:r', 'r'])(
-    '%j is none',
+    'rejects %j as an ACL entry',
     (text) => {
       expect(() => parseAclEntry(text)).toThrow('cdrwa');
     },
   );
 });
 
-describe('other values', () => {
-  it('paths are absolute; only a new one may leave its last part to the digits', () => {
+describe('other argument parsers', () => {
+  it('a path must be absolute, and only a path for a new sequential node may end with a slash', () => {
     expect(parsePath('/a/b')).toBe('/a/b');
     expect(() => parsePath('a')).toThrowErrorMatchingInlineSnapshot(
       `[InvalidArgumentError: Expected a path, as in /services/web: path must start with /.]`,
@@ -81,7 +81,7 @@ describe('other values', () => {
     );
   });
 
-  it('an instance that is named twice is meant once', () => {
+  it('a repeated instance name is deduplicated', () => {
     const names = parseInstanceNames(
       'web/a',
       parseInstanceNames('web/b', parseInstanceNames('web/a')),
@@ -89,7 +89,7 @@ describe('other values', () => {
     expect(names.map(({ id }) => id)).toEqual(['a', 'b']);
   });
 
-  it('spans are durations or forever', () => {
+  it('an override duration is a positive duration or "forever"', () => {
     expect(parseDurationOrForever('10m')).toBe(600_000);
     expect(parseDurationOrForever('10')).toBe(10_000);
     expect(parseDurationOrForever('forever')).toBe('forever');
@@ -97,7 +97,7 @@ describe('other values', () => {
       expect(() => parseDurationOrForever(text)).toThrow('forever');
   });
 
-  it('sizes and versions are numbers', () => {
+  it('a size must be positive, and a node version must be a non-negative integer', () => {
     expect(parseSizeOption('10M')).toBe(10 * 1024 * 1024);
     expect(() => parseSizeOption('0')).toThrowErrorMatchingInlineSnapshot(
       `[InvalidArgumentError: Expected a size above 0: 500, 64K, 10M, 1G.]`,

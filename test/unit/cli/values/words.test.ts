@@ -34,7 +34,7 @@ describe('sizes', () => {
     ['-1', undefined],
     ['1X', undefined],
     ['9999999999T', undefined],
-  ])('%j is %j bytes', (text, bytes) => {
+  ])('parses the size %j as %j bytes', (text, bytes) => {
     expect(parseSize(text)).toBe(bytes);
   });
 
@@ -44,11 +44,11 @@ describe('sizes', () => {
     [3_482, '3.4 KiB'],
     [120 * 1024 * 1024, '120 MiB'],
     [5 * 1024 ** 5, '5120 TiB'],
-  ])('%d bytes are %s', (bytes, text) => {
+  ])('formats %d bytes as %s', (bytes, text) => {
     expect(describeSize(bytes)).toBe(text);
   });
 
-  it('counts have their plural', () => {
+  it('a count uses the plural noun unless it is 1', () => {
     expect([count(1, 'node'), count(0, 'node'), count(2, 'child', 'children')]).toEqual([
       '1 node',
       '0 nodes',
@@ -58,26 +58,26 @@ describe('sizes', () => {
 });
 
 describe('times', () => {
-  it('have their day only when it is another one', () => {
+  it('a formatted time includes the date only if it is not today', () => {
     expect(describeTime(NOW - 200_000, NOW)).toBe('14:02:11');
     expect(describeTime(NOW - 86_400_000, NOW)).toBe('2026-01-01 14:05:31');
     expect(describeAgo(NOW - 200_000, NOW)).toMatchInlineSnapshot(`"3m20s ago (14:02:11)"`);
   });
 
-  it('of a clock that runs ahead are now, not in the future', () => {
+  it('a timestamp from a clock that runs ahead is shown as "0ms ago", not as a future time', () => {
     expect(describeAgo(NOW + 5_000, NOW)).toMatchInlineSnapshot(`"0ms ago (14:05:36)"`);
   });
 
-  it('that stand until lifted say so', () => {
+  it('an override is shown with its expiry time, or as lasting until `rollcall undrain`', () => {
     expect(describeUntil(0, NOW)).toMatchInlineSnapshot(`"until \`rollcall undrain\`"`);
     expect(describeUntil(NOW + 600_000, NOW)).toMatchInlineSnapshot(`"until 14:15:31 (10m)"`);
   });
 });
 
-describe('data', () => {
+describe('node data', () => {
   const binary = Uint8Array.of(0xff, 0xfe, 0);
 
-  it('is text for scripts when it is text, and flagged when it is not', () => {
+  it('JSON output encodes node data as UTF-8 if it is text, and as base64 otherwise', () => {
     expect(toPayloadJson({ data: Buffer.from('grüße\n') })).toEqual({
       data: 'grüße\n',
       encoding: 'utf8',
@@ -91,12 +91,12 @@ describe('data', () => {
     });
   });
 
-  it('keeps a byte order mark: it is a byte like any other', () => {
+  it('JSON output preserves a byte order mark in node data', () => {
     const marked = Buffer.from('\ufeffa');
     expect(Buffer.from(toPayloadJson({ data: marked }).data, 'utf8')).toEqual(marked);
   });
 
-  it('drives no terminal', () => {
+  it('node data printed to a terminal has its control characters escaped', () => {
     expect(formatForTerminal(Buffer.from('a\tb\n\u001b[31mred'))).toBe('a\tb\n\\u001b[31mred');
     expect(formatForTerminal(binary)).toBeUndefined();
     expect(describePayload({ data: Buffer.from('\u001bc') })).toBe('\\u001bc');
@@ -105,7 +105,7 @@ describe('data', () => {
     expect(describePayload({ data: Buffer.from('x'.repeat(100)) })).toMatch(/^100 B, x{60}…$/);
   });
 
-  it('is given as text or as a file, byte for byte', async () => {
+  it('node data is read byte for byte from a text argument or an @file argument', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'rollcall-payload-'));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
     const file = join(folder, 'data');
@@ -115,7 +115,7 @@ describe('data', () => {
     expect(await readPayload(undefined)).toHaveLength(0);
   });
 
-  it('of a file that is not there, or is too large, is refused with a hint', async () => {
+  it('rejects a data file that is missing or larger than 1 MiB', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'rollcall-payload-'));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
     const large = join(folder, 'large');

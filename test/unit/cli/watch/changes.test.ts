@@ -70,44 +70,44 @@ function describe({ event, instances }: Change): string {
   return `${event.type} ${event.revision} [${ids}]`;
 }
 
-it('shows the list, then each change with the list after it, in the order of joining', async () => {
+it('emits the initial list, then each change with the resulting list in registration order', async () => {
   const a = made('a', 3);
   const events = [snapshot(5, [made('b', 1), a]), join(6, 'c'), leave(7, a)];
   expect(await see(events)).toEqual(['snapshot 5 [b,a]', 'join 6 [b,a,c]', 'leave 7 [b,c]']);
 });
 
-it('passes over what is no change of the list', async () => {
+it('emits no change for stale and live events', async () => {
   const stale: InstanceEvent = { type: 'stale', time: AT, revision: revision(5), ageMs: 2_000 };
   const live: InstanceEvent = { type: 'live', time: AT, revision: revision(6) };
   expect(await see([snapshot(5, [made('a', 1)]), stale, live])).toEqual(['snapshot 5 [a]']);
 });
 
-it('after a gap shows the list alone, not the differences as well', async () => {
+it('after a resync, emits only the new list and not the individual differences', async () => {
   const a = made('a', 1);
   const events = [snapshot(5, [a]), leave(9, a, true), join(8, 'b', true), snapshot(9, [], true)];
   const read = { instances: [made('b', 8)], revision: 9 };
   expect(await see(events, [read])).toEqual(['snapshot 5 [a]', 'snapshot 9 [b]']);
 });
 
-it('shows that the last one left: the log says so', async () => {
+it('emits an empty list without a confirming read when a leave event removes the last instance', async () => {
   const a = made('a', 1);
   expect(await see([snapshot(5, [a]), leave(6, a)])).toEqual(['snapshot 5 [a]', 'leave 6 []']);
 });
 
-it('shows an empty list only once a linearizable read has confirmed it', async () => {
+it('emits an empty snapshot only after a linearizable read has confirmed it', async () => {
   const unsure = new RollcallError('NO_QUORUM', 'nobody leads');
   const reads = [unsure, { instances: [], revision: 7 }];
   expect(await see([snapshot(5, [])], reads)).toEqual(['snapshot 7 []']);
 });
 
-it('believes the read where a lagging member shows nothing, and shows nothing twice', async () => {
+it('uses the confirming read when a lagging member reports an empty list, and emits no change twice', async () => {
   const a = made('a', 4);
   const events = [snapshot(3, []), join(4, 'a'), join(6, 'b')];
   const reads = [{ instances: [a], revision: 5 }];
   expect(await see(events, reads)).toEqual(['snapshot 5 [a]', 'join 6 [a,b]']);
 });
 
-it('does not believe a read of before the list', async () => {
+it('ignores a confirming read whose revision is older than the snapshot', async () => {
   const a = made('a', 4);
   const reads = [
     { instances: [], revision: 3 },
@@ -116,19 +116,19 @@ it('does not believe a read of before the list', async () => {
   expect(await see([snapshot(5, [])], reads)).toEqual(['snapshot 6 [a]']);
 });
 
-it('fails when it may not read', async () => {
+it('fails with DENIED when the confirming read is not permitted', async () => {
   const denied = new RollcallError('DENIED', 'not for you');
   await expect(see([snapshot(5, [])], [denied])).rejects.toThrow(errorWith('DENIED'));
 });
 
-it('shows the list of another cluster, whatever its revision', async () => {
+it('emits a snapshot from a different cluster epoch even if its revision is lower', async () => {
   const former = { ...snapshot(90, [made('a', 3)]), clusterEpoch: 'c1.1' } as InstanceEvent;
   const other = { ...snapshot(4, [made('b', 3)], true), clusterEpoch: 'c2.1' } as InstanceEvent;
   const seen = ['snapshot 90 [a]', 'snapshot 4 [b]', 'join 5 [b,c]'];
   expect(await see([former, other, join(5, 'c')])).toEqual(seen);
 });
 
-it('waits for servers to register with another cluster before it believes that there is nobody', async () => {
+it('after a cluster epoch change, gives servers time to re-register before trusting an empty list', async () => {
   const former = { ...snapshot(90, [made('a', 3)]), clusterEpoch: 'c1.1' } as InstanceEvent;
   const other = { ...snapshot(1, [], true), clusterEpoch: 'c2.1' } as InstanceEvent;
   const startedAt = virtualTime.nowMs();
@@ -140,7 +140,7 @@ it('waits for servers to register with another cluster before it believes that t
   expect(virtualTime.nowMs() - startedAt).toBeGreaterThan(2_900);
 });
 
-it('lets go of the former list when a cluster takes its place that nobody has written to', async () => {
+it('drops the previous instance list when a brand-new cluster at revision 0 replaces the old one', async () => {
   const former = { ...snapshot(90, [made('a', 3)]), clusterEpoch: 'c1.1' } as InstanceEvent;
   const untouched = { ...snapshot(0, [], true), clusterEpoch: 'c2.1' } as InstanceEvent;
   const reads = [{ instances: [], revision: 0, clusterEpoch: 'c2.1' }];

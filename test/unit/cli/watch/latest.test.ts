@@ -37,7 +37,7 @@ class Source implements AsyncIterable<number> {
 
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-it('hands over single changes one by one', async () => {
+it('latestOf yields each value separately when the consumer keeps up', async () => {
   const source = new Source();
   const latest = coalesceLatest([source], 0);
   source.push(1);
@@ -46,7 +46,7 @@ it('hands over single changes one by one', async () => {
   expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 2, isMerged: false });
 });
 
-it('keeps only the latest of what came meanwhile', async () => {
+it('latestOf coalesces the values that arrive while the consumer is busy into the newest one', async () => {
   const source = new Source();
   const latest = coalesceLatest([source], 0);
   source.push(1);
@@ -58,7 +58,7 @@ it('keeps only the latest of what came meanwhile', async () => {
   expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 5, isMerged: false });
 });
 
-it('waits until changes pause, but for the first', async () => {
+it('latestOf debounces every value except the first', async () => {
   const source = new Source();
   const latest = coalesceLatest([source], 40);
   source.push(1);
@@ -71,7 +71,7 @@ it('waits until changes pause, but for the first', async () => {
   expect((await advanceUntilSettled(next)).value).toEqual({ value: 5, isMerged: true });
 });
 
-it('does not wait for ever for changes to pause', async () => {
+it('latestOf caps the debounce delay when values arrive continuously', async () => {
   const source = new Source();
   const latest = coalesceLatest([source], 20);
   source.push(0);
@@ -82,7 +82,7 @@ it('does not wait for ever for changes to pause', async () => {
   expect((value as LatestValue<number>).value).toBeGreaterThan(1);
 });
 
-it('hands over what it still holds when the source ends, and then ends', async () => {
+it('latestOf yields its pending value when the source ends, and then ends', async () => {
   const source = new Source();
   source.push(1, 2, undefined);
   const seen: LatestValue<number>[] = [];
@@ -93,7 +93,7 @@ it('hands over what it still holds when the source ends, and then ends', async (
   expect(seen.at(-1)?.value).toBe(2);
 });
 
-it('fails as its source fails', async () => {
+it('latestOf rejects when its source throws', async () => {
   const source = new Source();
   const latest = coalesceLatest([source], 0);
   source.push(1);
@@ -102,7 +102,7 @@ it('fails as its source fails', async () => {
   await expect(advanceUntilSettled(latest.next())).rejects.toThrow('gone');
 });
 
-it('shows no state that others complete at once', async () => {
+it('latestOf skips an incomplete state when a complete one follows immediately', async () => {
   const source = new Source();
   const latest = coalesceLatest([source], 0, (value) => value % 10 === 0);
   source.push(8, 9, 10);

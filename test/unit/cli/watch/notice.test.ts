@@ -28,7 +28,7 @@ const LEAVE = {
   instances: [BLUE],
 } as const;
 
-it('gives the change, and the list after it', () => {
+it('a hook notification contains the change and the resulting instance list', () => {
   expect(toNotification('web', LEAVE)).toMatchObject({
     type: 'leave',
     time: '1970-01-01T00:00:00.000Z',
@@ -40,7 +40,7 @@ it('gives the change, and the list after it', () => {
   });
 });
 
-it('puts it into the environment, empty where there is nothing to say', () => {
+it('a hook gets the change in environment variables, which are empty where they do not apply', () => {
   expect(toEnvVariables(toNotification('web', LEAVE))).toMatchObject({
     ROLLCALL_EVENT: 'leave',
     ROLLCALL_SERVICE: 'web',
@@ -57,20 +57,20 @@ it('puts it into the environment, empty where there is nothing to say', () => {
   });
 });
 
-it('gives the list as JSON that reads back', () => {
+it('ROLLCALL_INSTANCES contains the instance list as valid JSON', () => {
   const notice = toNotification('web', LEAVE);
   const { ROLLCALL_INSTANCES } = toEnvVariables(notice);
   expect(JSON.parse(ROLLCALL_INSTANCES!)).toEqual(notice.instances);
 });
 
-it('leaves out of the environment what the kernel would refuse', () => {
+it('omits ROLLCALL_INSTANCES when it is too large for an environment variable', () => {
   const instances = Array.from({ length: 1_000 }, (_, i) => instance({ id: `i-${i}` }));
   const notice = toNotification('web', { ...LEAVE, instances });
   expect(JSON.stringify(notice.instances).length).toBeGreaterThan(HOOK_VARIABLE_BYTES_MAX);
   expect(toEnvVariables(notice).ROLLCALL_INSTANCES).toBeUndefined();
 });
 
-it('gives URLs of those that are UP, and none that is two or none to a shell', () => {
+it('the URL list has only UP instances and omits URLs that contain whitespace or control characters', () => {
   const urls = getEndpointUrls([
     BLUE,
     GREEN,
@@ -81,12 +81,12 @@ it('gives URLs of those that are UP, and none that is two or none to a shell', (
   expect(urls).toEqual(['http://10.0.0.1:80']);
 });
 
-it('gives the URL of workers that share a port once', () => {
+it('the URL list contains a URL shared by several instances only once', () => {
   const worker = instance({ url: 'http://10.0.0.1:80' });
   expect(getEndpointUrls([worker, worker, BLUE])).toEqual(['http://10.0.0.1:80']);
 });
 
-it('omits the URL of an instance with weight 0, and of a version that a split keeps idle', () => {
+it('the URL list omits instances with weight 0 and versions that a traffic split keeps idle', () => {
   const zero = instance({ id: 'zero', port: 2, weight: 0 });
   const canary = instance({ id: 'canary', port: 3, tags: { version: '8' } });
   const split = { tag: 'version', value: '8', weight: 0, seed: 's' };
@@ -104,7 +104,7 @@ it('omits the URL of an instance with weight 0, and of a version that a split ke
   ]);
 });
 
-it('is told in a few words', () => {
+it('a hook notification is summarized by its type, subject and revision', () => {
   expect(describeNotification(toNotification('web', LEAVE))).toMatchInlineSnapshot(
     `"leave web/green, rev 9"`,
   );

@@ -9,7 +9,7 @@ async function* stream(revisions: readonly number[], failure?: Error) {
 }
 
 describe('mergeByRevision', () => {
-  it('gives a slow reader the elements of both streams in the order of their revisions', async () => {
+  it('yields the elements of both streams in revision order to a slow reader', async () => {
     const seen: number[] = [];
     for await (const { event } of mergeByRevision(stream([1, 2, 5]), stream([3, 4, 6]))) {
       if (seen.push(event.revision) === 6) break;

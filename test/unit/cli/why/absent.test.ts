@@ -8,7 +8,7 @@ import { departure, NOW } from './departures.js';
 
 const here = (...ids: string[]) => ({ service: 'web', registeredIds: new Set(ids) });
 
-test('who left and is not back is told once, the latest first', () => {
+test('lists each instance that left and has not returned once, most recent first', () => {
   const departures = [
     departure({ id: 'a', time: NOW - 90_000 }),
     departure({ id: 'b', time: NOW - 80_000 }),
@@ -26,7 +26,7 @@ test('who left and is not back is told once, the latest first', () => {
   `);
 });
 
-test('nobody is missing', () => {
+test('reports that no instance is missing when all have returned or none has left', () => {
   const departures = [departure({ id: 'a' })];
   expect(describeDeparted({ ...here('a', 'b'), departures }, NOW)).toMatchInlineSnapshot(`
     [
@@ -40,7 +40,7 @@ test('nobody is missing', () => {
   `);
 });
 
-test('of hundreds the latest are told, and where to see what they have in common', () => {
+test('lists only the ten most recent of many departures and points to `rollcall events` for the rest', () => {
   const ids = Array.from({ length: 50 }, (_, i) => `i${i}`);
   const departures = ids.map((id, i) => departure({ id, time: NOW - 90_000 + i * 1_000 }));
   const lines = describeDeparted({ ...here('a'), departures }, NOW);

@@ -33,7 +33,7 @@ function here(joinedTime: number, revision: number): InstanceDetails['current'] 
 }
 
 describe('an instance that is STARTING', () => {
-  it.each(['connection refused', undefined])('has a reason: %s', (connectError) => {
+  it.each(['connection refused', undefined])('explains why an instance is STARTING and names its registrar (check error: %s)', (connectError) => {
     const starting = { connectError, registrar: 'rollcall register pid 7 on host1' };
     const current = { ...here(NOW, 5000)!, starting };
     const [, line] = describeWhy(facts({ current }), NOW);
@@ -42,7 +42,7 @@ describe('an instance that is STARTING', () => {
   });
 });
 
-it('an instance whose node names a place that is none is told so', () => {
+it('explains that an instance is DOWN because callers cannot reach its address', () => {
   const { instance: found, ...rest } = here(NOW, 5000)!;
   const current = { ...rest, instance: { ...found, address: 'fe80::1%eth0' } };
   const [, line] = describeWhy(facts({ current }), NOW);
@@ -66,7 +66,7 @@ const REASONS: readonly Case[] = [
 ];
 
 describe('an instance that left', () => {
-  it.each(REASONS)('as %s %j is told so, with advice', (reason, fields) => {
+  it.each(REASONS)('explains a departure with reason %s and fields %j, and gives a hint', (reason, fields) => {
     const left = departure({ reason, ...fields });
     const lines = describeWhy(facts({ departures: [left] }), NOW);
     expect(lines).toMatchSnapshot();
@@ -74,7 +74,7 @@ describe('an instance that left', () => {
     expect(getDepartureHint(left).length).toBeGreaterThan(20);
   });
 
-  it('for each reason is told in other words, with other advice', () => {
+  it('each departure reason has a distinct explanation and hint', () => {
     const reasons = [
       'closed',
       'disconnected',
@@ -91,7 +91,7 @@ describe('an instance that left', () => {
     expect(new Set(advice).size).toBe(reasons.length);
   });
 
-  it('for a reason of a newer member is told by its name', () => {
+  it('an unknown departure reason from a newer member is shown by name, with a hint to upgrade', () => {
     const left = departure({ reason: 'abducted' as 'closed' });
     const lines = describeWhy(facts({ departures: [left] }), NOW);
     expect(lines[1]).toContain('abducted');
@@ -100,7 +100,7 @@ describe('an instance that left', () => {
     );
   });
 
-  it('and came back is registered, and how long it was away is said', () => {
+  it('an instance that left and returned is shown as registered, with the length of its absence', () => {
     const current = here(NOW - 191_000, 5320);
     const lines = describeWhy(facts({ departures: [departure()], current }), NOW);
     expect(lines[0]).toMatchInlineSnapshot(
@@ -114,7 +114,7 @@ describe('an instance that left', () => {
     `);
   });
 
-  it('and came back needs no advice about that, unless it comes and goes', () => {
+  it('an instance that left and returned gets a hint only if it is flapping', () => {
     const current = here(NOW - 1_000, 5320);
     const advised = (departures: DepartureView[]) =>
       describeWhy(facts({ departures, current }), NOW)
@@ -124,7 +124,7 @@ describe('an instance that left', () => {
     expect(advised([departure(), departure(), departure()])).toBe(true);
   });
 
-  it('that registered anew itself accuses nobody', () => {
+  it('an instance that replaced its own registration is explained as a normal restart', () => {
     const current = here(NOW - 500_000, 4000);
     const left = departure({ reason: 'replaced', actor: '10.0.0.5:8080' });
     const lines = describeWhy(facts({ departures: [left], current }), NOW);
@@ -136,7 +136,7 @@ describe('an instance that left', () => {
     );
   });
 
-  it('with its id taken over was replaced, and its place was kept', () => {
+  it('an instance whose ID was taken over is shown as replaced, with its position in the order kept', () => {
     const current = here(NOW - 500_000, 4000);
     const left = departure({ reason: 'replaced', actor: '10.0.0.6:8080' });
     const lines = describeWhy(facts({ departures: [left], current }), NOW);
@@ -150,7 +150,7 @@ describe('an instance that left', () => {
     `);
   });
 
-  it('three times within the hour flaps; replacements do not count', () => {
+  it('three departures within an hour are reported as flapping, not counting replacements', () => {
     const times = [3_000_000, 200_000, 100_000].map((ago) => NOW - ago);
     const reasons = ['expired', 'disconnected', 'expired'] as const;
     const departures = times.map((time, i) => departure({ time, reason: reasons[i]! }));
@@ -185,7 +185,7 @@ describe('an instance that left', () => {
   });
 });
 
-describe('a server whose token was taken away', () => {
+describe('a server whose token was revoked or replaced', () => {
   const entry = (subject: string, revision: number): AuditView => {
     const by = { actor: 'ann@ops1', reason: '', time: NOW };
     return { action: 'access', subject, revision: asRevision(revision), ...by };
@@ -196,14 +196,14 @@ describe('a server whose token was taken away', () => {
   it.each([
     ['revoked', entry('token web removed', 5_000)],
     ['replaced', entry('token web', 5_000)],
-  ])('is not taken for one that was stuck: %s', (_, loss) => {
+  ])('an expired session is attributed to the token, not to a hung process, when the token was %s', (_, loss) => {
     const found = findLostTokens([entry('token shop removed', 5_001), loss, made], left);
     expect(found.map(({ revision }) => revision)).toEqual([5_001, 5_000]);
     const lines = describeWhy(facts({ departures: [left], lostTokens: found }), NOW);
     expect(lines[3]).toMatchSnapshot();
   });
 
-  it('is not assumed for tokens that were new, or taken away before or after', () => {
+  it('a departure is not attributed to tokens that were only created, or were revoked before it registered or after it left', () => {
     expect(findLostTokens([entry('token shop', 5_000), made], left)).toEqual([]);
     const anew = [entry('token web', 5_000), entry('token web removed', 3_500), made];
     expect(findLostTokens(anew, left)).toEqual([]);
@@ -212,8 +212,8 @@ describe('a server whose token was taken away', () => {
   });
 });
 
-describe("an operator's word", () => {
-  it('that keeps it off is told with who, why, how long and how to lift it', () => {
+describe('operator overrides', () => {
+  it('a block override is shown with its actor, reason, expiry and the command that removes it', () => {
     const word = override({ action: 'deregister' });
     const lines = describeWhy(facts({ override: word, departures: [departure()] }), NOW);
     expect(lines[1]).toMatchInlineSnapshot(
@@ -221,7 +221,7 @@ describe("an operator's word", () => {
     );
   });
 
-  it('that drains it shows in its state', () => {
+  it('a drain override is shown in the state of the instance', () => {
     const current = here(NOW - 191_000, 5320);
     const lines = describeWhy(facts({ override: override({ until: 0 }), current }), NOW);
     expect(lines[0]).toMatchInlineSnapshot(
@@ -231,7 +231,7 @@ describe("an operator's word", () => {
   });
 });
 
-it('of one that never left, how far the record reaches is said', () => {
+it('for an instance that never left, shows how far back the departure history reaches', () => {
   const current = here(NOW - 1_000, 5320);
   const record = { departures: 12, oldestTime: NOW - 7_200_000, ids: [] };
   const lines = describeWhy(facts({ current, record }), NOW);
@@ -240,7 +240,7 @@ it('of one that never left, how far the record reaches is said', () => {
   );
 });
 
-describe('one that left with a crowd, of which no departure is recorded', () => {
+describe('an instance lost in a bulk change, without its own departure record', () => {
   const bulkChange: BulkChangeEvent = {
     type: 'lost',
     time: NOW - 200_000,
@@ -257,7 +257,7 @@ describe('one that left with a crowd, of which no departure is recorded', () => 
     ],
   };
 
-  it('is told when, why and with how many', () => {
+  it('shows when and why an instance was lost in a bulk change, and with how many others', () => {
     const lines = describeWhy(facts({ bulkChange }), NOW);
     expect(lines.slice(0, 3)).toMatchInlineSnapshot(`
       [

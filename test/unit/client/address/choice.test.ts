@@ -16,7 +16,7 @@ const HERE = { member: '127.0.0.1:8655', from: '127.0.0.1' };
 const around = (given: Partial<NetworkTopology>): NetworkTopology => ({ ...NOBODY, ...given });
 const elsewhere = [AWAY.member];
 
-describe('a server that listens everywhere', () => {
+describe('a server bound to a wildcard address', () => {
   test.each([
     ['the source address of the route to the connected member', undefined, { routes: [AWAY], remoteMembers: elsewhere }, '10.0.0.1'],
     [
@@ -41,11 +41,11 @@ describe('a server that listens everywhere', () => {
       { routes: [{ ...AWAY, from: 'fe80::1%eth0' }, AWAY_6] },
       'fd00::1',
     ],
-  ])('%s', (_what, bound, given, address) => {
+  ])('a server bound to a wildcard address advertises %s', (_what, bound, given, address) => {
     expect(chooseAddress(bound, around(given))).toMatchObject({ address });
   });
 
-  test('guesses where no way is found, and says so', () => {
+  test('falls back to an interface address, flagged as a guess, when no route to a remote member is found', () => {
     const given = around({
       routes: [HERE],
       remoteMembers: ['r2:8655'],
@@ -59,7 +59,7 @@ describe('a server that listens everywhere', () => {
     expect(chooseAddress('::', given)).toEqual(choice);
   });
 
-  test('is refused where this machine has nothing to offer', () => {
+  test('returns an error when the server is bound to IPv4 and the machine has only IPv6 addresses', () => {
     const given = around({
       routes: [AWAY_6],
       remoteMembers: [AWAY_6.member],
@@ -69,7 +69,7 @@ describe('a server that listens everywhere', () => {
   });
 });
 
-test('a server that listens on one address has that one', () => {
+test('a server bound to a specific address advertises that address', () => {
   expect(
     chooseAddress('10.0.0.7', around({ routes: [AWAY], remoteMembers: elsewhere })),
   ).toMatchObject({
@@ -77,7 +77,7 @@ test('a server that listens on one address has that one', () => {
   });
 });
 
-test('a server on loopback alone is for a cluster that is here as a whole', () => {
+test('a server bound to loopback is accepted only when all members are local', () => {
   expect(chooseAddress('127.0.0.1', around({ routes: [HERE] }))).toMatchObject({
     address: '127.0.0.1',
   });

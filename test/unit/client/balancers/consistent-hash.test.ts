@@ -20,14 +20,14 @@ describe.each([
   const ownersIn = (picks: readonly WeightedEndpoint[]) =>
     ownersOf(create(terms()).createPicker(picks), KEYS);
 
-  test('keeps a key on one instance, whatever the order of the list and whoever asks', () => {
+  test('maps a key to the same instance for every client, regardless of list order', () => {
     const picks = equals(30);
     const here = ownersIn(picks);
     expect(ownersIn(picks)).toEqual(here);
     expect(ownersIn(equals(30).reverse())).toEqual(here);
   });
 
-  test('shares keys by weight', () => {
+  test('distributes keys in proportion to instance weights', () => {
     const weights = { a: 100, b: 200, c: 50, d: 400, e: 250 };
     const owners = [...ownersIn(picksOf(weights)).values()];
     for (const [id, weight] of Object.entries(weights)) {
@@ -37,7 +37,7 @@ describe.each([
     }
   });
 
-  test.each([3, 5, 10, 40])('moves nobody but the leaver’s keys when one of %i leaves', (count) => {
+  test.each([3, 5, 10, 40])('remaps only the keys of the removed instance when one of %i leaves', (count) => {
     const picks = equals(count);
     const [before, after] = [ownersIn(picks), ownersIn(picks.toSpliced(1, 1))];
     const { share, needless } = moved(before, after, 'i1');
@@ -46,7 +46,7 @@ describe.each([
     expect(share * count).toBeLessThan(1.2);
   });
 
-  test.each([2, 5, 10, 40])('moves nothing but the joiner’s share when one joins %i', (count) => {
+  test.each([2, 5, 10, 40])('remaps keys only to the new instance when one is added to %i', (count) => {
     const view = new Lists();
     const before = ownersIn(view.equal(count));
     const after = ownersIn([...view.equal(count), ...view.of({ joiner: 100 })]);
@@ -56,7 +56,7 @@ describe.each([
     expect(share * (count + 1)).toBeLessThan(1.2);
   });
 
-  test('spreads the keys of a leaver over all the others', () => {
+  test('spreads the keys of a removed instance evenly over the remaining ones', () => {
     const picks = equals(10);
     const before = ownersIn(picks);
     const shares = picks.flatMap(({ instance: { id: leaver } }, place) => {
@@ -74,7 +74,7 @@ describe.each([
     expect(Math.min(...shares)).toBeGreaterThan(0.03);
   });
 
-  test('moves keys to whose weight rises, and between no others', () => {
+  test('raising the weight of an instance remaps keys only to that instance', () => {
     const view = new Lists();
     const before = ownersIn(view.of({ a: 100, b: 100, c: 100, d: 100 }));
     const after = ownersIn(view.of({ a: 100, b: 150, c: 100, d: 100 }));
@@ -84,7 +84,7 @@ describe.each([
     expect(share).toBeLessThan(0.12);
   });
 
-  test('says the same after any changes as a client that has just come', () => {
+  test('after any sequence of list changes, maps keys the same way as a new client', () => {
     const ids = Array.from({ length: 9 }, (_, i) => `i${i}`);
     const weight = fc.constantFrom(1, 60, 100, 100, 100, 700);
     const list = fc.dictionary(fc.constantFrom(...ids), weight, { minKeys: 1 });
@@ -99,7 +99,7 @@ describe.each([
     fc.assert(property, { numRuns: 60 });
   });
 
-  test('gives each key of an excluded one to one other', () => {
+  test('maps each key of an excluded instance as if that instance were not in the list', () => {
     const picks = equals(10);
     const picker = create(terms()).createPicker(picks);
     const without = ownersIn(picks.slice(1));
@@ -109,7 +109,7 @@ describe.each([
     }
   });
 
-  test('takes any instance without a key', () => {
+  test('spreads requests without a key evenly over all instances', () => {
     const ids = idsOf(create(terms()).createPicker(equals(10)), 5_000);
     for (let i = 0; i < 10; i++) {
       const share = ids.filter((id) => id === `i${i}`).length / ids.length;
@@ -118,7 +118,7 @@ describe.each([
     }
   });
 
-  test('lets nobody have more than its bounded load while others have room', () => {
+  test('never exceeds the load bound of an instance while others have capacity', () => {
     const list = fc.array(fc.constantFrom(50, 100, 100, 400), { minLength: 1, maxLength: 12 });
     const property = fc.property(list, fc.nat(), (weights, seed) => {
       const picks = new Lists().entries(weights.map((weight, i) => [`i${i}`, weight]));
@@ -141,7 +141,7 @@ describe.each([
     fc.assert(property, { numRuns: 60 });
   });
 
-  test('bounds the load of 1000, though requests under way are not counted at every pick', () => {
+  test('enforces the load bound with 1000 instances, although in-flight requests are not recounted on every pick', () => {
     const picks = equals(1_000);
     const picker = create(terms({ boundedLoad: 125 })).createPicker(picks);
     for (let i = 0; i < 3_000; i++) picker.pick({ key: 'one for all' })!.load.active++;
@@ -149,7 +149,7 @@ describe.each([
     expect(most).toBeLessThanOrEqual(Math.ceil(1.25 * 3));
   });
 
-  test('goes back to the key’s own instance when that has room again', () => {
+  test('routes a key back to its owner once that instance is below its load bound again', () => {
     const picks = equals(4);
     const picker = create(terms({ boundedLoad: 125 })).createPicker(picks);
     const own = picker.pick({ key: 'k' })!;
@@ -159,7 +159,7 @@ describe.each([
     expect(picker.pick({ key: 'k' })).toBe(own);
   });
 
-  test('picks the key’s own instance when all are full, and when the bound makes no sense', () => {
+  test('picks the owner of the key when all instances are full or the load bound is invalid', () => {
     const picks = picksOf({ a: 100, b: 100 });
     const own = create(terms()).createPicker(picks).pick({ key: 'k' })!;
     for (const { load } of picks) load.active = 5;

@@ -47,19 +47,19 @@ const requests = fc.record(
   { requiredKeys: [] },
 );
 
-test('names are known, and others are not', () => {
+test('there are seven balancing policies, and an Object.prototype key is not a policy name', () => {
   expect(names).toHaveLength(7);
   expect(isPolicyName('toString')).toBe(false);
 });
 
 describe.each(names)('%s', (name) => {
-  test('picks nothing from nothing, and the only one from one', () => {
+  test('picks nothing from an empty list, and the only instance from a list of one', () => {
     expect(pickerOf(name, []).pick()).toBeUndefined();
     expect(pickerOf(name, []).pick({ key: 'k', exclude: ['a'] })).toBeUndefined();
     expect(idOf(pickerOf(name, picksOf({ a: 0 })).pick({ key: 'k' }))).toBe('a');
   });
 
-  test('picks whoever may be picked, whatever the weights and however often an id comes', () => {
+  test('always picks an eligible instance, even with invalid weights or duplicate IDs', () => {
     const property = fc.property(lists, fc.array(requests, { maxLength: 20 }), (list, asked) => {
       const picks = new Lists().entries(list);
       const picker = pickerOf(name, picks);
@@ -75,7 +75,7 @@ describe.each(names)('%s', (name) => {
     fc.assert(property, { numRuns: 100 });
   });
 
-  test('survives any sequence of changes of the list, and picks from the latest alone', () => {
+  test('picks only from the latest list after any sequence of list changes', () => {
     const steps = fc.array(fc.tuple(lists, fc.array(requests, { maxLength: 6 })), { maxLength: 8 });
     const property = fc.property(steps, (sequence) => {
       const view = new Lists();
@@ -95,7 +95,7 @@ describe.each(names)('%s', (name) => {
     fc.assert(property, { numRuns: 100 });
   });
 
-  test('leaves out what is excluded, and picks nothing when everybody is', () => {
+  test('skips excluded instances, and picks nothing when all are excluded', () => {
     const picks = picksOf({ a: 100, b: 10_000, c: 100 });
     const picker = pickerOf(name, picks);
     for (let i = 0; i < 200; i++) {
@@ -107,14 +107,14 @@ describe.each(names)('%s', (name) => {
     expect(idOf(many.pick({ exclude: numbered(99) }))).toBe('i99');
   });
 
-  test('gives nothing to a weight of 0 while others have more, and to everyone when nobody has', () => {
+  test('never picks an instance with weight 0 unless all weights are 0', () => {
     const some = countsOf(pickerOf(name, picksOf({ a: 0, b: 1 })), 100);
     expect([...some]).toEqual([['b', 100]]);
     const none = countsOf(pickerOf(name, picksOf({ a: 0, b: 0 })), 100);
     expect([...none.keys()].sort()).toEqual(['a', 'b']);
   });
 
-  test('reaches each of 20 000', () => {
+  test('spreads picks over a list of 20,000 instances', () => {
     const picker = pickerOf(name, many, Number.POSITIVE_INFINITY);
     const seen = new Set<string>();
     const last = name === 'rendezvous' ? 300 : 40_000;
@@ -123,7 +123,7 @@ describe.each(names)('%s', (name) => {
     expect(seen.size / 20_000 / chance).toBeGreaterThan(0.95);
   });
 
-  test('starves nobody of ten', () => {
+  test('starves none of ten equally weighted instances', () => {
     const counts = countsOf(pickerOf(name, equals(10)), 1_000);
     expect(counts.size).toBe(10);
     expect(Math.min(...counts.values())).toBeGreaterThan(50);
@@ -131,9 +131,9 @@ describe.each(names)('%s', (name) => {
 });
 
 describe.each(names.filter((name) => name !== 'round-robin'))(
-  '%s, while nobody is busy',
+  '%s with no requests in flight',
   (name) => {
-    test('spreads by weight', () => {
+    test('distributes picks in proportion to instance weights', () => {
       const weights = { a: 100, b: 300, c: 50, d: 1, e: 1000 };
       const [picks, trials, total] = [picksOf(weights), 50_000, 1451];
       const counts = countsOf(pickerOf(name, picks, Number.POSITIVE_INFINITY), trials);
@@ -145,7 +145,7 @@ describe.each(names.filter((name) => name !== 'round-robin'))(
       }
     });
 
-    test('lets a weight of a thousand millionth of another be', () => {
+    test('handles weights that differ by a factor of one billion', () => {
       const counts = countsOf(pickerOf(name, picksOf({ a: 1e9, b: 1 })), 1_000);
       expect(counts.get('a')).toBeGreaterThan(998);
     });
@@ -157,9 +157,9 @@ describe.each(names.filter((name) => name !== 'round-robin'))(
  * which ignores weights.
  */
 describe.each(names.filter((name) => name !== 'round-robin' && name !== 'ring-hash'))(
-  '%s, of many callers with few requests each',
+  '%s with many clients that each send few requests',
   (name) => {
-    test('adds up to the same shares from the first turn on', () => {
+    test('the picks of many new clients follow the weights from the very first pick', () => {
       const [weights, callers] = [{ a: 100, b: 300 }, 2_000];
       const picks = picksOf(weights);
       const counts = [0, 0, 0];

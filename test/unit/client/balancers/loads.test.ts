@@ -7,8 +7,8 @@ import { LoadTracker } from '../../../../src/client/balancers/loads.js';
 
 const some = (...ids: readonly string[]) => ids.map((id) => ({ id }));
 
-describe('counters of requests under way', () => {
-  test('are the same object for the same id, whatever changes of its instance', () => {
+describe('in-flight request counters', () => {
+  test('an instance ID keeps the same load counter across list updates', () => {
     const loads = new LoadTracker();
     const load = loads.getOrCreate('a');
     load.active = 2;
@@ -18,7 +18,7 @@ describe('counters of requests under way', () => {
     expect(loads.get('never seen')).toBeUndefined();
   });
 
-  test('outlive an instance that left with requests under way and comes back', () => {
+  test('a load counter survives when its instance leaves with requests in flight and then returns', () => {
     const loads = new LoadTracker();
     loads.getOrCreate('a').active = 1;
     loads.pruneDeparted({ before: some('a'), after: [] });
@@ -29,7 +29,7 @@ describe('counters of requests under way', () => {
     expect(loads.get('a')?.active).toBe(0);
   });
 
-  test('are forgotten with an instance that left, as soon as it is idle', () => {
+  test('the load counter of a removed instance is dropped once it has no requests in flight', () => {
     const loads = new LoadTracker();
     for (const id of ['idle', 'busy', 'stays'])
       loads.getOrCreate(id).active = id === 'busy' ? 1 : 0;
@@ -40,7 +40,7 @@ describe('counters of requests under way', () => {
     expect([loads.get('busy'), loads.get('stays')?.active]).toEqual([undefined, 0]);
   });
 
-  test('are each instance’s own, also of one that comes when another is forgotten', () => {
+  test('each instance has its own load counter, including one added after another was dropped', () => {
     const loads = new LoadTracker();
     const ids = Array.from({ length: 100 }, (_, i) => `i${i}`);
     for (const [i, id] of ids.entries()) loads.getOrCreate(id).active = i;

@@ -66,8 +66,8 @@ function p99Of(answers: readonly { readonly latencyMs: number }[]): number {
   return latencies[Math.floor(latencies.length * 0.99)]!;
 }
 
-describe('p2c by latency', () => {
-  test('takes the quicker one of two, and the busier one only while that pays', () => {
+describe('p2c-ewma', () => {
+  test('p2c-ewma prefers the faster instance until its in-flight requests make it the costlier one', () => {
     const picks = picksOf({ quick: 100, slow: 100 });
     answered(picks.slice(0, 1), 8);
     answered(picks.slice(1), 99);
@@ -79,7 +79,7 @@ describe('p2c by latency', () => {
     expect(countsOf(picker, 20)).toEqual(new Map([['quick', 20]]));
   });
 
-  test('counts requests under way by weight', () => {
+  test('p2c-ewma scales in-flight requests by instance weight', () => {
     const picks = answered(picksOf({ heavy: 400, light: 100 }), 10);
     picks[0]!.load.active = 2;
     const picker = policy().createPicker(picks);
@@ -89,12 +89,12 @@ describe('p2c by latency', () => {
     expect(countsOf(picker, 90)).toEqual(new Map([['light', 90]]));
   });
 
-  test('gives those that are equally quick and idle their share by weight', () => {
+  test('p2c-ewma distributes picks by weight among idle instances of equal latency', () => {
     const picker = policy().createPicker(answered(picksOf({ heavy: 300, light: 100 }), 10));
     expect(deviations(countsOf(picker, 8_000).get('light')!, 8_000, 0.25)).toBeLessThan(4.5);
   });
 
-  test('tries a newcomer soon, by one request until it has answered', () => {
+  test('p2c-ewma probes a new instance soon, with only one request until it responds', () => {
     const view = new Lists();
     const balancing = policy();
     answered(view.equal(9), 5);
@@ -110,7 +110,7 @@ describe('p2c by latency', () => {
     expect(herd.indexOf('newcomer')).toBeLessThan(30);
   });
 
-  test('spreads over all while nobody has answered yet', () => {
+  test('p2c-ewma spreads requests evenly while no instance has responded yet', () => {
     const picks = equals(10);
     const picker = policy().createPicker(picks);
     for (let i = 0; i < 100; i++) picker.pick()!.load.active++;
@@ -118,7 +118,7 @@ describe('p2c by latency', () => {
     expect(Math.max(...active) - Math.min(...active)).toBeLessThanOrEqual(4);
   });
 
-  test('keeps one slow server of ten out of the 99th percentile, and comes back when it is well', () => {
+  test('p2c-ewma keeps one slow server of ten out of the p99, and uses it again after it recovers', () => {
     const picks = equals(10);
     let slowMs = 500;
     const picker = policy().createPicker(picks);
@@ -134,7 +134,7 @@ describe('p2c by latency', () => {
   });
 
   test.each([1, 2])(
-    'keeps p99 within 1.2 of without one ten times as slow among ten, at %i requests a millisecond',
+    'p2c-ewma keeps p99 within 1.2x of the baseline when one server of ten is 10x slower, at %i requests per ms',
     (perMs) => {
       const random = seeded(7);
       const picks = equals(10);
@@ -152,7 +152,7 @@ describe('p2c by latency', () => {
     },
   );
 
-  test('picks who was not used for a second all the same, once in two hundred picks at most', () => {
+  test('p2c-ewma forces a pick of an instance unused for one second, at most once per 200 picks', () => {
     const picks = picksOf({ quick: 100, slow: 100 });
     answered(picks.slice(0, 1), 1);
     answered(picks.slice(1), 1e6);
@@ -172,14 +172,14 @@ describe('p2c by latency', () => {
     expect(seldom.filter((id) => id === 'slow')).toHaveLength(4);
   });
 
-  test('forces nothing on one that has a request under way: it may hang', () => {
+  test('p2c-ewma never forces a pick of an instance that has a request in flight, since it may be hung', () => {
     const picks = answered(picksOf({ quick: 100, hangs: 100 }), 1);
     picks[1]!.load.active = 1;
     const picker = policy().createPicker(picks);
     for (nowMs = 0; nowMs < 5_000; nowMs++) expect(idOf(picker.pick())).toBe('quick');
   });
 
-  test('remembers across changes of the list when each was used', () => {
+  test('p2c-ewma remembers when each instance was last used across list updates', () => {
     const view = new Lists();
     const balancing = policy();
     const weights = { quick: 100, slow: 100 };

@@ -37,7 +37,7 @@ function begun(picker: Picker): WeightedEndpoint {
 }
 
 describe('p2c', () => {
-  test('evens out requests under way', () => {
+  test('p2c spreads in-flight requests evenly', () => {
     const picks = equals(10);
     const picker = pickerOf(picks);
     for (let i = 0; i < 1_000; i++) begun(picker);
@@ -45,32 +45,32 @@ describe('p2c', () => {
     expect(Math.max(...active) - Math.min(...active)).toBeLessThanOrEqual(4);
   });
 
-  test('takes the idle one of two, however the draws fall', () => {
+  test('p2c always picks the idle instance out of two', () => {
     const picks = picksOf({ hangs: 100, well: 100 });
     picks[0]!.load.active = 1;
     const picker = pickerOf(picks);
     expect([...countsOf(picker, 1_000)]).toEqual([['well', 1_000]]);
   });
 
-  test('gives one of ten that hangs next to nothing', () => {
+  test('p2c avoids one hung instance out of ten', () => {
     const picks = equals(10);
     picks[3]!.load.active = 50;
     expect(countsOf(pickerOf(picks), 10_000).get('i3')).toBeUndefined();
   });
 
-  test('leaves a heavy one that hangs to the light ones', () => {
+  test('p2c prefers an idle low-weight instance to a hung high-weight one', () => {
     const picks = picksOf({ hangs: 300, well: 100 });
     picks[0]!.load.active = 100;
     expect([...countsOf(pickerOf(picks), 1_000)]).toEqual([['well', 1_000]]);
   });
 
-  test('does not leave a heavy one for a light one because of a few requests', () => {
+  test('p2c keeps preferring a high-weight instance that has only a few requests in flight', () => {
     const picks = picksOf({ heavy: 100, light: 1 });
     picks[0]!.load.active = 20;
     expect(countsOf(pickerOf(picks), 10_000).get('light')).toBeLessThan(400);
   });
 
-  test('keeps requests under way in proportion to weights', () => {
+  test('p2c keeps in-flight requests proportional to the weights', () => {
     const weights = { a: 100, b: 200, c: 400 };
     const [a, b, c] = meanActive(picksOf(weights), 70);
     expect(a).toBeGreaterThan(8);
@@ -81,7 +81,7 @@ describe('p2c', () => {
     expect(c).toBeLessThan(44);
   });
 
-  test('compares among those who are left when others are excluded', () => {
+  test('p2c compares load only among the instances that are not excluded', () => {
     const picks = picksOf({ a: 100, busy: 100, b: 100 });
     picks[1]!.load.active = 9;
     picks[0]!.load.active = 1;

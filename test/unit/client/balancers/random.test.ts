@@ -7,13 +7,13 @@ import { createRandom } from '../../../../src/client/balancers/policies.js';
 import { deviations, idsOf, Lists, numbered, picksOf, terms } from './support.js';
 
 describe('random', () => {
-  test('lets those who are left share by weight when others are excluded', () => {
+  test('the random policy distributes picks by weight among the instances that are not excluded', () => {
     const picker = createRandom(terms()).createPicker(picksOf({ a: 1, b: 3, c: 4 }));
     const ids = idsOf(picker, 20_000, { exclude: ['c'] });
     expect(deviations(ids.filter((id) => id === 'b').length, 20_000, 0.75)).toBeLessThan(4.5);
   });
 
-  test('does so when nearly everybody is, and a search has to find them', () => {
+  test('the random policy still follows the weights when nearly all instances are excluded', () => {
     const view = new Lists();
     const picks = view.entries([
       ...numbered(500).map((id) => [id, 9] as const),

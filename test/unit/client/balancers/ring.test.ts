@@ -33,8 +33,8 @@ function ties({ points }: Ring): number {
   return count;
 }
 
-describe('the ring', () => {
-  test.each([1, 2, 3, 10, 64, 65, 300, 5_000, 20_000])('has enough points for %i', (count) => {
+describe('hash ring', () => {
+  test.each([1, 2, 3, 10, 64, 65, 300, 5_000, 20_000])('the hash ring for %i instances is sorted, includes them all and has 1,000 to 33,500 points', (count) => {
     const { points, owners } = ringOf(equals(count));
     expect(points.length).toBeGreaterThanOrEqual(1_000);
     expect(points.length).toBeLessThanOrEqual(33_500);
@@ -42,7 +42,7 @@ describe('the ring', () => {
     expect(new Set(owners).size).toBe(count);
   });
 
-  test('has points by weight, and as many whatever unit the weights are in', () => {
+  test('the hash ring assigns points in proportion to weight, whatever the scale of the weights', () => {
     const points = (unit: number): number[] => {
       const { owners } = ringOf(picksOf({ a: unit, b: 2 * unit, c: unit / 2 }));
       return [0, 1, 2].map((place) => owners.filter((owner) => owner === place).length);
@@ -56,7 +56,7 @@ describe('the ring', () => {
     }
   });
 
-  test('is the same in any order of the list, equal points included', () => {
+  test('the hash ring is the same for any list order, even when points collide', () => {
     let equal = 0;
     for (let cluster = 0; cluster < 24; cluster++) {
       const picks = new Lists().equal(64, `cluster-${cluster}-`);
@@ -69,7 +69,7 @@ describe('the ring', () => {
     expect(equal).toBeGreaterThan(0);
   });
 
-  test('of 20 000, changed again and again, is the one that is made anew', () => {
+  test('an incrementally updated ring of 20,000 instances equals one built from scratch', () => {
     const view = new Lists();
     const all = view.equal(20_000);
     const rings = new RingBuilder();
@@ -82,7 +82,7 @@ describe('the ring', () => {
     expect(areSame(changed.owners, anew.owners)).toBe(true);
   });
 
-  test('moves at most twice the share of one of 300, where points have to be shared', () => {
+  test('removing one of 300 instances remaps at most about twice its share of keys when ring points are limited', () => {
     const picks = equals(300);
     const [before, after] = [ringOf(picks), ringOf(picks.slice(1))];
     let moved = 0;
@@ -94,7 +94,7 @@ describe('the ring', () => {
     expect((moved / 50_000) * 300).toBeLessThan(2.5);
   });
 
-  test('takes the first point at or after a hash, and the first of all after the last', () => {
+  test('a ring lookup returns the first point at or after the hash, and wraps around after the last', () => {
     const ring = {
       points: Uint32Array.of(5, 10, 10, 4_000_000_000),
       owners: Int32Array.of(0, 1, 2, 3),

@@ -11,22 +11,22 @@ const first = terms({ random: { below: () => 0 } });
 const ids = numbered(8);
 
 describe('round robin', () => {
-  test('goes around in the order of the list, whatever the weights', () => {
+  test('round robin cycles in list order and ignores weights', () => {
     const picker = createRoundRobin(first).createPicker(picksOf({ a: 300, b: 100, c: 1 }));
     expect(idsOf(picker, 7).join('')).toBe('abcabca');
   });
 
-  test('starts at a random place', () => {
+  test('round robin starts at a random position', () => {
     const last = terms({ random: { below: (bound) => bound - 1 } });
     expect(idsOf(createRoundRobin(last).createPicker(equals(3)), 2)).toEqual(['i2', 'i0']);
   });
 
-  test('passes over who is excluded', () => {
+  test('round robin skips excluded instances', () => {
     const picker = createRoundRobin(first).createPicker(picksOf({ a: 1, b: 1, c: 1 }));
     expect(idsOf(picker, 4, { exclude: ['b'] }).join('')).toBe('acac');
   });
 
-  test('goes on where it was when somebody joins or leaves', () => {
+  test('round robin keeps its position when instances are added or removed', () => {
     const view = new Lists();
     const policy = createRoundRobin(first);
     expect(idsOf(policy.createPicker(view.of({ a: 1, b: 1, c: 1, d: 1 })), 2).join('')).toBe('ab');
@@ -34,7 +34,7 @@ describe('round robin', () => {
     expect(idsOf(policy.createPicker(view.of({ b: 1, d: 1 })), 3).join('')).toBe('bdb');
   });
 
-  test('goes on with the next who is still there when the next one leaves', () => {
+  test('round robin continues with the next remaining instance when the next one is removed', () => {
     const view = new Lists();
     const policy = createRoundRobin(first);
     idsOf(policy.createPicker(view.of({ a: 1, b: 1, c: 1, d: 1 })), 1);
@@ -42,7 +42,7 @@ describe('round robin', () => {
     expect(idsOf(policy.createPicker(view.of({ x: 1, y: 1 })), 2).join('')).toBe('xy');
   });
 
-  test('gives everyone who stays a turn between two turns of another, whatever changes', () => {
+  test('round robin picks every remaining instance between two picks of another, across any list changes', () => {
     const changes = fc.array(fc.tuple(fc.subarray(ids, { minLength: 1 }), fc.nat(5)));
     const property = fc.property(changes, (sequence) => {
       const view = new Lists();
@@ -69,7 +69,7 @@ describe('round robin', () => {
     fc.assert(property, { numRuns: 300 });
   });
 
-  test('is exactly even', () => {
+  test('round robin gives every instance exactly the same number of picks', () => {
     const counts = countsOf(createRoundRobin(terms()).createPicker(equals(7)), 700);
     expect([...counts.values()]).toEqual(new Array(7).fill(100));
   });

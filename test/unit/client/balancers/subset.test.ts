@@ -54,7 +54,7 @@ function without(list: readonly Candidate[], ids: readonly string[]): Candidate[
   return list.map((each) => (ids.includes(each.instance.id) ? { ...each, isUsable: false } : each));
 }
 
-describe('all servers have about as many callers', () => {
+describe('distribution of callers over servers', () => {
   function callersOf(servers: number, callers: number, subset: number): number[] {
     const list = candidates(servers);
     const counts = new Map(list.map(({ instance: { id } }) => [id, 0]));
@@ -81,7 +81,7 @@ describe('all servers have about as many callers', () => {
       chance: 21.2,
     },
     { servers: 1_000, callers: 1_000, subset: 20, least: 7, most: 35, deviation: 4.5, chance: 4.4 },
-  ])('$callers callers of $servers, $subset each', (row) => {
+  ])('$callers callers spread over $servers servers as evenly as a random choice, with subsets of $subset', (row) => {
     const { servers, callers, subset } = row;
     const counts = callersOf(servers, callers, subset);
     const mean = (callers * subset) / servers;
@@ -99,7 +99,7 @@ describe('all servers have about as many callers', () => {
   });
 });
 
-describe('a change moves one place at most', () => {
+describe('subset stability', () => {
   const anyCase = fc.record({
     count: fc.integer({ min: 1, max: 80 }),
     subset: fc.integer({ min: 1, max: 30 }),
@@ -108,7 +108,7 @@ describe('a change moves one place at most', () => {
     unfit: fc.uniqueArray(fc.nat(79), { maxLength: 5 }),
   });
 
-  test('of a service that is well, or has a few that are not', () => {
+  test('removing an instance replaces at most one entry of a subset, even if a few instances are unhealthy', () => {
     fc.assert(
       fc.property(anyCase, ({ count, subset, caller, at, unfit }) => {
         const all = without(
@@ -128,23 +128,23 @@ describe('a change moves one place at most', () => {
     );
   });
 
-  test('whatever order the list is in', () => {
+  test('a subset does not depend on the order of the instance list', () => {
     const list = candidates(100);
     expect(called(list.toReversed()).toSorted()).toEqual(called(list).toSorted());
   });
 });
 
-describe('who cannot serve fills no place', () => {
+describe('replacing unusable instances in a subset', () => {
   const list = candidates(100);
   const own = called(list, { subset: 3 });
 
-  test('an ejected endpoint is replaced by the next one', () => {
+  test('an ejected endpoint in a subset is replaced by the next one', () => {
     const now = called(without(list, [own[1]!]), { subset: 3 });
     expect(now).toHaveLength(3);
     expect(own.filter((id) => now.includes(id))).toEqual([own[0], own[2]]);
   });
 
-  test('a suspect keeps its place', () => {
+  test('a suspect instance stays in the subset', () => {
     expect(
       called(
         candidates(100, (i) => (`i${i}` === own[1] ? { suspect: true } : {})),
@@ -153,7 +153,7 @@ describe('who cannot serve fills no place', () => {
     ).toEqual(own);
   });
 
-  test('who is tried out is called besides', () => {
+  test('a half-open instance is called in addition to a full subset', () => {
     const tried = list.map((each) =>
       each.instance.id === own[1] ? { ...each, isHalfOpen: true } : each,
     );
@@ -162,7 +162,7 @@ describe('who cannot serve fills no place', () => {
     expect(now).toEqual(expect.arrayContaining(own));
   });
 
-  test('a caller of one has another in his place, and the next for what is tried again', () => {
+  test('a subset of one replaces its unusable instance and keeps spare instances for retries', () => {
     const [first] = called(list, { subset: 1 });
     const [second, ...more] = called(without(list, [first!]), { subset: 1 });
     expect(more).toEqual([]);
@@ -173,8 +173,8 @@ describe('who cannot serve fills no place', () => {
   });
 });
 
-describe('a service of which all fail', () => {
-  test.each([0, 50])('is searched up to twice the subset, at panicPercent %i', (panicPercent) => {
+describe('subsetting when every instance fails', () => {
+  test.each([0, 50])('a caller tries at most twice its subset size when all instances fail, at panicPercent %i', (panicPercent) => {
     const list = candidates(1_000);
     const found = new Set<string>();
     let now = layered(list, { panicPercent });
@@ -187,21 +187,21 @@ describe('a service of which all fail', () => {
     expect(now.endpoints).toHaveLength(40);
   });
 
-  test('is no panic while half of what a caller knows is well', () => {
+  test('a caller does not enter panic mode while half of the instances it has tried are healthy', () => {
     const list = candidates(1_000);
     const ill = without(list, called(list));
     expect(layered(ill)).toMatchObject({ isPanic: false, endpoints: { length: 20 } });
   });
 });
 
-describe('zones', () => {
+describe('subsetting with zones', () => {
   const zones = (i: number) => ({ zone: ['a', 'b', 'c'][i % 3]! });
   const list = candidates(300, zones);
   const near = list.filter(({ instance: { zone } }) => zone === 'a');
   const count = (list: ReturnType<typeof layered>['endpoints'], zone: string) =>
     list.filter((pick) => pick.instance.zone === zone).length;
 
-  test('a subset of the own zone, and one of the others for when it fails', () => {
+  test('a caller gets a subset of its own zone, and a spare subset of other zones for failover', () => {
     const { endpoints, fallbacks } = layered(list, { zone: 'a' });
     expect([endpoints.length, count(endpoints, 'a')]).toEqual([20, 20]);
     expect([fallbacks.length, count(fallbacks, 'a')]).toEqual([20, 0]);
@@ -211,20 +211,20 @@ describe('zones', () => {
     expect(failed.endpoints).toEqual(fallbacks);
   });
 
-  test('a large zone that fails does not overrun a small one', () => {
+  test('the failure of a large zone triggers panic mode instead of overloading a small zone', () => {
     const lopsided = candidates(300, (i) => ({ zone: i < 270 ? 'a' : 'b' }));
     const ids = lopsided.slice(0, 270).map(({ instance: { id } }) => id);
     expect(layered(without(lopsided, ids), { zone: 'a' }).isPanic).toBe(true);
   });
 
-  test('a zone that is smaller than the subset serves whole', () => {
+  test('all instances of the local zone are used when it is smaller than the subset size', () => {
     const small = candidates(300, (i) => ({ zone: i < 5 ? 'a' : 'b' }));
     expect(called(small, { zone: 'a' })).toEqual(['i0', 'i1', 'i2', 'i3', 'i4']);
     expect(called(small, { zone: 'nowhere' })).toHaveLength(20);
   });
 });
 
-test('each group of a failover has a subset', () => {
+test('each failover tier gets its own subset', () => {
   const role = (i: number) => ({ tags: { role: i % 2 === 0 ? 'primary' : 'replica' } });
   const list = candidates(100, role);
   const failover = ['primary', 'replica'];
@@ -236,7 +236,7 @@ test('each group of a failover has a subset', () => {
   expect(called(list, { failover: 'place' })).toEqual(['i0']);
 });
 
-test('who is tried out of an earlier group is called beside the subset of the group in force', () => {
+test('half-open instances of a higher failover tier are called in addition to the subset of the active tier', () => {
   const list = candidates(100, (i) => ({ tags: { role: i < 3 ? 'primary' : 'replica' } }));
   const tried = list.map((each, i) => (i < 3 ? { ...each, isHalfOpen: true } : each));
   const { endpoints, fallbacks, inUse } = layered(tried, {
@@ -247,7 +247,7 @@ test('who is tried out of an earlier group is called beside the subset of the gr
   expect(inUse).toEqual([...endpoints, ...fallbacks]);
 });
 
-test('what is tried again stays within the subset while anybody of it is well', () => {
+test('retries stay within the subset while any of its instances is healthy', () => {
   const list = candidates(100);
   const own = called(list, { subset: 3 });
   const tried = list.map((each) =>
@@ -257,14 +257,14 @@ test('what is tried again stays within the subset while anybody of it is well', 
   expect(healthy).toEqual(endpoints.filter((pick) => pick.instance.id !== own[0]));
 });
 
-test.each([0, 100, 1_000])('a subset of %i of a hundred is all of them', (subset) => {
+test.each([0, 100, 1_000])('a subset size of %i selects all of 100 instances', (subset) => {
   expect(called(candidates(100), { subset })).toHaveLength(100);
 });
 
 test.each([
   { subset: 20, ratio: 2.8 },
   { subset: 2, ratio: 1.7 },
-])('of servers with three times the weight, with subsets of $subset', ({ subset, ratio }) => {
+])('servers with three times the weight get the expected larger share with subsets of $subset', ({ subset, ratio }) => {
   const list = candidates(200, (i) => ({ weight: i % 2 === 0 ? 300 : 100 }));
   const shares = { 100: 0, 300: 0 };
   for (let i = 0; i < 500; i++) {

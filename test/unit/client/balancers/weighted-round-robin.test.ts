@@ -8,7 +8,7 @@ import { createWeightedRoundRobin } from '../../../../src/client/balancers/round
 import { countsOf, equals, idsOf, Lists, picksOf, seeded, terms } from './support.js';
 
 describe('weighted round robin', () => {
-  test('gives each its share, to the turn', () => {
+  test('weighted round robin gives each instance its share to within two picks', () => {
     const weights = { a: 100, b: 300, c: 50, d: 550 };
     const counts = countsOf(
       createWeightedRoundRobin(terms()).createPicker(picksOf(weights)),
@@ -19,12 +19,12 @@ describe('weighted round robin', () => {
     }
   });
 
-  test('lets equals take turns', () => {
+  test('weighted round robin cycles through equally weighted instances in a fixed order', () => {
     const ids = idsOf(createWeightedRoundRobin(terms()).createPicker(equals(5)), 50);
     for (let i = 5; i < ids.length; i++) expect(ids[i]).toBe(ids[i - 5]);
   });
 
-  test('spreads the turns of the heavy one: never two more than its share in a row', () => {
+  test('weighted round robin interleaves the picks of a high-weight instance instead of bunching them', () => {
     const ids = idsOf(
       createWeightedRoundRobin(terms()).createPicker(picksOf({ a: 3, b: 1, c: 1 })),
       500,
@@ -36,7 +36,7 @@ describe('weighted round robin', () => {
     }
   });
 
-  test('keeps everyone within two turns of its share at any moment', () => {
+  test('weighted round robin keeps every instance within about two picks of its share at all times', () => {
     const weights = fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 2, maxLength: 6 });
     const property = fc.property(weights, fc.nat(), (list, seed) => {
       const view = new Lists();
@@ -58,7 +58,7 @@ describe('weighted round robin', () => {
     fc.assert(property, { numRuns: 60 });
   });
 
-  test('begins with different ones in different clients', () => {
+  test('weighted round robin starts with a different instance in different clients', () => {
     const firsts = Array.from({ length: 40 }, (_, seed) => {
       const policy = createWeightedRoundRobin(terms({ random: seeded(seed + 1) }));
       return policy.createPicker(equals(4)).pick()!.instance.id;
@@ -66,7 +66,7 @@ describe('weighted round robin', () => {
     expect(new Set(firsts).size).toBe(4);
   });
 
-  test('leaves the order of those who stay as it was when others come and go', () => {
+  test('weighted round robin keeps the order of remaining instances when others are added or removed', () => {
     const stay = { a: 100, b: 200, c: 300 };
     const undisturbed = createWeightedRoundRobin(terms()).createPicker(picksOf(stay));
     const view = new Lists();
@@ -77,7 +77,7 @@ describe('weighted round robin', () => {
     expect(ofStaying).toEqual(idsOf(undisturbed, ofStaying.length));
   });
 
-  test('does not make up at once for the turns that an excluded one has missed', () => {
+  test('weighted round robin does not send a burst to an instance after its exclusion ends', () => {
     const picker = createWeightedRoundRobin(terms()).createPicker(picksOf({ a: 1, b: 1 }));
     expect(new Set(idsOf(picker, 100, { exclude: ['a'] }))).toEqual(new Set(['b']));
     const after = idsOf(picker, 20).join('');

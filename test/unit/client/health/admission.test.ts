@@ -7,11 +7,11 @@ import { BREAKER, call, fail, instances, LIMITS, openBook } from './fixtures.js'
 
 const OPENS_AT_ONCE = { ...BREAKER, consecutiveFailures: 1, minCalls: 1_000_000 };
 
-describe('a breaker in the book', () => {
+describe('circuit breakers in the health tracker', () => {
   const options = { breaker: OPENS_AT_ONCE, serviceBreaker: OPENS_AT_ONCE };
   const rates = { breaker: { ...BREAKER, minCalls: 4 } };
 
-  test('of an instance that is open makes it unusable until it is half open', () => {
+  test('an open circuit breaker makes its instance unusable until it is half-open', () => {
     const { health, types } = openBook(rates, instances(10));
     for (let i = 0; i < 10; i++) call(health, 'i1', { at: 0 });
     fail(health, 'i0', { at: 0, times: 4 });
@@ -26,7 +26,7 @@ describe('a breaker in the book', () => {
     expect(health.nextDueMs()).toBe(Infinity);
   });
 
-  test('that is open lets go who is picked for want of anybody better, and does not count it', () => {
+  test('an open breaker admits a last-resort call and ignores its result', () => {
     const { health } = openBook(rates, instances(10));
     for (let i = 0; i < 10; i++) call(health, 'i1', { at: 0 });
     fail(health, 'i0', { at: 0, times: 4 });
@@ -36,7 +36,7 @@ describe('a breaker in the book', () => {
     expect(health.getState('i0', 3_000).breaker).toBe('HALF_OPEN');
   });
 
-  test('that tries out lets more go where nobody is better, and is told by them too', () => {
+  test('a half-open breaker admits last-resort calls beyond its probe limit and counts their results', () => {
     const { health } = openBook(rates, instances(10));
     for (let i = 0; i < 10; i++) call(health, 'i1', { at: 0 });
     fail(health, 'i0', { at: 0, times: 4 });
@@ -51,7 +51,7 @@ describe('a breaker in the book', () => {
     expect(health.getState('i0', 2_700).breaker).toBe('OPEN');
   });
 
-  test('of the service refuses even where nobody is better', () => {
+  test('an open service-wide breaker rejects even last-resort calls', () => {
     const { health } = openBook(options, instances(3));
     fail(health, 'i0', { at: 0, times: 1 });
     expect(health.begin('i1', 0, 1_000, true)).toBe('open');
@@ -59,7 +59,7 @@ describe('a breaker in the book', () => {
     expect(health.begin('i1', 3, 2_500, true)).toBe('open');
   });
 
-  test('takes back the places of calls that say nothing', () => {
+  test('a half-open breaker frees the probe slot of a cancelled call', () => {
     const { health } = openBook(rates, instances(10));
     for (let i = 0; i < 10; i++) call(health, 'i1', { at: 0 });
     fail(health, 'i0', { at: 0, times: 4 });
@@ -70,7 +70,7 @@ describe('a breaker in the book', () => {
     }
   });
 
-  test('of the service refuses calls to anybody, and half-opens by itself', () => {
+  test('an open service-wide breaker rejects calls to all instances, and half-opens after its timeout', () => {
     const { health, types } = openBook(options, instances(3));
     fail(health, 'i0', { at: 0, times: 1 });
     expect(health.serviceBreaker).toBe('OPEN');
@@ -83,7 +83,7 @@ describe('a breaker in the book', () => {
     expect(health.serviceBreaker).toBe('CLOSED');
   });
 
-  test('of the service keeps no place for a call that the instance refuses', () => {
+  test('a call rejected by an instance breaker does not use a probe slot of the service-wide breaker', () => {
     const both = { ...rates, serviceBreaker: rates.breaker };
     const { health, types } = openBook(both, instances(10));
     for (let i = 0; i < 10; i++) call(health, 'i1', { at: 0 });
@@ -98,15 +98,15 @@ describe('a breaker in the book', () => {
   });
 });
 
-test('a service has no breaker unless it is asked for', () => {
+test('a service has no service-wide breaker unless one is configured', () => {
   const { health, types } = openBook({ breaker: OPENS_AT_ONCE }, instances(3));
   for (const id of ['i0', 'i1', 'i2']) fail(health, id, { at: 0, times: 1 });
   expect(types()).toEqual(['i0 opened', 'i1 opened', 'i2 opened']);
   expect([health.serviceBreaker, health.begin('i0', 0, 10, true)]).toEqual(['CLOSED', 'go']);
 });
 
-describe('limits', () => {
-  test('turn away what is too much for one instance or for the service', () => {
+describe('concurrency limits', () => {
+  test('rejects calls above the per-instance or the per-service concurrency limit', () => {
     const { health } = openBook({ limits: LIMITS }, instances(3));
     expect([health.begin('i0', 0, 0), health.begin('i0', 1, 0)]).toEqual(['go', 'go']);
     expect(health.begin('i0', 2, 0)).toBe('busy');
@@ -116,7 +116,7 @@ describe('limits', () => {
     expect(health.begin('i2', 0, 0)).toBe('go');
   });
 
-  test('count a call to an instance that has left, until it ends', () => {
+  test('a call to a removed instance counts toward the service limit until it ends', () => {
     const { health } = openBook({ limits: LIMITS }, instances(2));
     for (let i = 0; i < 3; i++) health.begin('i0', 0, 0);
     health.setInstances(instances(2).slice(1), 1);

@@ -25,7 +25,7 @@ function openAgain(target: CircuitBreaker, nowMs: number): { openMs: number; unt
 }
 
 describe('a closed breaker', () => {
-  test('opens after failures in a row, and a success between them starts the row again', () => {
+  test('a breaker opens after consecutive failures, and a success resets the count', () => {
     const target = breaker({ consecutiveFailures: 3, minCalls: 1_000 });
     fail(target, 2, 0);
     target.end('ok', 0, 0);
@@ -37,7 +37,7 @@ describe('a closed breaker', () => {
     expect(target.begin(0)).toBe(false);
   });
 
-  test('opens at the rate of failures, from so many calls on', () => {
+  test('a breaker opens at the failure rate threshold once it has seen the minimum number of calls', () => {
     const target = breaker();
     for (let i = 0; i < 10; i++) target.end('ok', 0, i);
     for (let i = 0; i < 9; i++) expect(target.end('error', 0, i)).toBeUndefined();
@@ -46,14 +46,14 @@ describe('a closed breaker', () => {
     expect(change?.reason).toMatchInlineSnapshot(`"50 % of 20 calls failed"`);
   });
 
-  test('takes no account of what is older than its window', () => {
+  test('a breaker ignores failures that are older than its sliding window', () => {
     const target = breaker();
     fail(target, 19, 0);
     fail(target, 1, 10_000);
     expect(target.state).toBe('CLOSED');
   });
 
-  test('opens at the rate of slow calls, when there is such a thing', () => {
+  test('a breaker opens at the slow-call rate threshold only if slowMs is set', () => {
     const target = breaker({ slowMs: 100, slowPercent: 80, minCalls: 10 });
     for (let i = 0; i < 2; i++) target.end('ok', 99, 200);
     for (let i = 0; i < 7; i++) expect(target.end('ok', 100, 200)).toBeUndefined();
@@ -66,7 +66,7 @@ describe('a closed breaker', () => {
 });
 
 describe('an open breaker', () => {
-  test('is open for half of its time at least, and all of it at most', () => {
+  test('a breaker stays open for a jittered 50% to 100% of openMs', () => {
     for (const [random, openMs] of [
       [LEAST, 2_500],
       [MOST, 5_000],
@@ -76,7 +76,7 @@ describe('an open breaker', () => {
     }
   });
 
-  test('doubles its time at each return, up to the longest', () => {
+  test('a breaker doubles its open duration each time it reopens, up to the maximum', () => {
     const target = breaker({ consecutiveFailures: 1, maxOpenMs: 18_000 });
     let nowMs = 0;
     const times: number[] = [];
@@ -88,7 +88,7 @@ describe('an open breaker', () => {
     expect(times).toEqual([5_000, 10_000, 18_000, 18_000, 18_000]);
   });
 
-  test('starts over with the doubling after it was closed for long, not before', () => {
+  test('a breaker resets its backoff only after it has been closed for the maximum open duration', () => {
     const target = breaker({ consecutiveFailures: 1, probes: 1, maxOpenMs: 60_000 });
     const close = (atMs: number): void => {
       target.begin(atMs);
@@ -102,7 +102,7 @@ describe('an open breaker', () => {
     expect(openAgain(target, second.untilMs + 60_000).openMs).toBe(5_000);
   });
 
-  test('counts nothing that ends meanwhile', () => {
+  test('an open breaker ignores the results of calls that end while it is open', () => {
     const target = breaker({ consecutiveFailures: 1 });
     fail(target, 1, 0);
     const dueMs = target.nextDueMs();
@@ -121,7 +121,7 @@ describe('a half-open breaker', () => {
     return { target, nowMs: openAgain(target, 0).untilMs };
   }
 
-  test('lets a few through at once, and closes after as many successes', () => {
+  test('a half-open breaker admits a limited number of probes, and closes after that many successes', () => {
     const { target, nowMs } = halfOpen();
     expect([1, 2, 3, 4].map(() => target.begin(nowMs))).toEqual([true, true, true, false]);
     expect(target.end('ok', 10, nowMs + 10)).toBeUndefined();
@@ -131,7 +131,7 @@ describe('a half-open breaker', () => {
     expect(target.nextDueMs()).toBe(Number.POSITIVE_INFINITY);
   });
 
-  test('counts its successes anew each time', () => {
+  test('a breaker resets its count of successful probes each time it becomes half-open', () => {
     const { target, nowMs } = halfOpen({ probes: 2 });
     target.begin(nowMs);
     target.end('ok', 0, nowMs);
@@ -140,7 +140,7 @@ describe('a half-open breaker', () => {
     expect(target.end('ok', 0, again.untilMs)).toBeUndefined();
   });
 
-  test('opens again at one failure, and at one slow call where calls can be slow', () => {
+  test('a half-open breaker reopens after one failed probe, or one slow probe if slowMs is set', () => {
     const failed = halfOpen();
     failed.target.begin(failed.nowMs);
     expect(failed.target.end('error', 1, failed.nowMs + 1)?.state).toBe('OPEN');
@@ -149,7 +149,7 @@ describe('a half-open breaker', () => {
     expect(slow.target.end('ok', 50, slow.nowMs + 50)?.state).toBe('OPEN');
   });
 
-  test('takes back the place of a call that said nothing', () => {
+  test('a half-open breaker frees the slot of a cancelled probe', () => {
     const { target, nowMs } = halfOpen({ probes: 1 });
     target.begin(nowMs);
     expect(target.begin(nowMs)).toBe(false);
@@ -157,7 +157,7 @@ describe('a half-open breaker', () => {
     expect(target.begin(nowMs + 5)).toBe(true);
   });
 
-  test('is not blocked for ever by calls that never end', () => {
+  test('a half-open breaker frees the slot of a probe that never ends after openMs', () => {
     const { target, nowMs } = halfOpen({ probes: 1 });
     target.begin(nowMs);
     expect(target.begin(nowMs + 4_999)).toBe(false);
@@ -165,7 +165,7 @@ describe('a half-open breaker', () => {
     expect(target.begin(nowMs + 5_001)).toBe(false);
   });
 
-  test('heeds no result and no cancellation of a call from before it opened', () => {
+  test('a half-open breaker ignores results and cancellations of calls that began before it opened', () => {
     const { target, nowMs } = halfOpen({ probes: 1 });
     expect(target.begin(nowMs)).toBe(true);
     const beganMs = -1;
@@ -176,7 +176,7 @@ describe('a half-open breaker', () => {
     expect([target.state, target.begin(nowMs + 5)]).toEqual(['HALF_OPEN', false]);
   });
 
-  test('that has closed heeds none either: they would open it at once', () => {
+  test('a breaker that has just closed ignores failures of calls that began before it opened', () => {
     const { target, nowMs } = halfOpen({ probes: 1 });
     target.begin(nowMs);
     target.end('ok', 1, nowMs + 1);
@@ -184,7 +184,7 @@ describe('a half-open breaker', () => {
     expect(target.end('error', 1, nowMs + 3)?.state).toBe('OPEN');
   });
 
-  test('that has closed begins to count anew', () => {
+  test('a breaker resets its failure counts when it closes', () => {
     const { target, nowMs } = halfOpen({ consecutiveFailures: 3, minCalls: 4, probes: 1 });
     target.begin(nowMs);
     expect(target.end('ok', 0, nowMs)?.state).toBe('CLOSED');
@@ -202,7 +202,7 @@ describe('a half-open breaker', () => {
     expect(rate.target.state).toBe('OPEN');
   });
 
-  test('finds its calls by clocks that round', () => {
+  test('a half-open breaker recognizes its probes despite floating-point rounding of timestamps', () => {
     const { target, nowMs } = halfOpen({ probes: 1 });
     const beganMs = nowMs + 0.1 + 0.2;
     target.begin(beganMs);
@@ -211,7 +211,7 @@ describe('a half-open breaker', () => {
   });
 });
 
-test('a breaker with other terms keeps its state', () => {
+test('a breaker keeps its state when it is reconfigured', () => {
   const target = breaker({ consecutiveFailures: 1 });
   fail(target, 1, 0);
   target.reconfigure({ ...BREAKER, windowMs: 500, probes: 1 });
@@ -240,7 +240,7 @@ const anyTerms = fc.record({
   probes: fc.integer({ min: 1, max: 3 }),
 });
 
-test('a breaker is what a model is that remembers every call', () => {
+test('the circuit breaker matches its reference model under random operations', () => {
   fc.assert(
     fc.property(anyTerms, fc.array(anyStep, { minLength: 100, maxLength: 200 }), (terms, steps) => {
       const target = new CircuitBreaker(terms, LEAST);

@@ -22,7 +22,7 @@ import {
 const OPENS_AT_ONCE = { ...BREAKER, consecutiveFailures: 1, minCalls: 1_000_000 };
 
 describe('an ejected instance', () => {
-  test('is not usable until its time is up, and both are told', () => {
+  test('an ejected instance is unusable until its ejection time ends, and both changes are reported', () => {
     const { health, told } = openBook({ ejection: EJECTION }, instances(10));
     const before = health.version;
     fail(health, 'i3', { at: 1_000 });
@@ -56,7 +56,7 @@ describe('an ejected instance', () => {
     expect(health.nextDueMs()).toBe(Infinity);
   });
 
-  test('is not ejected again by calls that began before it was let in', () => {
+  test('a readmitted instance is not ejected again by calls that began before its readmission', () => {
     const { health } = openBook({ ejection: EJECTION }, instances(10));
     for (let i = 0; i < 9; i++) health.begin('i0', 0, 0);
     fail(health, 'i0', { at: 0 });
@@ -65,13 +65,13 @@ describe('an ejected instance', () => {
     expect(health.isUsable('i0')).toBe(true);
   });
 
-  test('that is called all the same is not judged by that', () => {
+  test('failed calls to an instance that is already ejected do not eject it again', () => {
     const { health, types } = openBook({ ejection: EJECTION }, instances(10));
     fail(health, 'i0', { at: 0, times: 50 });
     expect(types()).toEqual(['i0 ejected']);
   });
 
-  test('comes back when the list shrinks below its share', () => {
+  test('an ejected instance is readmitted when the list shrinks and too many would be ejected', () => {
     const list = instances(20);
     const { health, told } = openBook({ ejection: EJECTION }, list);
     fail(health, 'i0', { at: 0 });
@@ -88,13 +88,13 @@ describe('an ejected instance', () => {
     `);
   });
 
-  test('is never the only one', () => {
+  test('the only instance of a service is never ejected', () => {
     const { health } = openBook({ ejection: EJECTION }, instances(1));
     fail(health, 'i0', { at: 0 });
     expect(health.isUsable('i0')).toBe(true);
   });
 
-  test('is found by its rate too, when the sweep is due', () => {
+  test('the periodic sweep ejects an instance with an outlying success rate', () => {
     const { health, told } = openBook({ ejection: EJECTION }, instances(10));
     for (let i = 0; i < 10; i++) {
       for (let n = 0; n < 100; n++) {
@@ -110,7 +110,7 @@ describe('an ejected instance', () => {
   });
 });
 
-test('those that are due one after the other are looked at together', () => {
+test('readmissions that are due in quick succession are batched into one timer', () => {
   const { health } = openBook({ ejection: { ...EJECTION, deviations: 0 } }, instances(30));
   for (let i = 0; i < 3; i++) fail(health, `i${i}`, { at: i * 8 });
   health.tick(30_000);
@@ -120,10 +120,10 @@ test('those that are due one after the other are looked at together', () => {
   expect([health.isUsable('i1'), health.isUsable('i2')]).toEqual([true, true]);
 });
 
-describe('an instance that', () => {
+describe('health state across list changes', () => {
   const terms = { ejection: EJECTION, breaker: { ...BREAKER, minCalls: 8 } };
 
-  test('left and came back is not what it was', () => {
+  test('an instance that left and returned starts with a clean health state', () => {
     const list = instances(10);
     const { health } = openBook(terms, list);
     fail(health, 'i0', { at: 0 });
@@ -132,7 +132,7 @@ describe('an instance that', () => {
     expect([health.isUsable('i0'), health.getState('i0', 2).ejectedForMs]).toEqual([true, 0]);
   });
 
-  test('left is not spoken of again, and its place is free', () => {
+  test('a removed instance produces no more health events and frees its ejection slot', () => {
     const list = instances(10);
     const { health, types } = openBook({ ejection: { ...EJECTION, deviations: 0 } }, list);
     health.begin('i0', 0, 0);
@@ -145,7 +145,7 @@ describe('an instance that', () => {
     expect([types().length, health.nextDueMs()]).toEqual([2, 35_000]);
   });
 
-  test('left and came back during a call is not judged by that call, but by others', () => {
+  test('an instance that left and returned is not penalized for calls that began before its return', () => {
     const list = instances(10);
     const { health } = openBook(terms, list);
     for (let i = 0; i < 200; i++) call(health, 'i1', { at: 0 });
@@ -162,7 +162,7 @@ describe('an instance that', () => {
   test.each([
     ['is replaced by a new registration with the same ID', successor(instance({ id: 'i0' }))],
     ['is taken over by another process', { ...instance({ id: 'i0' }), incarnation: asRevision(7) }],
-  ])('%s is judged anew, and not by calls to the former', (_, next) => {
+  ])('an instance that %s gets a clean health state, unaffected by calls to its predecessor', (_, next) => {
     const list = instances(10);
     const { health, types } = openBook(terms, list);
     for (let i = 0; i < 200; i++) call(health, 'i1', { at: 0 });
@@ -178,7 +178,7 @@ describe('an instance that', () => {
     expect(health.isUsable('i0')).toBe(false);
   });
 
-  test('only changes stays what it is', () => {
+  test('an instance keeps its health state when only its fields change', () => {
     const list = instances(10);
     const { health } = openBook(terms, list);
     fail(health, 'i0', { at: 0 });
@@ -186,7 +186,7 @@ describe('an instance that', () => {
     expect(health.isUsable('i0')).toBe(false);
   });
 
-  test('was never called, or is not known, is usable', () => {
+  test('an unknown or never-called instance is usable', () => {
     const { health } = openBook(terms, []);
     expect([health.isUsable('nobody'), health.slowStartFactor('nobody', 0)]).toEqual([true, 1]);
     expect(health.getState('nobody', 0)).toEqual({
@@ -197,8 +197,8 @@ describe('an instance that', () => {
   });
 });
 
-describe('other terms', () => {
-  test('keep who is out, unless fewer may be', () => {
+describe('reconfiguring the health tracker', () => {
+  test('reconfiguring keeps instances ejected, except those above a lowered maxPercent', () => {
     const { health, types } = openBook({ ejection: EJECTION }, instances(20));
     fail(health, 'i0', { at: 0 });
     fail(health, 'i1', { at: 1 });
@@ -215,7 +215,7 @@ describe('other terms', () => {
     expect(types().at(-1)).toBe('i1 readmitted');
   });
 
-  test('that turn things off set everybody free, and say so', () => {
+  test('disabling ejection and breakers makes every instance usable and reports the changes', () => {
     const breaker = { ...OPENS_AT_ONCE, consecutiveFailures: 5 };
     const terms = { ejection: EJECTION, breaker, serviceBreaker: breaker };
     const { health, types } = openBook(terms, instances(10));
@@ -239,8 +239,8 @@ describe('other terms', () => {
   });
 });
 
-describe('a calm book', () => {
-  test('asks for no timer, and its version stands still', () => {
+describe('health tracker overhead and edge cases', () => {
+  test('a health tracker with only successful calls needs no timer and keeps its version', () => {
     const list = instances(10);
     const terms = { ejection: { ...EJECTION, deviations: 0 }, breaker: BREAKER, limits: LIMITS };
     const { health, told } = openBook({ ...terms, slowStartMs: 1_000 }, list);
@@ -250,7 +250,7 @@ describe('a calm book', () => {
     expect([health.version, health.nextDueMs(), told]).toEqual([version, Infinity, []]);
   });
 
-  test('takes twenty thousand instances', () => {
+  test('the health tracker handles 20,000 instances', () => {
     const list = instances(20_000);
     // Breakers are enabled but never open, because an open service-wide breaker would reject the
     // remaining calls.
@@ -265,7 +265,7 @@ describe('a calm book', () => {
     expect(list.every(({ id }) => health.isUsable(id))).toBe(true);
   });
 
-  test('is not confused by an id that is in a list twice', () => {
+  test('the health tracker tolerates a duplicate instance ID in a list', () => {
     const [a] = instances(1) as [Instance];
     const { health } = openBook({ ejection: EJECTION, slowStartMs: 1_000 }, [a, a]);
     fail(health, 'i0', { at: 0, times: 50 });
@@ -282,7 +282,7 @@ const anyAct = fc.record({
   listed: fc.array(fc.boolean(), { minLength: 12, maxLength: 12 }),
 });
 
-test('whatever happens, no more are ejected than may be, and what is due is done when it is due', () => {
+test('under random operations, ejections never exceed maxPercent and due work is done on time', () => {
   const percents = fc.constantFrom(0, 10, 30, 100);
   fc.assert(
     fc.property(percents, fc.array(anyAct, { maxLength: 80 }), (maxPercent, acts) => {

@@ -31,7 +31,7 @@ function rates(...succeeded: number[]): { calls: number; errors: number }[] {
 }
 
 describe('ejection', () => {
-  test('is at once after errors in a row, without a success between them', () => {
+  test('an instance is ejected immediately after five consecutive errors, and a success resets the count', () => {
     const { tracks, ejections, fail } = open(10);
     fail(tracks[0]!, 4, 0);
     ejections.recordResult(tracks[0]!, false, 0);
@@ -42,13 +42,13 @@ describe('ejection', () => {
     expect([tracks[0]!.isEjected, tracks[0]!.ejectedUntilMs]).toEqual([true, 30_000]);
   });
 
-  test('is not by errors in a row when that rule is off', () => {
+  test('consecutive errors do not eject an instance when consecutiveErrors is 0', () => {
     const { tracks, fail } = open(10, { consecutiveErrors: 0 });
     fail(tracks[0]!, 1_000, 0);
     expect(tracks[0]!.isEjected).toBe(false);
   });
 
-  test('lasts longer each time, up to the longest, and less again after sweeps without', () => {
+  test('the ejection time grows with each ejection up to maxMs, and shrinks after sweeps without one', () => {
     const { tracks, ejections, fail } = open(10, { maxMs: 70_000 });
     const [track] = tracks as [OutlierState];
     const lengths: number[] = [];
@@ -70,13 +70,13 @@ describe('ejection', () => {
     expect(lengths.at(-1)).toBe(30_000);
   });
 
-  test('lasts its first time even where that is more than the longest', () => {
+  test('an ejection lasts at least baseMs even if maxMs is lower', () => {
     const { tracks, fail } = open(10, { baseMs: 50_000, maxMs: 20_000 });
     fail(tracks[0]!, 5, 0);
     expect(tracks[0]!.ejectedUntilMs).toBe(50_000);
   });
 
-  test('begins with no errors again after it', () => {
+  test('a readmitted instance starts with an error count of zero', () => {
     const { tracks, ejections, fail } = open(10);
     fail(tracks[0]!, 5, 0);
     fail(tracks[0]!, 100, 1);
@@ -95,11 +95,11 @@ describe('ejection', () => {
     [20, 10, 2, 'an exact multiple'],
     [10, 100, 9, 'never all instances'],
     [20_000, 50, 10_000, 'a large service'],
-  ])('of %i with %i %% at most %i are out: %s', (count, percent, most) => {
+  ])('with %i instances and a limit of %i %%, at most %i are ejected: %s', (count, percent, most) => {
     expect(getMaxEjected(count, percent)).toBe(most);
   });
 
-  test('waits for a place when the share is out', () => {
+  test('a failing instance is not ejected until a slot is free when maxPercent is reached', () => {
     const { tracks, ejections, fail } = open(10);
     fail(tracks[0]!, 5, 0);
     expect(fail(tracks[1]!, 50, 0).every((reason) => reason === undefined)).toBe(true);
@@ -109,7 +109,7 @@ describe('ejection', () => {
     );
   });
 
-  test('is of those that are UP, and only they take a place', () => {
+  test('only instances that are UP are ejected and count toward maxPercent', () => {
     const { tracks, ejections, fail } = open(10);
     tracks[0]!.isUp = false;
     fail(tracks[0]!, 9, 0);
@@ -123,7 +123,7 @@ describe('ejection', () => {
     expect(ejections.resize(9, 2)).toEqual([tracks[1]]);
   });
 
-  test('lets in those that come back soonest when fewer are left', () => {
+  test('when the service shrinks, the instances whose ejection ends soonest are readmitted first', () => {
     const { tracks, ejections, fail } = open(40);
     for (const [i, track] of tracks.slice(0, 4).entries()) fail(track, 5, i);
     expect(tracks.filter(({ isEjected }) => isEjected).length).toBe(4);
@@ -131,7 +131,7 @@ describe('ejection', () => {
     expect(ejections.resize(1, 10)).toEqual(tracks.slice(2, 4));
   });
 
-  test('arms a sweep only by a call, and only where rates are judged', () => {
+  test('a sweep is scheduled only after a call, and only if a rate-based rule is enabled', () => {
     const { tracks, ejections } = open(10);
     expect(ejections.nextDueMs()).toBe(Infinity);
     ejections.recordResult(tracks[0]!, false, 500);
@@ -143,7 +143,7 @@ describe('ejection', () => {
     expect(other.ejections.nextDueMs()).toBe(Infinity);
   });
 
-  test('by a sweep takes the worst, judges each sweep anew, and passes over those that are not UP', () => {
+  test('a sweep ejects the worst instance, skips those that are not UP, and resets the call counts', () => {
     const { tracks, ejections } = open(10, { consecutiveErrors: 0, failurePercent: 50 });
     const run = (track: OutlierState, errors: number, atMs: number): void => {
       for (let i = 0; i < 100; i++) ejections.recordResult(track, i < errors, atMs);
@@ -162,7 +162,7 @@ describe('outliers', () => {
   const judged = (counts: { calls: number; errors: number }[], changes = {}): number[] =>
     findOutliers(counts, { ...EJECTION, ...changes }).map(({ state }) => counts.indexOf(state));
 
-  test('lie more than so many standard deviations below the mean', () => {
+  test('an outlier has a success rate more than the configured standard deviations below the mean', () => {
     // The mean is 91.5 and the standard deviation 18.5, so the threshold is 56.3.
     expect(judged(rates(100, 100, 100, 100, 100, 99, 98, 97, 83, 38))).toEqual([9]);
     expect(judged(rates(100, 100, 100, 100, 100, 99, 98, 97, 83, 38), { deviations: 3 })).toEqual(
@@ -170,26 +170,26 @@ describe('outliers', () => {
     );
   });
 
-  test('are not seen where all do alike, however badly', () => {
+  test('there is no outlier when all instances have the same success rate, however low', () => {
     expect(judged(rates(10, 10, 10, 10, 10, 10))).toEqual([]);
     expect(judged(rates(100, 100, 100, 100, 100))).toEqual([]);
   });
 
-  test('are judged from so many instances on, each with so many calls', () => {
+  test('outliers are detected only with the minimum number of instances, each with the minimum number of calls', () => {
     const five = rates(100, 100, 100, 100, 0);
     expect(judged(five)).toEqual([4]);
     expect(judged(five.slice(1))).toEqual([]);
     expect(judged([...five.slice(1), { calls: 99, errors: 0 }])).toEqual([]);
   });
 
-  test('are those of too many failures, where that is a rule, the worst first', () => {
+  test('with failurePercent set, instances at or above that failure rate are outliers, worst first', () => {
     const terms = { deviations: 0, failurePercent: 60 };
     expect(judged(rates(40, 41, 10, 20, 100), terms)).toEqual([2, 3, 0]);
     expect(judged(rates(0, 0, 0, 0, 0), { deviations: 0 })).toEqual([]);
   });
 });
 
-test('never more are out than the share, whatever happens', () => {
+test('under random operations, the number of ejected instances never exceeds maxPercent', () => {
   const step = fc.record({
     passes: fc.nat(20_000),
     which: fc.nat(50),

@@ -17,8 +17,8 @@ const anyList = fc
     list.map((each, i) => (changed.includes(i) ? { ...each, weight: i } : each)),
   );
 
-describe('the difference of two lists', () => {
-  test('makes the one of the other', () => {
+describe('instance list diff', () => {
+  test('applying the diff of two instance lists to the first yields the second', () => {
     fc.assert(
       fc.property(anyList, anyList, (before, after) => {
         const found = diffInstanceLists(before, after);
@@ -32,7 +32,7 @@ describe('the difference of two lists', () => {
     );
   });
 
-  test('of many with one change is that change', () => {
+  test('the diff of two large lists that differ in one instance contains only that instance', () => {
     const many = instances(20_000);
     const without = [...many.slice(0, 7_000), ...many.slice(7_001)];
     expect(diffInstanceLists(many, without)).toMatchObject({ before: [many[7_000]], after: [] });
@@ -43,13 +43,13 @@ describe('the difference of two lists', () => {
     expect(diffInstanceLists([], many).after.length).toBe(20_000);
   });
 
-  test('of an id that is there twice is one of the two', () => {
+  test('removing one of two duplicate entries yields a diff of one entry', () => {
     const [a, b] = instances(2) as [Instance, Instance];
     expect(diffInstanceLists([a, a, b], [a, b])).toMatchObject({ before: [a], after: [] });
   });
 });
 
-test('there are never more records than instances that are listed or have calls under way', () => {
+test('health records are kept only for instances that are listed or have calls in flight', () => {
   const act = fc.oneof(
     { weight: 3, arbitrary: fc.record({ call: fc.nat(20), lasts: fc.boolean() }) },
     fc.record({ list: anyList }),

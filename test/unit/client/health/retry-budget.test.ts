@@ -22,8 +22,8 @@ function within(nowMs: number, seconds: number): (atMs: number) => boolean {
   return (atMs) => Math.floor(atMs / 1_000) >= oldest;
 }
 
-describe('a budget of retries', () => {
-  test('is a share of the calls of the last ten seconds', () => {
+describe('retry budget', () => {
+  test('the retry budget is a percentage of the calls in the last ten seconds', () => {
     const target = budget(20, 0);
     for (let i = 0; i < 100; i++) target.recordCall(i * 10);
     expect(takeAll(target, 1_000)).toBe(20);
@@ -32,26 +32,26 @@ describe('a budget of retries', () => {
     expect(takeAll(target, 20_000)).toBe(2);
   });
 
-  test('has a few a second for those that call little, and saves no more than one second of them', () => {
+  test('the retry budget allows a minimum per second at low traffic, and accrues at most one second of it', () => {
     const target = budget(0, 3);
     expect(takeAll(target, 0)).toBe(3);
     expect([takeAll(target, 333), takeAll(target, 334)]).toEqual([0, 1]);
     expect(takeAll(target, 60_000)).toBe(3);
   });
 
-  test('of less than one a second still comes to one', () => {
+  test('a minimum below one retry per second still accrues to one retry', () => {
     const target = budget(0, 0.1);
     expect(takeAll(target, 0)).toBe(1);
     expect([takeAll(target, 9_999), takeAll(target, 10_001)]).toEqual([0, 1]);
   });
 
-  test('of nothing allows nothing, ever', () => {
+  test('a retry budget of 0 percent with no minimum never allows a retry', () => {
     const target = budget(0, 0);
     for (let i = 0; i < 1_000; i++) target.recordCall(i);
     expect(takeAll(target, 0) + takeAll(target, 1e9)).toBe(0);
   });
 
-  test('with other terms keeps count', () => {
+  test('the retry budget keeps its counts when it is reconfigured', () => {
     const target = budget(50, 5);
     for (let i = 0; i < 100; i++) target.recordCall(0);
     for (let i = 0; i < 20; i++) target.tryAcquire(0);
@@ -59,7 +59,7 @@ describe('a budget of retries', () => {
     expect(takeAll(target, 0)).toBe(5 + 1);
   });
 
-  test('is never exceeded', () => {
+  test('retries never exceed the budget under random traffic', () => {
     const step = fc.record({
       passes: fc.oneof(fc.nat(50), fc.nat(4_000)),
       calls: fc.nat(20),

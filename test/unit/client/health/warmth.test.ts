@@ -16,7 +16,7 @@ function opened(...list: Instance[]): HealthTracker {
 }
 
 describe('slow start', () => {
-  test('spares nobody that was there when the view began', () => {
+  test('slow start does not apply to the instances in the initial list of a view', () => {
     const health = opened(a, b);
     expect([
       health.slowStartFactor('a', 0),
@@ -25,7 +25,7 @@ describe('slow start', () => {
     ]).toEqual([1, 1, Infinity]);
   });
 
-  test('raises a newcomer from a tenth to all, and leaves the others alone', () => {
+  test('slow start ramps a new instance from 10% to full weight and leaves the others unchanged', () => {
     const health = opened(a);
     health.setInstances([a, b], 1_000);
     const at = [1_000, 1_999, 3_000, 6_000, 11_000, 99_000].map((ms) =>
@@ -35,19 +35,19 @@ describe('slow start', () => {
     expect(health.slowStartFactor('a', 1_000)).toBe(1);
   });
 
-  test('begins again for another server under the same id', () => {
+  test('slow start restarts when another server takes over an instance ID', () => {
     const health = opened(a, b, c);
     health.setInstances([a, successor(b), { ...c, incarnation: asRevision(9) }], 0);
     expect(['a', 'b', 'c'].map((id) => health.slowStartFactor(id, 5_000))).toEqual([1, 0.5, 0.5]);
   });
 
-  test('does not begin again for a change of weight or tags', () => {
+  test('slow start does not restart when the weight or tags of an instance change', () => {
     const health = opened(a, b);
     health.setInstances([a, { ...b, weight: 5, revision: asRevision(9) }], 0);
     expect(health.slowStartFactor('b', 0)).toBe(1);
   });
 
-  test('holds nobody back where all are new', () => {
+  test('slow start does not reduce any weight while all instances are new', () => {
     const health = opened();
     health.setInstances([a, b], 0);
     expect([health.slowStartFactor('a', 0), health.slowStartFactor('b', 0)]).toEqual([1, 1]);
@@ -59,7 +59,7 @@ describe('slow start', () => {
     ]);
   });
 
-  test('asks for a step at times while somebody warms up, and for none after', () => {
+  test('slow start schedules periodic weight updates only while an instance is ramping up', () => {
     const health = opened(a);
     health.setInstances([a, b], 0);
     const steps: number[] = [];
@@ -74,14 +74,14 @@ describe('slow start', () => {
     expect([steps.length, steps.at(-1)]).toEqual([20, SLOW_START_MS]);
   });
 
-  test('ends with the instance', () => {
+  test('slow start ends when the instance is removed', () => {
     const health = opened(a);
     health.setInstances([a, b], 0);
     health.setInstances([a], 100);
     expect([health.slowStartFactor('b', 100), health.nextDueMs()]).toEqual([1, Infinity]);
   });
 
-  test('can be turned on and off: those that are there then are warm', () => {
+  test('slow start can be toggled at run time, and instances present at that time have full weight', () => {
     const { health } = openBook({}, [a]);
     const others = {
       ejection: undefined,
@@ -98,7 +98,7 @@ describe('slow start', () => {
     expect([health.slowStartFactor('c', 0), health.nextDueMs()]).toEqual([1, Infinity]);
   });
 
-  test('takes twenty thousand', () => {
+  test('slow start handles a list of 20,000 instances', () => {
     const many = instances(20_000);
     const health = opened(...many);
     health.setInstances([...many, a], 0);

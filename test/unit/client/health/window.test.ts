@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { SlidingCounts } from '../../../../src/client/health/window.js';
 
 describe('a sliding window', () => {
-  test('forgets what is older than it is long', () => {
+  test('a sliding window drops counts that are older than its length', () => {
     const counts = new SlidingCounts(2, 1000);
     counts.add(0, 0);
     counts.add(1, 950);
@@ -13,13 +13,13 @@ describe('a sliding window', () => {
     expect(counts.total(1, 1900)).toBe(0);
   });
 
-  test('forgets everything after a long silence', () => {
+  test('a sliding window is empty after a long idle period', () => {
     const counts = new SlidingCounts(1, 1000);
     for (let i = 0; i < 10; i++) counts.add(0, i * 100);
     expect(counts.total(0, 1e12)).toBe(0);
   });
 
-  test('goes on where it was when the clock goes back', () => {
+  test('a sliding window keeps counting in its current bucket when the clock goes backwards', () => {
     const counts = new SlidingCounts(1, 1000);
     counts.add(0, 5000);
     counts.add(0, 4000);
@@ -27,14 +27,14 @@ describe('a sliding window', () => {
     expect(counts.total(0, 5999)).toBe(2);
   });
 
-  test('counts clocks that begin below zero', () => {
+  test('a sliding window handles negative timestamps', () => {
     const counts = new SlidingCounts(1, 100);
     counts.add(0, -85);
     counts.add(0, -5);
     expect([counts.total(0, 0), counts.total(0, 10)]).toEqual([2, 1]);
   });
 
-  test('agrees with a list of everything', () => {
+  test('a sliding window matches a model that stores every event', () => {
     const step = fc.record({ kind: fc.nat(2), passes: fc.oneof(fc.nat(30), fc.nat(1500)) });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {

@@ -57,7 +57,7 @@ function chosen(candidates: readonly Candidate[], changes: Partial<SelectionConf
 }
 
 describe('panic', () => {
-  test('leaves to the well what they bear at its edge, and the rest to the others', () => {
+  test('in panic mode, healthy instances carry the load they had at the threshold and unhealthy ones share the rest', () => {
     const weights = (candidates: Candidate[], panicPercent = 50) =>
       chosen(candidates, { panicPercent }).picks.map(({ weight }) => weight);
     expect(weights(list('a', 'b!', 'c!'))).toEqual([100, 25, 25]);
@@ -65,7 +65,7 @@ describe('panic', () => {
     expect(weights(list('a!', 'b!', 'c!'))).toEqual([100, 100, 100]);
   });
 
-  test('does not end for somebody who is only tried out', () => {
+  test('a half-open instance alone does not end panic mode', () => {
     const tried = candidate('a', { isHalfOpen: true });
     expect(chosen([tried])).toMatchObject({ ids: 'a', isPanic: true });
     expect(chosen([tried, ...list('b')])).toMatchObject({ ids: 'a b', isPanic: false });
@@ -86,12 +86,12 @@ describe('panic', () => {
     ['a working suspect before an ejected instance', ['a?', 'b!'], 0, 'a', false],
     ['the working suspects, when all are suspects', ['a?', 'b?!', 'c?!'], 50, 'a', false],
     ['all suspects, when all of them fail', ['a?!', 'b?!'], 0, 'a b', true],
-  ])('chooses %s', (_, names, panicPercent, ids, isPanic) => {
+  ])('candidate selection chooses %s', (_, names, panicPercent, ids, isPanic) => {
     expect(chosen(list(...names), { panicPercent })).toMatchObject({ ids, isPanic });
   });
 });
 
-describe('failover by place', () => {
+describe('failover by registration order', () => {
   const failover = 'place';
 
   test.each([
@@ -100,7 +100,7 @@ describe('failover by place', () => {
     ['the next healthy instance when earlier ones are unhealthy', ['a!', 'b!', 'c', 'd'], 'c', 'c'],
     ['all instances when none is healthy', ['a!', 'b!'], 'a b', ''],
     ['nothing from an empty list', [], '', ''],
-  ])('chooses %s', (_, names, ids, tier) => {
+  ])('failover by registration order chooses %s', (_, names, ids, tier) => {
     expect(chosen(list(...names), { failover })).toMatchObject({ ids, tier });
   });
 });
@@ -117,17 +117,17 @@ describe('failover by role', () => {
     ['the second role when the first has no healthy instance', [unfit(primary), r, unfit(s)], 'r', 'replica'],
     ['all instances with a listed role when none is healthy', [unfit(primary), unfit(r), other], 'p r', ''],
     ['all instances when none has a listed role', [other, candidate('x')], 'o x', ''],
-  ])('chooses %s', (_, candidates, ids, tier) => {
+  ])('failover by role chooses %s', (_, candidates, ids, tier) => {
     expect(chosen(candidates, { failover })).toMatchObject({ ids, tier });
   });
 
-  test('panics within the role in force', () => {
+  test('panic mode applies only within the active failover role', () => {
     const replicas = [r, unfit(s), unfit(candidate('t', { role: 'replica' }))];
     const found = chosen([unfit(primary), ...replicas], { failover });
     expect(found).toMatchObject({ ids: 'r s t', tier: 'replica', isPanic: true });
   });
 
-  test('uses an unhealthy endpoint without a role when no other is left', () => {
+  test('failover by role uses an unhealthy endpoint without a listed role when no other is left', () => {
     expect(chosen([unfit(other)], { failover, panicPercent: 0 }).ids).toBe('o');
   });
 });
@@ -138,18 +138,18 @@ describe('weights', () => {
       ({ instance: { id }, weight }) => [id, weight] as const,
     );
 
-  test('without bound are bounded, and the smallest is not nothing', () => {
+  test('weights are clamped to the range from 1e-6 to 1e6', () => {
     const found = weights(1e9, Number.POSITIVE_INFINITY, Number.MIN_VALUE, 1);
     expect(found.map(([, weight]) => weight)).toEqual([1e6, 1e6, 1e-6, 1]);
   });
 
-  test('that are all 0 make all equal', () => {
+  test('instances are weighted equally when all weights are 0 or NaN', () => {
     expect(weights(0, Number.NaN).map(([, weight]) => weight)).toEqual([1, 1]);
     const unfit = candidate('b', { isUsable: false });
     expect(chosen([candidate('a', { weight: 0 }), unfit]).picks).toMatchObject([{ weight: 1 }]);
   });
 
-  test('of an id that is there twice count twice', () => {
+  test('both entries of a duplicate instance ID keep their own weight', () => {
     const twice = [candidate('a', { weight: 3 }), candidate('a', { weight: 9 }), candidate('b')];
     expect(chosen(twice).picks.map(({ weight }) => weight)).toEqual([3, 9, 100]);
   });
@@ -173,7 +173,7 @@ const anyTerms: fc.Arbitrary<SelectionConfig> = fc.record({
   overprovisioning: fc.constantFrom(100, 140, 1_000),
 });
 
-test('any endpoint yields a non-empty selection without duplicates and with valid weights', () => {
+test('any non-empty candidate list yields a non-empty selection without duplicates and with valid weights', () => {
   fc.assert(
     fc.property(anyCandidates, anyTerms, (candidates, terms) => {
       const { endpoints, fallbacks, isPanic } = selectCandidates(candidates, terms);

@@ -51,8 +51,8 @@ function shares(picks: readonly WeightedEndpoint[]): Record<string, number> {
   return found;
 }
 
-describe('zones', () => {
-  test('keep the load near while the near ones bear it, and name the far ones for retries', () => {
+describe('zone-aware routing', () => {
+  test('all traffic stays in a healthy local zone, and remote instances are kept as spares for retries', () => {
     const { endpoints, fallbacks } = layered([...many('here', 3), ...many('there', 5)]);
     expect(endpoints.map(({ instance: { zone } }) => zone)).toEqual(['here', 'here', 'here']);
     expect(fallbacks.length).toBe(5);
@@ -63,26 +63,26 @@ describe('zones', () => {
     [8, 2, 1, 'enough: 140 × 0.8 > 100'],
     [5, 5, 0.7, '140 × 0.5'],
     [1, 9, 0.14, '140 × 0.1'],
-  ])('give %i fit and %i unfit near ones %f of it: %s', (fit, unfit, share) => {
+  ])('a local zone with %i healthy and %i unhealthy instances gets %f of the traffic: %s', (fit, unfit, share) => {
     const told = [...many('here', fit), ...many('here', unfit, false), ...many('there', 4)];
     const found = shares(layered(told).endpoints);
     expect(found.here).toBeCloseTo(share, 12);
     expect(found.there ?? 0).toBeCloseTo(1 - share, 12);
   });
 
-  test('send all of it away when nobody near is fit, or there', () => {
+  test('all traffic goes to other zones when the local zone has no healthy instance', () => {
     for (const near of [many('here', 3, false), []]) {
       const found = shares(layered([...near, ...many('there', 3), ...many('else', 1)]).endpoints);
       expect(found).toEqual({ there: 0.75, else: 0.25 });
     }
   });
 
-  test('keep all of it when there is nobody elsewhere', () => {
+  test('all traffic stays in the local zone when there is no other zone', () => {
     const found = layered([...many('here', 1), ...many('here', 9, false)]);
     expect([found.endpoints.length, found.fallbacks.length]).toEqual([1, 0]);
   });
 
-  test('mean nothing where no zone is said', () => {
+  test('zones are ignored when the caller has no zone', () => {
     const told = [...many('here', 1), ...many('', 1), ...many('there', 2)];
     expect(shares(layered(told, { zone: '' }).endpoints)).toEqual({
       here: 0.25,
@@ -91,7 +91,7 @@ describe('zones', () => {
     });
   });
 
-  test('are by weight, not by count', () => {
+  test('the health of a zone is measured by weight, not by instance count', () => {
     const told = [
       { zone: 'here', weight: 300, isUsable: false },
       { zone: 'here', weight: 100 },
@@ -100,7 +100,7 @@ describe('zones', () => {
     expect(shares(layered(told).endpoints).here).toBeCloseTo(0.35, 12);
   });
 
-  test('hold for a last resort too', () => {
+  test('the local zone is preferred even when all instances are ejected', () => {
     const ejected = candidates([...many('here', 1), ...many('there', 2)]).map((each) => ({
       ...each,
       isUsable: false,
@@ -109,7 +109,7 @@ describe('zones', () => {
     expect(shares(selectCandidates(ejected, terms).endpoints)).toEqual({ here: 1 });
   });
 
-  test('may be a thousand, of twenty thousand instances', () => {
+  test('zone-aware routing handles 1,000 zones with 20,000 instances', () => {
     const told = Array.from({ length: 20_000 }, (_, i) => ({
       zone: `z${i % 1_000}`,
       isUsable: i % 2_000 !== 0,
@@ -120,7 +120,7 @@ describe('zones', () => {
     expect(found.z1).toBeCloseTo(0.3 / 999, 9);
   });
 
-  test('have the shares of the formula', () => {
+  test('zone shares match the overprovisioning formula for random inputs', () => {
     const one = fc.record({
       zone: fc.constantFrom('here', 'there', 'else', ''),
       weight: fc.oneof(

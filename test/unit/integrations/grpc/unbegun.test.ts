@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { PickHandle } from '../../../../src/client/index.js';
 import { PendingPicks } from '../../../../src/integrations/grpc/policy/picker.js';
 
-test('a pick on which no call is begun is given back after ten seconds, and no other', () => {
+test('only a pick whose call never starts is released, after ten seconds', () => {
   let nowMs = 0;
   const unbegun = new PendingPicks(() => nowMs);
   const givenBack: string[] = [];

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { LruCache } from '../../../../src/lib/collections/lru-cache.js';
 
-it('lets go of what was used longest ago, and says so', () => {
+it('the LRU cache evicts the least recently used entry and returns its value', () => {
   const recent = new LruCache<string, number>(2);
   expect([recent.set('a', 1), recent.set('b', 2)]).toEqual([undefined, undefined]);
   expect(recent.get('a')).toBe(1);

@@ -7,7 +7,7 @@ import { Fifo } from '../../../../src/lib/collections/queue.js';
 import type { EntryBatch } from '../../../../src/model/raft-log.js';
 import { BatchBuilder, dropFirst } from '../../../../src/server/writes/forwarding.js';
 
-test('a queue gives what an array gives, whatever is done to it', () => {
+test('the FIFO queue matches an array model under random operations', () => {
   const step = fc.constantFrom('push', 'push', 'shift', 'clear', 'many', 'drain');
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
@@ -58,7 +58,7 @@ function build(texts: readonly string[]): EntryBatch {
   return builder.take();
 }
 
-test('a batch without its first entries holds the others, and begins at zero', () => {
+test('dropping the first entries of a batch keeps the rest and rebases its offsets to zero', () => {
   const some = fc.array(fc.stringMatching(/^[a-z]{0,5}$/), { minLength: 1, maxLength: 8 });
   fc.assert(
     fc.property(some, fc.nat(), (texts, n) => {
@@ -73,13 +73,13 @@ test('a batch without its first entries holds the others, and begins at zero', (
   );
 });
 
-test('a batch is never emptied by a slice', () => {
+test('dropping all entries of a batch fails an assertion', () => {
   expect(() => dropFirst(build(['a']), 1)).toThrowErrorMatchingInlineSnapshot(
     `[AssertionError: slice outside the batch]`,
   );
 });
 
-test('a builder starts anew after it gave its batch, and does not change what it gave', () => {
+test('a batch builder resets after take() and does not modify the batch that it returned', () => {
   const builder = new BatchBuilder();
   builder.writer.raw(Uint8Array.of(97));
   builder.endEntry();

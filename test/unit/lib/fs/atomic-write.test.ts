@@ -11,7 +11,7 @@ import { expect, test } from 'vitest';
 import { writeFileAtomic } from '../../../../src/lib/fs/atomic-write.js';
 import { FILE_MODE, setUpWrites } from '../../../support/whole-files.js';
 
-test('a file is made, or replaced by one with the mode that was asked for', async () => {
+test('an atomic write creates or replaces a file with the requested mode', async () => {
   const { dir, pathTo, write } = setUpWrites();
   await write('made', 'one');
   writeFileSync(pathTo('there'), 'old');
@@ -25,7 +25,7 @@ test('a file is made, or replaced by one with the mode that was asked for', asyn
   expect(readdirSync(dir).sort()).toEqual(['made', 'there']);
 });
 
-test('a link stays a link: what it leads to is replaced, or made', async () => {
+test('an atomic write to a symlink keeps the link and replaces or creates its target', async () => {
   const { pathTo, write } = setUpWrites();
   writeFileSync(pathTo('file'), 'old');
   symlinkSync('file', pathTo('near'));
@@ -41,7 +41,7 @@ test('a link stays a link: what it leads to is replaced, or made', async () => {
     expect(lstatSync(pathTo(name)).isSymbolicLink()).toBe(true);
 });
 
-test('a writing that fails leaves the old file, and nothing beside it', async () => {
+test('a failed atomic write keeps the old file and leaves no temporary file', async () => {
   const { dir, pathTo, write } = setUpWrites();
   writeFileSync(pathTo('file'), 'old');
   const failing = writeFileAtomic(pathTo('file'), FILE_MODE, async (file) => {

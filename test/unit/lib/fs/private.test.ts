@@ -28,13 +28,13 @@ beforeEach(() => {
 
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-it('takes a directory and what is in it from everybody but the owner, once', async () => {
+it('removes group and other permissions from a directory and its contents, idempotently', async () => {
   expect(await restrictToOwner(at(''))).toEqual({ closed: 3, open: 0 });
   expect([at(''), at('state'), at('log')].map(modeOf)).toEqual(['2700', '700', '600']);
   expect(await restrictToOwner(at(''))).toEqual({ closed: 0, open: 0 });
 });
 
-it('leaves alone what a link leads to', async () => {
+it('restricting permissions does not follow symlinks', async () => {
   const elsewhere = join(folder, 'elsewhere');
   writeFileSync(elsewhere, 'of somebody else');
   chmodSync(elsewhere, 0o644);
@@ -43,7 +43,7 @@ it('leaves alone what a link leads to', async () => {
   expect(modeOf(elsewhere)).toBe('644');
 });
 
-it('leaves a directory of somebody else as it is, and closes what is its own in there', async () => {
+it('restricting permissions skips a directory owned by another user but covers own files inside it', async () => {
   const isRoot = process.getuid?.() === 0;
   if (isRoot) chownSync(at(''), 65_534, 65_534);
   expect(await restrictToOwner(isRoot ? at('') : '/usr')).toEqual({

@@ -18,7 +18,7 @@ import {
 
 const hex = (text: string) => Buffer.from(parseIp(text) ?? []).toString('hex');
 
-describe('an address', () => {
+describe('IP address parsing', () => {
   it.each([
     ['127.0.0.1', '7f000001'],
     ['255.255.255.255', 'ffffffff'],
@@ -30,7 +30,7 @@ describe('an address', () => {
     ['64:ff9b::192.0.2.33', '0064ff9b0000000000000000c0000221'],
     ['::ffff:192.0.2.33', 'c0000221'],
     ['::FFFF:c000:221', 'c0000221'],
-  ])('%s', (text, bytes) => {
+  ])('parses the IP address %s to the expected bytes', (text, bytes) => {
     expect(hex(text)).toBe(bytes);
   });
 
@@ -53,11 +53,11 @@ describe('an address', () => {
     '::1.2.3',
     '1.2.3.4::',
     'fe80::1%eth0',
-  ])('is not "%s"', (text) => {
+  ])('rejects "%s" as an IP address', (text) => {
     expect(parseIp(text)).toBeUndefined();
   });
 
-  it('in any form is read without throwing', () => {
+  it('IP parsing accepts every valid IPv4 and IPv6 address and never throws on other text', () => {
     fc.assert(
       fc.property(fc.string({ unit: fc.constantFrom(...'0123456789af:./') }), (text) => {
         parseIp(text);
@@ -69,7 +69,7 @@ describe('an address', () => {
   });
 });
 
-describe('a range', () => {
+describe('CIDR ranges', () => {
   it.each([
     '10.0.0.0/33',
     '10.0.0.0/',
@@ -78,11 +78,11 @@ describe('a range', () => {
     '::/129',
     '/8',
     '::ffff:1.2.3.4/64',
-  ])('is not "%s"', (text) => {
+  ])('rejects "%s" as a CIDR range', (text) => {
     expect(parseIpRange(text)).toBeUndefined();
   });
 
-  it('holds what agrees in its leading bits', () => {
+  it('a CIDR range contains exactly the addresses that share its prefix bits', () => {
     fc.assert(
       fc.property(fc.ipV4(), fc.ipV4(), fc.nat(32), (a, b, bits) => {
         const number = (text: string) => Buffer.from(parseIp(text)!).readUInt32BE();
@@ -93,14 +93,14 @@ describe('a range', () => {
     );
   });
 
-  it('of IPv4 addresses may be written as one of IPv6', () => {
+  it('an IPv4-mapped IPv6 range matches IPv4 addresses', () => {
     const range = parseIpRange('::ffff:10.0.0.0/104')!;
     expect(isInRange(parseIp('10.9.9.9')!, range)).toBe(true);
     expect(isInRange(parseIp('11.0.0.0')!, range)).toBe(false);
   });
 });
 
-it('what means something on its own machine alone is known in all of its forms', () => {
+it('recognizes loopback and wildcard addresses in all their spellings', () => {
   for (const host of [
     '127.0.0.1',
     '127.8.9.1',
@@ -124,7 +124,7 @@ describe('HOST:PORT', () => {
     ['[::1]:80', { host: '::1', port: 80 }],
     ['[fe80::1%eth0]:80', { host: 'fe80::1%eth0', port: 80 }],
     ['köln.example:8655', { host: 'köln.example', port: 8655 }],
-  ])('%s is read the same by members, clients and the command line', (text, place) => {
+  ])('the HOST:PORT %s round-trips through parsing and formatting', (text, place) => {
     expect(parseHostPort(text)).toEqual(place);
     expect(formatHostPort(place.host, place.port)).toBe(text);
   });
@@ -145,11 +145,11 @@ describe('HOST:PORT', () => {
     '[1.2.3.4]:80',
     '[1::2::3]:80',
     '[fe80::1%]:80',
-  ])('is not "%s"', (text) => {
+  ])('rejects "%s" as HOST:PORT', (text) => {
     expect(parseHostPort(text)).toBeUndefined();
   });
 
-  it('of an endpoint has a port that can be called, and one spelling', () => {
+  it('parseEndpoint normalizes an endpoint and rejects port 0', () => {
     expect([' [::1]:080 ', 'a:0'].map(parseEndpoint)).toEqual(['[::1]:80', undefined]);
   });
 });

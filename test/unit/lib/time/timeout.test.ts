@@ -18,7 +18,7 @@ class Timers {
   }
 }
 
-test('a pause ends with its time, or with its signal, also one that has aborted before', async () => {
+test('a pause ends on its timer or on abort, even with an already aborted signal, and leaks no timer', async () => {
   const timers = new Timers();
   const signal = new AbortController();
   const paused = [sleep(timers, 1), sleep(timers, 1, signal.signal)];
@@ -31,7 +31,7 @@ test('a pause ends with its time, or with its signal, also one that has aborted 
   expect(timers.rings.size).toBe(0);
 });
 
-test('work is waited for as long as was said, and no longer', async () => {
+test('a bounded wait returns the result of the work, or undefined once the timeout fires', async () => {
   const timers = new Timers();
   expect(await withTimeout(timers, 1, Promise.resolve('done'))).toBe('done');
   await expect(withTimeout(timers, 1, Promise.reject(new Error('failed')))).rejects.toThrow(

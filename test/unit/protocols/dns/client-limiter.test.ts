@@ -27,7 +27,7 @@ function received(askers: DnsClientLimiter, address: string, times: number, nowM
   return counts;
 }
 
-test('this machine and private networks may ask, unless it is said otherwise', () => {
+test('DNS queries are allowed from loopback and private networks by default, or from the configured ranges', () => {
   const isNear = (address: string) => near().isAllowed(address);
   const [own, others] = [
     ['127.0.0.1', '::1', '10.9.8.7', '172.31.0.1', '192.168.1.1', 'fd00::1', 'fe80::1%eth0'],
@@ -44,7 +44,7 @@ test('this machine and private networks may ask, unless it is said otherwise', (
   expect(parseIpRanges('10.0.0.0/8,web')).toBeUndefined();
 });
 
-test('each has his questions in a second, whatever others ask', () => {
+test('each DNS client has its own per-second query limit', () => {
   const askers = near();
   const most = DNS_QUERIES_PER_SECOND_MAX;
   expect(received(askers, '10.0.0.1', most + 3)).toEqual({ answered: most, refused: 0, silent: 3 });
@@ -53,7 +53,7 @@ test('each has his questions in a second, whatever others ask', () => {
   expect(received(askers, '10.0.0.1', 1, 1_000).answered).toBe(1);
 });
 
-test('strangers are refused, all of them together only so often', () => {
+test('queries from disallowed addresses are refused, under one shared rate limit', () => {
   const askers = near();
   const most = DNS_REFUSALS_PER_SECOND_MAX;
   expect(received(askers, '8.8.8.8', most - 1).refused).toBe(most - 1);

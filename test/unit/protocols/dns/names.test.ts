@@ -37,7 +37,7 @@ test.each([
   ['_nobody._tcp', undefined],
   ['nobody', undefined],
   ['web.nobody', undefined],
-])('%s', (name, meaning) => {
+])('interprets the DNS name "%s" as documented', (name, meaning) => {
   expect(parseName(name, directoryOf('web', 'my.shop'))).toEqual(meaning);
 });
 
@@ -51,12 +51,12 @@ const idsOf = (...asked: Parameters<typeof selectEndpoints>) =>
     .map(({ id }) => id)
     .join('');
 
-test('only those that are UP are told, suspects among them: too many fell silent at once for that to be true', () => {
+test('DNS returns only instances that are UP, including suspects kept by self-preservation', () => {
   expect(idsOf(with_({ a: { state: 'DRAINING' }, b: { suspect: true } }), '')).toBe('bc');
   expect(idsOf(with_({ a: { state: 'STARTING' }, b: { state: 'DOWN' } }), '')).toBe('c');
 });
 
-test('the first one that lives works, the others are spares', () => {
+test('the "first" label selects the earliest instance that is UP and not a suspect', () => {
   expect(idsOf(UP, 'first')).toBe('a');
   expect(idsOf(with_({ a: { state: 'DRAINING' } }), 'first')).toBe('b');
   expect(idsOf(with_({ a: { suspect: true } }), 'first')).toBe('b');
@@ -65,7 +65,7 @@ test('the first one that lives works, the others are spares', () => {
   ).toBe('');
 });
 
-test('the primary is the one that took the role last: the one before may not know it yet', () => {
+test('the "primary" label selects the non-suspect instance that took the role most recently', () => {
   const role = { tags: { role: 'primary' } };
   expect(idsOf(UP, 'primary')).toBe('');
   expect(idsOf(with_({ b: role }), 'primary')).toBe('b');
@@ -88,7 +88,7 @@ test.each(['a', 'b', 'c'])(
   },
 );
 
-test('tags are found by name, by name and value, and roles by their value alone', () => {
+test('a DNS label matches a tag by name, by name and value, or a role by its value alone', () => {
   const tagged = with_({
     a: { tags: { version: '8' } },
     b: { tags: { Canary: '' } },
@@ -98,7 +98,7 @@ test('tags are found by name, by name and value, and roles by their value alone'
   expect(found.map((tag) => idsOf(tagged, tag))).toEqual(['a', 'a', 'b', 'c', 'c', '', '']);
 });
 
-test('weights are 256 times those that HAProxy takes, which end at 256, and nobody is told only zeros', () => {
+test('SRV weights are scaled by 256 for HAProxy, capped at 16 bits, and never all zero', () => {
   const weights = (...given: number[]) =>
     toSrvTargets(
       selectEndpoints(
@@ -113,7 +113,7 @@ test('weights are 256 times those that HAProxy takes, which end at 256, and nobo
   expect(weights(1e9, 1e-9)).toEqual([65_280, 1]);
 });
 
-test('an instance that is registered by the name of a host has no address here', () => {
+test('an instance registered with a host name has no DNS address record', () => {
   const targets = toSrvTargets([instance({ address: 'db.example' }), instance({ address: '::1' })]);
   expect(targets.map(({ address }) => address.length)).toEqual([16]);
 });

@@ -49,7 +49,7 @@ function newcomer() {
 
 const EMPTY = { type: 'snapshot', nodes: [], complete: true, restarted: false };
 
-test('a question waits for the services to be known, and fails when that takes too long', async () => {
+test('a DNS query waits for the catalog to load, and fails with SERVFAIL if that takes too long', async () => {
   const { door, ask, deliver } = newcomer();
   const waiting = ask('web.rollcall.internal');
   deliver(EMPTY);
@@ -60,7 +60,7 @@ test('a question waits for the services to be known, and fails when that takes t
   door.close();
 });
 
-test('no more wait than there is room for: the others fail at once', async () => {
+test('DNS queries beyond the waiting limit fail with SERVFAIL immediately', async () => {
   const { door, ask, deliver } = newcomer();
   const waiting = Array.from({ length: DNS_WAITING_MAX }, () => ask('web.rollcall.internal'));
   expect(await ask('web.rollcall.internal')).toBe('SERVFAIL');

@@ -9,7 +9,7 @@ import { instance } from '../../../support/instance.js';
 
 const COUNTS = { a: 250, b: 100, c: 0, B: 1, d: 749 };
 
-test('a long list is written in pieces, between which others have their turn', async () => {
+test('a large Eureka application list is encoded in chunks that yield to the event loop', async () => {
   const services = new Map(
     Object.entries(COUNTS).map(([service, count]) => {
       const own = Array.from({ length: count }, (_, i) =>

@@ -14,7 +14,7 @@ import { NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
 const DAY_MS = 86_400_000;
 const SECRET = 's'.repeat(43);
 
-test('a stream whose token is good for a year lasts that long, and not as long as a timer can', () => {
+test('a stream with a one-year token is closed after exactly one year, despite the maximum timer delay', () => {
   let nowMs = 0;
   let alarm: { readonly ms: number; readonly ring: () => void } | undefined;
   const after = (ms: number, ring: () => void) => {
@@ -48,7 +48,7 @@ test('a stream whose token is good for a year lasts that long, and not as long a
   expect(ends).toEqual([[365, status.UNAUTHENTICATED]]);
 });
 
-test('the token of a stream is looked at again only when a rule has changed: there may be very many', () => {
+test('the token of a stream is revalidated only when an access rule has changed', () => {
   const hash = createHash('sha256').update(SECRET).digest('hex');
   const token = vi.fn(() => ({ kind: 'token', roles: [], hash, expiresAt: 0 }));
   const access = { token, issuers: new Map(), hasNoRole: () => false, rulesVersion: {} };

@@ -82,8 +82,8 @@ function same<Name extends keyof Messages>(
   expect(full(name, written)).toEqual(full(name, codec(name).encode(message)));
 }
 
-describe('messages written by hand', () => {
-  it('say what the general encoder says', () => {
+describe('hand-written protobuf encoders', () => {
+  it('the fast encoders for unary responses match the generic protobuf encoder', () => {
     fc.assert(
       fc.property(node, revision, (each, at) => {
         const { path, stat: own } = each;
@@ -102,7 +102,7 @@ describe('messages written by hand', () => {
     );
   });
 
-  it('carry events with everything that belongs to them', () => {
+  it('the fast encoder for watch events matches the generic protobuf encoder', () => {
     fc.assert(
       fc.property(fc.array(event, { maxLength: 20 }), revision, (events, at) => {
         const batch = { revision: at, events };
@@ -112,7 +112,7 @@ describe('messages written by hand', () => {
     );
   });
 
-  it('leave out what has its default', () => {
+  it('the fast encoders omit fields that have their default value', () => {
     expect(encodeMessage(writeSetResponse, fromStatMessage(undefined), 0)).toEqual(
       Buffer.from([0x0a, 0]),
     );
@@ -120,7 +120,7 @@ describe('messages written by hand', () => {
 });
 
 describe('stream frames', () => {
-  it('carry answers as the general encoder writes them', () => {
+  it('stream frames encode responses the same way as the generic protobuf encoder', () => {
     fc.assert(
       fc.property(node, revision, number, (each, at, id) => {
         const frames = new StreamFrames();
@@ -143,7 +143,7 @@ describe('stream frames', () => {
 });
 
 describe('the message writer', () => {
-  it('nests messages of every length', () => {
+  it('the message writer encodes nested messages across all length-prefix sizes', () => {
     for (const length of [0, 1, 127, 128, 16_383, 16_384, 3_000_000]) {
       const writer = new MessageWriter();
       const start = writer.begin(0x0a);

@@ -27,7 +27,7 @@ test.each<[string, TreeNode]>([
   ['deleted and recreated in one revision', node('a', 'y', { ...first, ordinal: 3 })],
   ['taken over', node('a', 'y', { ...first, incarnation: asRevision(9) })],
   ['drained', { ...node('a', 'x', first), override: { ...override, revision: asRevision(7) } }],
-])('an instance that was %s is shown as it is', (_what, now) => {
+])('the encoding cache returns fresh bytes for an instance that was %s', (_what, now) => {
   const bytes = new EncodedInstanceCache();
   const before = node('a', 'x', first);
   expect(bytes.get(before)).toEqual(plainly(before));
@@ -36,13 +36,13 @@ test.each<[string, TreeNode]>([
   expect(bytes.get(before)).toEqual(plainly(before));
 });
 
-test('a node that holds no instance is none, the second time too', () => {
+test('the encoding cache returns undefined for a node that is not an instance, also on a repeated lookup', () => {
   const bytes = new EncodedInstanceCache();
   const byHand = { ...node('a', 'x'), data: Buffer.from('?') };
   expect([bytes.get(byHand), bytes.get(byHand)]).toEqual([undefined, undefined]);
 });
 
-test('what was used for longest goes when the bound is reached', () => {
+test('the encoding cache evicts the least recently used instance when it reaches its size limit', () => {
   const bytes = new EncodedInstanceCache();
   const large = 'z'.repeat(ENCODED_INSTANCE_CACHE_BYTES_MAX / 8);
   const [a, b, other] = [node('a', large), node('b', large), node('other', large)];

@@ -4,7 +4,7 @@ import { frameMessage, MessageReader } from '../../../../src/protocols/grpc/wire
 
 const MAX = 300;
 
-test('messages are the same however their bytes are cut', () => {
+test('the gRPC message reader yields the same messages however the bytes are chunked', () => {
   const message = fc.uint8Array({ maxLength: MAX }).map((bytes) => Buffer.from(bytes));
   const sizes = fc.array(fc.integer({ min: 1, max: 200 }), { minLength: 1 });
   fc.assert(
@@ -22,7 +22,7 @@ test('messages are the same however their bytes are cut', () => {
   );
 });
 
-test('a message that is too long is refused by its length, before it comes', () => {
+test('an oversized gRPC message is rejected from its length prefix, before its body arrives', () => {
   const head = frameMessage(Buffer.alloc(MAX + 1)).subarray(0, 5);
   expect(new MessageReader(MAX).read(head)).toBeUndefined();
   const cut = new MessageReader(MAX);

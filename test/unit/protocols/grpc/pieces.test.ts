@@ -39,8 +39,8 @@ const batch: EventBatch = {
 
 const events = toEventsMessage(batch);
 
-describe('frames put together by hand', () => {
-  it('say what plain encoding says, for ids and events of every length', () => {
+describe('hand-assembled stream frames', () => {
+  it('hand-assembled watch frames match the generic protobuf encoding for IDs of every size', () => {
     for (const id of [1, 127, 128, 2 ** 31, Number.MAX_SAFE_INTEGER]) {
       const frames = new StreamFrames();
       frames.add({ touched: 5 });
@@ -52,12 +52,12 @@ describe('frames put together by hand', () => {
     }
   });
 
-  it('share one encoding of a batch among all who watch', () => {
+  it('an event batch is encoded once and shared by all watchers', () => {
     expect(encodeEventBatch(batch)).toBe(encodeEventBatch(batch));
     expect(encodeEventBatch({ ...batch })).toEqual(encodeEventBatch(batch));
   });
 
-  it('are cut before they grow past what receivers take', () => {
+  it('stream frames are split before they exceed the receive size limit', () => {
     const frames = new StreamFrames();
     for (let i = 0; i < 10; i++) frames.addWatch(1, Buffer.alloc(300_000));
     const taken = frames.take();
@@ -66,7 +66,7 @@ describe('frames put together by hand', () => {
     expect(frames.take()).toEqual([]);
   });
 
-  it('spread a revision that no message could hold over several', () => {
+  it('a revision too large for one message is split over several, linked by the "more" flag', () => {
     const [event] = batch.events;
     const large = { ...event!, data: Buffer.alloc(1_000) };
     const parts = encodeEventBatch({ revision, events: Array(10_000).fill(large) });
@@ -76,7 +76,7 @@ describe('frames put together by hand', () => {
     expect(decoded.flatMap(({ events }) => events)).toHaveLength(10_000);
   });
 
-  it('complete a snapshot with its last part only', () => {
+  it('only the last chunk of a snapshot is flagged as complete', () => {
     const node = { path: '/n', data: Buffer.alloc(600_000), stat: fromStatMessage(undefined) };
     const flagged = { resync: true, isForeign: false, restarted: false } as const;
     const base = { type: 'snapshot', watch: 1, revision, ...flagged } as const;
@@ -95,8 +95,8 @@ describe('frames put together by hand', () => {
   });
 });
 
-describe('statuses', () => {
-  it('exist for every error, carry its detail, and are never OK', () => {
+describe('gRPC statuses', () => {
+  it('every error code maps to a non-OK gRPC status that carries the error detail', () => {
     for (const code of ERROR_CODES) {
       const status = toCallStatus(new RollcallError(code, 'why', { outcome: 'unknown' }), -3);
       expect(status.code).toBe(GRPC_STATUS_BY_CODE[code]);
@@ -107,7 +107,7 @@ describe('statuses', () => {
     }
   });
 
-  it('are those of docs/reference/errors.md', () => {
+  it('the gRPC status of every error code matches docs/reference/errors.md', () => {
     const text = readFileSync(
       new URL('../../../../docs/reference/errors.md', import.meta.url),
       'utf8',
@@ -118,7 +118,7 @@ describe('statuses', () => {
       );
   });
 
-  it('have texts that fit into headers: bounded, no lone surrogates', () => {
+  it('gRPC status messages are truncated and free of lone surrogates, so that they fit in headers', () => {
     const hostile = `${'a'.repeat(1023)}\u{1F600}${'b'.repeat(10_000)}\ud800`;
     const { details } = toCallStatus(new RollcallError('NO_NODE', hostile));
     expect(() => encodeURI(details)).not.toThrow();
@@ -126,14 +126,14 @@ describe('statuses', () => {
   });
 });
 
-describe('registrations', () => {
+describe('register requests', () => {
   const message = (fields: Partial<RegisterRequest> = {}): RegisterRequest => {
     const { encode, decode } = codec('RegisterRequest');
     return decode(encode({ service: 's', port: 80, ...fields }));
   };
   const caller = { address: '10.1.2.3', registeredAt: 9 };
 
-  it('fill in where the call came from', () => {
+  it('a register request defaults its address and ID from the address of the caller', () => {
     expect(toInstanceSpec(message(), caller)).toMatchObject({
       id: '10.1.2.3-80',
       address: '10.1.2.3',
@@ -148,7 +148,7 @@ describe('registrations', () => {
     });
   });
 
-  it('are refused without a port, with a bad one, an unknown state or a bad name', () => {
+  it('rejects a register request with a missing or invalid port, an unknown state or an invalid service name', () => {
     for (const wrong of [
       { port: 0 },
       { port: 65_536 },
@@ -161,7 +161,7 @@ describe('registrations', () => {
     }
   });
 
-  it('take the address from the peer, IPv4 plain', () => {
+  it('the caller address comes from the gRPC peer, with IPv4-mapped addresses converted to IPv4', () => {
     expect(getPeerAddress({ getPeer: () => '127.0.0.1:50123', authenticatedIdentities: [] })).toBe(
       '127.0.0.1',
     );
@@ -175,8 +175,8 @@ describe('registrations', () => {
   });
 });
 
-describe('secrets', () => {
-  it('never pass as they are, and have their bounds', () => {
+describe('session secrets', () => {
+  it('a session secret is hashed, and rejected unless it has 16 to 64 bytes', () => {
     const hash = hashSecret(Buffer.alloc(16, 1));
     expect(hash).toHaveLength(32);
     expect(hashSecret(Buffer.alloc(15))).toBeInstanceOf(RollcallError);
@@ -184,8 +184,8 @@ describe('secrets', () => {
   });
 });
 
-describe('the sending side of a stream', () => {
-  it('says once that it drained, and only when somebody was told that it was full', () => {
+describe('the gRPC stream writer', () => {
+  it('the stream writer signals drain once, and only after it has reported backpressure', () => {
     const done: (() => void)[] = [];
     const call = {
       write: (_bytes: Buffer, taken: () => void) => done.push(taken) > 0,
@@ -210,7 +210,7 @@ describe('the sending side of a stream', () => {
     expect(outlet.unsentBytes()).toBe(0);
   });
 
-  it('ends once, with the first reason, and takes nothing after it', () => {
+  it('the stream writer ends only once, with the first error, and ignores later writes', () => {
     const seen: string[] = [];
     const call = {
       write: () => seen.push('write') > 0,

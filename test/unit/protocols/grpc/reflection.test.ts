@@ -36,7 +36,7 @@ function filesOf(response: ReturnType<typeof buildResponse>): readonly Uint8Arra
   return response.fileDescriptorResponse!.fileDescriptorProto! as readonly Uint8Array[];
 }
 
-it('lists all services', () => {
+it('gRPC reflection lists all services', () => {
   const { listServicesResponse } = buildResponse({
     ...NOTHING,
     listServices: '',
@@ -53,7 +53,7 @@ it('lists all services', () => {
   ]);
 });
 
-it('describes services so that others speak the same bytes', () => {
+it('a client built from the reflection descriptors produces requests that the server decodes correctly', () => {
   const loaded = load(filesOf(bySymbol('rollcall.v1.Sessions.Stream')));
   const service = loaded['rollcall.v1.Sessions'] as unknown as Record<
     string,
@@ -75,7 +75,7 @@ it('describes services so that others speak the same bytes', () => {
   expect(decoded).toMatchObject({ ackedSeq: 3, operations: [{ id: 1, register }] });
 });
 
-it('knows files by name with all that they import, well-known types included', () => {
+it('gRPC reflection returns a file by name with all its imports, including well-known types', () => {
   expect(filesOf(byFile('rollcall/v1/sessions.proto'))).toHaveLength(5);
   for (const name of ['timestamp', 'struct', 'any', 'duration', 'empty', 'wrappers']) {
     const files = filesOf(byFile(`google/protobuf/${name}.proto`));
@@ -87,7 +87,7 @@ it('knows files by name with all that they import, well-known types included', (
   ]);
 });
 
-it('says what it does not know', () => {
+it('gRPC reflection returns NOT_FOUND for unknown files and symbols, and UNIMPLEMENTED for extensions', () => {
   expect(byFile('nowhere.proto').errorResponse).toMatchObject({ errorCode: 5 });
   expect(bySymbol('rollcall.v1.Nothing').errorResponse).toMatchObject({ errorCode: 5 });
   const extensions = { ...NOTHING, messageRequest: 'allExtensionNumbersOfType' };

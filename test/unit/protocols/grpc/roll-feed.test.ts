@@ -102,7 +102,7 @@ const step = fc.record({
 });
 
 describe('a subscriber of any speed', () => {
-  it('is told what adds up to the roll, with and without a filter', () => {
+  it('the changes that a subscriber receives add up to the current instance list, with and without a filter', () => {
     const zones = fc.constantFrom('', 'even');
     fc.assert(
       fc.property(zones, fc.array(step, { maxLength: 60 }), (zone, steps) => {
@@ -124,7 +124,7 @@ describe('a subscriber of any speed', () => {
     );
   });
 
-  it('hears every single change while it keeps up', () => {
+  it('a subscriber that keeps up receives every change without coalescing', () => {
     const roll = new Roll();
     const reader = new Reader();
     reader.deliver(roll.snapshot(), true);
@@ -137,7 +137,7 @@ describe('a subscriber of any speed', () => {
   });
 });
 
-describe('a subscriber with a filter that goes on from a revision', () => {
+describe('a filtered subscriber that resumes from a revision', () => {
   /**
    * Returns the changes received for one instance that alternates between zones. It matches the
    * filter when its weight is even.
@@ -155,7 +155,7 @@ describe('a subscriber with a filter that goes on from a revision', () => {
     return told;
   }
 
-  it('is told once that an instance does not pass, and that it joins when it does', () => {
+  it('a resumed subscriber gets one leave for an instance that does not match its filter, and a join when it matches', () => {
     const acts = ['change', 'change', 'change', 'change'] as const;
     expect(heardOf(acts, 2)).toEqual([
       [LEAVE, 'filtered'],
@@ -169,7 +169,7 @@ describe('a subscriber with a filter that goes on from a revision', () => {
     ]);
   });
 
-  it('is told nothing of an instance that joins and does not pass', () => {
+  it('a subscriber gets no event for an instance that registers without matching its filter', () => {
     expect(heardOf(['change', 'leave'], 0)).toEqual([]);
   });
 });
@@ -190,7 +190,7 @@ describe('a slow subscriber', () => {
       (changes?.changes ?? []).map(({ type, instance }) => [type, instance!.id]),
     );
 
-  it('is told of many changes of one instance once, up to the latest revision', () => {
+  it('many changes of one instance are coalesced into one for a slow subscriber, at the latest revision', () => {
     const { roll, reader } = slow();
     for (let i = 0; i < 1_000; i++) reader.deliver(eventsOf(roll.change('old', 'change')), false);
     expect(reader.feed.size).toBe(1);
@@ -200,7 +200,7 @@ describe('a slow subscriber', () => {
     expect(reader.messages[0]!.changes!.changes[0]!.instance!.weight).toBe(roll.revision);
   });
 
-  it('is told nothing of who came and went, and holds nothing for them', () => {
+  it('instances that join and leave before a slow subscriber reads are neither buffered nor reported', () => {
     const { roll, reader } = slow();
     for (let i = 0; i < 1_000; i++) {
       reader.deliver(eventsOf(roll.change(`brief-${i}`, 'change')), false);
@@ -211,7 +211,7 @@ describe('a slow subscriber', () => {
     expect(heard(reader)).toEqual([]);
   });
 
-  it('sees an id that came again leave and join, and a new one join', () => {
+  it('a slow subscriber sees a re-registered ID as a leave and a join, and a new ID as one join', () => {
     const { roll, reader } = slow();
     reader.deliver(eventsOf(roll.change('old', 'leave')), false);
     reader.deliver(eventsOf(roll.change('new', 'change')), false);
@@ -225,7 +225,7 @@ describe('a slow subscriber', () => {
     ]);
   });
 
-  it('is never told that it has everything while something waits', () => {
+  it('a slow subscriber gets no bookmark or live message while changes are still pending', () => {
     const { roll, reader } = slow();
     reader.deliver(eventsOf(roll.change('old', 'change')), false);
     reader.deliver({ type: 'stale', ageMs: 2_000 }, false);
@@ -238,7 +238,7 @@ describe('a slow subscriber', () => {
     expect(reader.messages.at(-1)?.bookmark).toBe(roll.revision);
   });
 
-  it('is not told LIVE when it went STALE again before it could be', () => {
+  it('a pending live message is dropped if the subscription becomes stale again before it is sent', () => {
     const { roll, reader } = slow();
     reader.deliver(eventsOf(roll.change('old', 'change')), false);
     reader.deliver({ type: 'live', revision: asRevision(roll.revision) }, false);
@@ -247,7 +247,7 @@ describe('a slow subscriber', () => {
     expect(reader.messages.map(({ kind }) => kind)).toEqual(['stale', 'changes']);
   });
 
-  it('gets a marked snapshot for changes that were given up, and nothing in between', () => {
+  it('a subscriber whose backlog was dropped gets a resync snapshot, and no changes before it', () => {
     const { roll, reader } = slow();
     reader.deliver(eventsOf(roll.change('old', 'change')), false);
     expect(reader.feed.dropPendingChanges()).toBe(true);
@@ -264,7 +264,7 @@ describe('a slow subscriber', () => {
   });
 });
 
-describe('settings', () => {
+describe('service settings in a subscription', () => {
   const node = (revision: number, version: number, text: string): TreeEvent => ({
     type: 'changed',
     path: PATH,
@@ -276,7 +276,7 @@ describe('settings', () => {
     aclId: 0,
   });
 
-  it('are told after the snapshot, at every change, and once for many while the reader is slow', () => {
+  it('service settings are sent after the snapshot and on every change, coalesced for a slow subscriber', () => {
     const reader = new Reader();
     reader.deliver(new Roll().snapshot(), true);
     reader.pull();
@@ -292,7 +292,7 @@ describe('settings', () => {
     ]);
   });
 
-  it('are none again when the service goes', () => {
+  it('a subscriber receives empty settings when the service is deleted', () => {
     const reader = new Reader();
     reader.deliver(eventsOf(node(5, 1, '{"policy":"p2c"}')), true);
     reader.deliver(eventsOf({ ...node(8, 1, '{"policy":"p2c"}'), type: 'deleted' }), true);

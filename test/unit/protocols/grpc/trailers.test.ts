@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { toTrailers } from '../../../../src/protocols/grpc/wire/call.js';
 
-test('a text that was cut in the middle of a character is still sent', () => {
+test('a status message that was cut inside a surrogate pair is still encoded in the gRPC trailers', () => {
   const details = `no node /${'👋'.slice(0, 1)}`;
   expect(toTrailers({ code: 5, details })).toEqual({
     'grpc-status': 5,

@@ -23,7 +23,7 @@ function manualLoop() {
   return { defer: (run: () => void) => void deferred.push(run), turn };
 }
 
-test('encodeInSlices encodes one slice in each turn of the event loop', async () => {
+test('encodeInSlices encodes one slice per event-loop iteration', async () => {
   const loop = manualLoop();
   const items = Array.from({ length: 2.5 * HTTP_INSTANCES_AT_ONCE_MAX }, (_, i) => i);
   const textOf = vi.fn(String);
@@ -61,7 +61,7 @@ test.each([
 test.each([
   ['small', 10, HTTP_RESPONSES_AT_ONCE_MAX],
   ['large', HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, 1],
-])('Turns resumes a bounded number of %s responses in each turn', async (_, bytes, perTurn) => {
+])('the response scheduler resumes a bounded number of %s responses per event-loop iteration', async (_, bytes, perTurn) => {
   const loop = manualLoop();
   const turns = new ResponseScheduler(loop, { share: Number.POSITIVE_INFINITY });
   let resumed = 0;

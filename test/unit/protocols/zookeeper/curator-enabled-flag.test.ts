@@ -178,7 +178,7 @@ const split = fc.record({
 
 const step = fc.oneof({ weight: 6, arbitrary: put }, split, fc.constant({ wait: true }));
 
-test('the enabled instances are the effective endpoints after every change', () => {
+test("the instances with Curator's enabled flag equal the effective endpoints after every change", () => {
   fc.assert(
     fc.property(fc.array(step, { size: 'medium' }), (steps) => {
       const rig = new Rig();
@@ -193,7 +193,7 @@ test('the enabled instances are the effective endpoints after every change', () 
   );
 });
 
-test('are told of when that changes, but not when they are gone', () => {
+test('watchers are notified when the enabled flag of an instance changes, but not for a deleted instance', () => {
   const rig = new Rig();
   for (const [id, version] of [
     ['a', '7'],
@@ -209,7 +209,7 @@ test('are told of when that changes, but not when they are gone', () => {
   expect(rig.told).toEqual([`${WEB}/c`]);
 });
 
-test('a service is loaded once for a rollout at weight 0, and released after it', () => {
+test('a service is loaded once while instances roll out at weight 0, and released afterwards', () => {
   const rig = new Rig();
   rig.put('a', { version: '7', isUp: true });
   expect(rig.loads).toBe(0);
@@ -220,7 +220,7 @@ test('a service is loaded once for a rollout at weight 0, and released after it'
   expect(rig.isWatchingService).toBe(false);
 });
 
-test('an instance that gained weight while the watches had failed is enabled after the retry', () => {
+test('an instance that gained weight while the watches were down is enabled after they are retried', () => {
   const rig = new Rig();
   rig.put('a', { version: '7', isUp: true });
   rig.put('b', { version: '7', isUp: true, weight: 0 });

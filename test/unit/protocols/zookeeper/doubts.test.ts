@@ -27,7 +27,7 @@ function begin() {
   return { doubts, join, look, isLooking: () => due !== undefined };
 }
 
-it('nobody is sent away by a member that only stood still, however late a client is told so', () => {
+it('a member that only stalled disconnects no client, however late a client is notified that it is live again', () => {
   const { doubts, join, look, isLooking } = begin();
   const [quick, slow] = [join(), join()];
   look(true);
@@ -38,7 +38,7 @@ it('nobody is sent away by a member that only stood still, however late a client
   expect(isLooking()).toBe(false);
 });
 
-it('who has not been told that all is well goes when the leader is lost again', () => {
+it('a client that was not yet notified of recovery is disconnected when the leader is lost again', () => {
   const { doubts, join, look } = begin();
   const [quick, slow] = [join(), join()];
   look(true);

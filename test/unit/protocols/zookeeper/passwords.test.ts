@@ -11,11 +11,11 @@ const guess = (passwords: PasswordThrottle, address: string, times = 20) =>
     passwords.recordAttempt(digest('ann', `${address}${i}`), address, 0),
   ).at(-1);
 
-test('who tries one password after the other for a user waits', () => {
+test('a client that tries many passwords for one user is delayed', () => {
   expect(guess(new PasswordThrottle(), '10.0.0.1')).toBeGreaterThan(0);
 });
 
-test('who keeps to his password never waits, whatever others try by his name', () => {
+test('a client that always uses the same password is never delayed, even while others guess for its user', () => {
   const passwords = new PasswordThrottle();
   for (let i = 0; i < 100; i++) {
     expect(passwords.recordAttempt(digest('ann', 'her own'), '10.0.0.2', 0)).toBe(0);
@@ -23,13 +23,13 @@ test('who keeps to his password never waits, whatever others try by his name', (
   }
 });
 
-test('programs of different users at one address never wait', () => {
+test('clients of different users at the same address are never delayed', () => {
   const passwords = new PasswordThrottle();
   for (let i = 0; i < 100; i++)
     expect(passwords.recordAttempt(digest(`app${i % 9}`, 'x'), '10.0.0.1', 0)).toBe(0);
 });
 
-test('who guesses from many places waits at each of them', () => {
+test('guessing the password of one user from many addresses is delayed at each address', () => {
   const passwords = new PasswordThrottle();
   for (let i = 0; i < 20; i++) guess(passwords, `10.0.1.${i}`, 2);
   expect(guess(passwords, '10.0.0.1', 2)).toBeGreaterThan(0);

@@ -51,7 +51,7 @@ class Setting {
 const shares = ({ commonAttributes: all }: BulkChangeEvent, trait: CommonAttribute['name']) =>
   all.filter((share) => share.name === trait).map(({ value, count }) => `${value} ${count}`);
 
-test('two hundred instances of a zone that vanish are one event, which says zone and services', () => {
+test('200 instances of one zone that leave together become one event that names the zone and services', () => {
   const setting = new Setting();
   for (let i = 0; i < 200; i++)
     setting.join(i < 150 ? 'web' : 'api', `${i}`, { zone: 'b', host: `10.0.0.${i % 50}` });
@@ -67,7 +67,7 @@ test('two hundred instances of a zone that vanish are one event, which says zone
   expect(shares(left!, 'reason')).toEqual(['deregistered 200']);
 });
 
-test('each of them is found in its event, and so is who left before', () => {
+test('the bulk change event of any departed instance can be looked up by its name', () => {
   const setting = new Setting();
   for (let i = 0; i < 200; i++) setting.join('web', `${i}`, {});
   setting.leave('web', '7');
@@ -79,7 +79,7 @@ test('each of them is found in its event, and so is who left before', () => {
   expect(eventsOf('web/200')).toEqual([]);
 });
 
-test('a member that starts again does not count once more who left before', () => {
+test('a restarted member does not count departures again when it replays the log', () => {
   const { driver, recent } = new Setting();
   const counted = ({ departures }: RecentEvents) =>
     departures.list().find(({ reason }) => reason === 'deregistered')?.count ?? 0;
@@ -93,7 +93,7 @@ test('a member that starts again does not count once more who left before', () =
   expect(counted(again)).toBe(1);
 });
 
-test('of very many that left, the last are found, and never more than are kept', () => {
+test('the index of departed instances is bounded and keeps the most recent ones', () => {
   const leavers = new DepartureIndex();
   const names = Array.from({ length: 2 * TRACKED_DEPARTED_INSTANCES_MAX }, (_, i) => `web/${i}`);
   for (const [i, name] of names.entries()) leavers.add(name, i);
@@ -103,7 +103,7 @@ test('of very many that left, the last are found, and never more than are kept',
   expect(found.length).toBeGreaterThanOrEqual(TRACKED_DEPARTED_INSTANCES_MAX / 2);
 });
 
-test('those that come apart from each other are events of their own', () => {
+test('registrations more than ten seconds apart become separate events', () => {
   const setting = new Setting();
   setting.join('web', 'a', { version: '7' });
   setting.driver.time += 11_000;
@@ -114,7 +114,7 @@ test('those that come apart from each other are events of their own', () => {
   expect(setting.crowds(setting.driver.time)).toHaveLength(1);
 });
 
-test('a restless hour is many events, and never more than are kept', () => {
+test('the number of retained bulk change events is bounded', () => {
   const setting = new Setting();
   for (let i = 0; i < BULK_CHANGE_EVENTS_MAX + 50; i++) {
     setting.driver.time += 11_000;
@@ -123,7 +123,7 @@ test('a restless hour is many events, and never more than are kept', () => {
   expect(setting.crowds()).toHaveLength(BULK_CHANGE_EVENTS_MAX);
 });
 
-test('of very many that leave, a sample is looked at', () => {
+test('the attributes of a very large bulk change are computed from a sample', () => {
   const setting = new Setting();
   for (let i = 0; i < 3_000; i++) setting.join('web', `${i}`, { zone: i < 2_000 ? 'a' : 'b' });
   const [joined] = setting.crowds();
@@ -131,7 +131,7 @@ test('of very many that leave, a sample is looked at', () => {
   expect(joined!.sample).toBe(1_125);
 });
 
-test('neither long names nor large instances are kept or read', () => {
+test('a bulk change event ignores overlong attribute values and does not decode oversized instances', () => {
   const setting = new Setting();
   setting.join('web', 'a', { zone: 'z'.repeat(1_000), version: '7' });
   setting.join('web', 'b', { version: 'v'.repeat(100_000) });
@@ -145,7 +145,7 @@ test('neither long names nor large instances are kept or read', () => {
   expect(shares(joined!, 'host')).toEqual(['10.0.0.1 1']);
 });
 
-test('a member that starts again tells what the record still says, and that it may be less', () => {
+test('a restarted member rebuilds bulk changes from departure records and flags them as partial', () => {
   const setting = new Setting();
   for (let i = 0; i < 60; i++) setting.join('web', `${i}`, { host: '10.0.0.7' });
   for (let i = 0; i < 60; i++) setting.leave('web', `${i}`);
@@ -158,7 +158,7 @@ test('a member that starts again tells what the record still says, and that it m
   expect(setting.crowds()).toHaveLength(1);
 });
 
-test('what happens in another namespace is not told in the default one', () => {
+test('events of another namespace are not reported in the default namespace', () => {
   const setting = new Setting();
   setting.driver.execute({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
   const staging = { namespace: 'staging' };
@@ -172,7 +172,7 @@ test('what happens in another namespace is not told in the default one', () => {
   expect(setting.crowds()).toEqual([]);
 });
 
-test('changes of the leader are kept with how long there was none', () => {
+test('a leader change is recorded with the duration of the preceding leaderless period', () => {
   const { recent } = new Setting();
   recent.recordLeader('r1', 1, START_TIME_MS);
   recent.recordLeader('r1', 1, START_TIME_MS + 1);

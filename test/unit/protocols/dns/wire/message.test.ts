@@ -42,7 +42,7 @@ function read(message: Buffer): DnsQuestion {
   return question;
 }
 
-test('every question of dns-packet is read as it is meant', () => {
+test('parses any query that dns-packet encodes', () => {
   fc.assert(
     fc.property(
       NAME,
@@ -63,7 +63,7 @@ test('every question of dns-packet is read as it is meant', () => {
   );
 });
 
-test('bytes at random are no question, or one that lies within them', () => {
+test('a corrupted or random DNS query is never parsed past its end, and its error response stays small', () => {
   const some = ask('web.rollcall.internal', 'SRV', 1232);
   const changed = fc
     .array(fc.tuple(fc.nat(some.length - 1), fc.nat(255)), { maxLength: 6 })
@@ -110,14 +110,14 @@ function set(message: Buffer, at: number, byte: number): Buffer {
   return changed;
 }
 
-test.each(REFUSED)('%s is refused', (_, change, code) => {
+test.each(REFUSED)('the DNS parser rejects %s', (_, change, code) => {
   const message = change(ask('web.rollcall.internal', 'A'));
   const question = parseQuery(message);
   if (code === undefined) return expect(question).toBeUndefined();
   expect(question).toMatchObject({ rejection: code });
 });
 
-test('a later version of EDNS is told which one there is', () => {
+test('a query with a later EDNS version gets BADVERS with the supported version', () => {
   const message = ask('web', 'A', 1232);
   message[message.length - 5] = 1;
   const refusal = decode(writeErrorResponse(message, parseQuery(message) as never));
@@ -149,7 +149,7 @@ function answer(
   return { ...decode(bytes), bytes };
 }
 
-test('dns-packet reads what is written', () => {
+test('dns-packet decodes an encoded SRV response correctly', () => {
   const told = answer(ask('_Web._tcp.r', 'SRV', 1232), CONTENT);
   expect(told.id).toBe(7);
   expect(told.flags! & AUTHORITATIVE_ANSWER).toBe(AUTHORITATIVE_ANSWER);
@@ -168,12 +168,12 @@ test('dns-packet reads what is written', () => {
   ]);
 });
 
-test('a target is written out: Go refuses the whole answer otherwise', () => {
+test('SRV targets are not compressed, because Go would reject the whole response', () => {
   const { bytes } = answer(ask('_web._tcp.r', 'SRV'), CONTENT);
   expect(bytes.includes(Buffer.from('\x080a000001\x04addr\x01r\x00', 'latin1'))).toBe(true);
 });
 
-test('what does not fit is left out by whole records, additional ones first, and only a missing answer is said', () => {
+test('an oversized DNS response drops whole records, additional ones first, and sets TC only if an answer is dropped', () => {
   const message = ask('_web._tcp.r', 'SRV');
   const whole = answer(message, CONTENT).bytes.length + 11;
   let shown = 6;
@@ -189,7 +189,7 @@ test('what does not fit is left out by whole records, additional ones first, and
   expect(shown).toBe(0);
 });
 
-test('addresses take turns, unless some are missing', () => {
+test('address records rotate round-robin, unless the response is truncated', () => {
   const addresses = [1, 2, 3].map((i) => ({
     data: { type: 'address', address: [10, 0, 0, i] } as const,
   }));
@@ -204,7 +204,7 @@ test('addresses take turns, unless some are missing', () => {
   expect([0, 1].map((turn) => order(short, turn))).toEqual(['12', '12']);
 });
 
-test('types have the numbers that dns-packet knows', () => {
+test('DNS record type numbers match those of dns-packet', () => {
   for (const [name, type] of Object.entries(TYPE)) {
     if (name === 'OPT') continue;
     expect(ask('a', name as StringRecordType).readUInt16BE(15)).toBe(type);

@@ -122,17 +122,17 @@ const SHOWN = [
 const say = (word: string, facts: Partial<FourLetterStats> = {}) =>
   [...formatWordResponse(word, { ...FACTS, ...facts })!].join('');
 
-describe('a four-letter word', () => {
-  it.each(WORDS)('%s is answered in the form that ZooKeeper gives it', (word) => {
+describe('four-letter commands', () => {
+  it.each(WORDS)('the response to the four-letter command %s has the same format as in ZooKeeper', (word) => {
     expect(strangers(formsIn(say(word)), formsIn(SAID.get(word)!))).toEqual([]);
   });
 
-  it.each(['srvr', 'mntr'])('%s is answered by a leader as by one of ZooKeeper', (word) => {
+  it.each(['srvr', 'mntr'])('the response of a leader to %s has the same format as that of a ZooKeeper leader', (word) => {
     const ours = formsIn(say(word, { mode: 'leader' })).sort();
     expect(strangers(ours, formsIn(SAID.get(`${word}-leader`)!).sort())).toEqual([]);
   });
 
-  it('tells what the member is', () => {
+  it('srvr and mntr report the version, mode and statistics of the member', () => {
     expect(say('srvr')).toBe(
       [
         'Zookeeper version: 3.8.0-rollcall-0.1.0',
@@ -149,7 +149,7 @@ describe('a four-letter word', () => {
     expect(say('mntr', { mode: 'leader' })).toContain('\nzk_synced_followers\t2\n');
   });
 
-  it('tells what dashboards of ZooKeeper show', () => {
+  it('mntr reports the metrics that common ZooKeeper dashboards use', () => {
     const names = (text: string) => text.split('\n').map((line) => line.split('\t')[0]);
     expect(names(say('mntr', { mode: 'leader' }))).toEqual(expect.arrayContaining(SHOWN));
     expect(say('mntr')).toContain('\nzk_peer_state\tfollowing - broadcast\n');
@@ -157,7 +157,7 @@ describe('a four-letter word', () => {
     expect(say('mntr', { descriptors: undefined })).not.toContain('descriptor');
   });
 
-  it('tells who is connected, watches, and owns what', () => {
+  it('cons, wchs, wchp and dump report connections, watches and ephemeral nodes', () => {
     expect(say('cons')).toBe(
       ' /127.0.0.1:43798[1](queued=2,recved=10,sent=11,sid=0xab,lop=GETD,est=1797608626430,' +
         'to=10000,lcxid=0x9,lzxid=0x1f3,lresp=3018943,llat=1,minlat=0,avglat=11,maxlat=37)\n' +
@@ -170,14 +170,14 @@ describe('a four-letter word', () => {
     );
   });
 
-  it('says so where there is no quorum', () => {
+  it('isro and srvr report read-only mode when there is no quorum', () => {
     const mode = 'read-only';
     expect(say('isro', { mode })).toBe('ro');
     const [, second] = say('srvr', { mode }).split('\n');
     expect(second).toBe('READ-ONLY mode; serving only read-only clients');
   });
 
-  it('says that it is there, and no more, where nothing is served', () => {
+  it('a member that is not serving answers ruok, and reports "not currently serving" for other commands', () => {
     const mode = undefined;
     expect(say('ruok', { mode })).toBe('imok');
     expect(say('isro', { mode })).toBe('null');
@@ -187,7 +187,7 @@ describe('a four-letter word', () => {
       );
   });
 
-  it('stands where the length of the first frame would', () => {
+  it('a four-letter command is recognized in place of the length prefix of the first frame', () => {
     for (const word of WORDS)
       expect(parseFourLetterWord(Buffer.from(word).readInt32BE(0))).toBe(word);
     for (const other of ['RUOK', 'GET ', '\xff\xff\xff\xff'])

@@ -25,7 +25,7 @@ function cut(bytes: Uint8Array, places: readonly number[]): Uint8Array[] {
 }
 
 describe('a stream of frames', () => {
-  it('gives the same ones, however it is cut', () => {
+  it('the frame decoder yields the same frames however the bytes are chunked', () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 50 }), { maxLength: 10 });
     fc.assert(
       fc.property(messages, fc.array(fc.nat(), { maxLength: 12 }), (sent, places) => {
@@ -35,20 +35,20 @@ describe('a stream of frames', () => {
     );
   });
 
-  it('copies nothing of a frame that came in one piece', () => {
+  it('a frame that arrives in one chunk is not copied', () => {
     const chunk = frame(Buffer.from('whole'));
     const [found] = framesOf(new FrameDecoder(BYTES_MAX), [chunk]);
     expect(found!.buffer).toBe(chunk.buffer);
   });
 
-  it('leaves a frame alone that was put together while the next ones are', () => {
+  it('a reassembled frame is not overwritten while later frames are reassembled', () => {
     const [one, two] = [frame(Buffer.from('one')), frame(Buffer.from('two'))];
     const pieces = [...one, ...two].map((byte) => Uint8Array.of(byte));
     const found = framesOf(new FrameDecoder(BYTES_MAX), pieces);
     expect(found.map((bytes) => Buffer.from(bytes).toString())).toEqual(['one', 'two']);
   });
 
-  it.each([-1, BYTES_MAX + 1, 2 ** 31 - 1, -(2 ** 31)])('ends at a length of %d', (length) => {
+  it.each([-1, BYTES_MAX + 1, 2 ** 31 - 1, -(2 ** 31)])('the frame decoder stops at the invalid frame length %d', (length) => {
     for (const places of [[], [1], [2, 3]]) {
       const frames = new FrameDecoder(BYTES_MAX);
       const bytes = Buffer.concat([
@@ -62,7 +62,7 @@ describe('a stream of frames', () => {
     }
   });
 
-  it('takes the largest frame there may be', () => {
+  it('the frame decoder accepts a frame of exactly the maximum size', () => {
     const sent = new Uint8Array(BYTES_MAX).fill(7);
     expect(framesOf(new FrameDecoder(BYTES_MAX), cut(frame(sent), [500]))[0]).toEqual(sent);
   });

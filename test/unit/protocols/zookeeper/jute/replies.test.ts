@@ -30,8 +30,8 @@ function framesIn(bytes: Uint8Array): Uint8Array[] {
 
 const textsIn = (bytes: Uint8Array) => framesIn(bytes).map((one) => readReply(one, SYNC).fields[0]);
 
-describe('the writer of replies', () => {
-  it('carries text of any kind and length', () => {
+describe('the ZooKeeper reply writer', () => {
+  it('the reply writer encodes text of any content and length', () => {
     const anyText = fc.array(fc.string({ unit: 'grapheme', maxLength: 200 }));
     fc.assert(
       fc.property(anyText, (texts) => {
@@ -43,7 +43,7 @@ describe('the writer of replies', () => {
     );
   });
 
-  it('writes over nothing that was taken', () => {
+  it('the reply writer never overwrites bytes that were already taken', () => {
     const writer = new ReplyWriter();
     const texts = Array.from({ length: 3_000 }, (_, i) => `/${'x'.repeat(i % 90)}/${i}`);
     const taken = texts.map((text, i) => {
@@ -54,7 +54,7 @@ describe('the writer of replies', () => {
     expect(writer.take().length).toBe(0);
   });
 
-  it('grows in the middle of a frame', () => {
+  it('the reply writer grows its buffer in the middle of a frame without corrupting it', () => {
     const names = Array.from({ length: 20_000 }, (_, i) => `instance-${i}`);
     const writer = new ReplyWriter();
     answer(writer, 1, 'before');
@@ -68,7 +68,7 @@ describe('the writer of replies', () => {
     expect(readReply(second!, GET_CHILDREN)).toMatchObject({ xid: 3, fields: [{ value: names }] });
   });
 
-  it('begins anew after a frame that was given up', () => {
+  it('the reply writer starts a clean frame after an unfinished one was discarded', () => {
     const writer = new ReplyWriter();
     writer.reply(1, 1);
     writer.text('half');
@@ -77,7 +77,7 @@ describe('the writer of replies', () => {
     expect(textsIn(writer.take())).toEqual([{ type: 'text', value: 'whole' }]);
   });
 
-  it('writes every zxid that a revision can be', () => {
+  it('the reply writer encodes any safe integer as a zxid', () => {
     fc.assert(
       fc.property(fc.maxSafeInteger(), (zxid) => {
         const writer = new ReplyWriter();

@@ -38,8 +38,8 @@ const BAD_UTF8 = buffer(Buffer.from([0x2f, 0xff]));
  */
 const read = (...parts: Uint8Array[]) => decodeRequest(new Uint8Array(Buffer.concat(parts)));
 
-describe('a request', () => {
-  it('is what the client meant, of every kind', () => {
+describe('decoding ZooKeeper requests', () => {
+  it('ZooKeeper requests of every type round-trip through encoding and decoding', () => {
     fc.assert(
       fc.property(anyAsked, (asked) => {
         expect(read(encodeRequest(asked))).toEqual(asked);
@@ -47,7 +47,7 @@ describe('a request', () => {
     );
   });
 
-  it('may be followed by what newer clients add', () => {
+  it('trailing bytes that newer clients append to a request are ignored', () => {
     fc.assert(
       fc.property(anyAsked, fc.uint8Array({ maxLength: 20 }), (asked, more) => {
         expect(read(encodeRequest(asked), more)).toEqual(asked);
@@ -55,7 +55,7 @@ describe('a request', () => {
     );
   });
 
-  it('that is cut is refused, wherever it is cut', () => {
+  it('a ZooKeeper request truncated at any offset is rejected', () => {
     fc.assert(
       fc.property(anyAsked, fc.nat(), (asked, at) => {
         const bytes = encodeRequest(asked);
@@ -68,12 +68,12 @@ describe('a request', () => {
     );
   });
 
-  it('without data has none', () => {
+  it('a create request with null data is decoded with empty data', () => {
     const read = ask(1, text('/a'), int(-1), OPEN, int(0));
     expect(read).toMatchObject({ request: { path: '/a', data: new Uint8Array(0) } });
   });
 
-  it('with text that is not UTF-8 names what no node is called', () => {
+  it('invalid UTF-8 in a path is decoded to U+FFFD, which no node name contains', () => {
     expect(ask(4, BAD_UTF8, flag(false))).toMatchObject({ request: { path: '/\ufffd' } });
   });
 
@@ -98,17 +98,17 @@ describe('a request', () => {
     ['to remove watches of an unknown type', ask(18, text('/'), int(0)), -5],
     ['to set a billion watches', ask(101, long(0), int(1e9)), -5],
     ['for setWatches2 without its persistent watch lists', ask(105, long(0), int(0), int(0), int(0)), -5],
-  ])('%s is refused as ZooKeeper refuses it', (_, read, code) => {
+  ])('a request %s is rejected with the same code as in ZooKeeper', (_, read, code) => {
     expect(read).toMatchObject({ code });
     expect(read).not.toHaveProperty('request');
   });
 
-  it('counts a negative number of entries as none', () => {
+  it('a negative ACL entry count is decoded as an empty list', () => {
     const read = ask(1, text('/a'), text('x'), int(-5), int(0));
     expect(read).toMatchObject({ request: { acl: [] } });
   });
 
-  it('that cannot be is known as such in a multi, so that the others keep their answers', () => {
+  it('an invalid operation in a multi is marked individually, so that the others still get their results', () => {
     const fields = (flags: number) => [text('/a'), text('x'), OPEN, int(flags)];
     const read = ask(14, part(1, ...fields(7)), part(2, text('/a'), int(0)), END);
     expect(read).toMatchObject({
@@ -116,7 +116,7 @@ describe('a request', () => {
     });
   });
 
-  it('in a multi is answered with a stat when the kind of node has always been', () => {
+  it('a create in a multi returns a stat depending on the node kind, not on the opcode', () => {
     const fields = (flags: number) => [text('/a'), text('x'), OPEN, int(flags)];
     const read = ask(14, part(15, ...fields(0)), part(1, ...fields(4)), END);
     expect(read).toMatchObject({
@@ -137,8 +137,8 @@ function connect(fields = {}) {
   };
 }
 
-describe('the first message', () => {
-  it('is what the client meant, with and without the field that came later', () => {
+describe('decoding the connect request', () => {
+  it('a connect request round-trips with and without the optional read-only field', () => {
     fc.assert(
       fc.property(anyConnect, (request) => {
         const bytes = new Uint8Array(encodeConnectRequest(request));
@@ -147,18 +147,18 @@ describe('the first message', () => {
     );
   });
 
-  it('that is cut is none', () => {
+  it('a truncated connect request fails to decode', () => {
     const bytes = encodeConnectRequest(connect({ isReadOnly: undefined }));
     for (let length = 0; length < bytes.length; length++)
       expect(decodeConnect(bytes.subarray(0, length)), String(length)).toBeUndefined();
   });
 
-  it.each([-1, -(2 ** 62), 2 ** 62])('with the session %d names nobody’s', (session) => {
+  it.each([-1, -(2 ** 62), 2 ** 62])('the out-of-range session ID %d in a connect request maps to an ID that no session has', (session) => {
     const read = decodeConnect(encodeConnectRequest(connect({ session })));
     expect(read).toMatchObject({ session: Number.MAX_SAFE_INTEGER });
   });
 
-  it('keeps nothing of the bytes it came in', () => {
+  it('a decoded connect request does not alias its input buffer', () => {
     const bytes = encodeConnectRequest(connect({ password: new Uint8Array(16).fill(1) }));
     const read = decodeConnect(bytes)!;
     bytes.fill(0);

@@ -97,10 +97,10 @@ function connectedAgain(writer: ReplyWriter, frame: Buffer): void {
   writer.connectResponse({ timeoutMs, session, password, isReadOnly: frame[36] === 1 });
 }
 
-describe.each(CLIENTS)('a conversation of the %s client', (client) => {
+describe.each(CLIENTS)('recorded traffic of the %s client', (client) => {
   const said = readCapture(client);
 
-  it('is understood, all of it', () => {
+  it('every recorded ZooKeeper request decodes and re-encodes to the same bytes', () => {
     const requests = said.filter(
       ({ sender, isConnect, frame }) =>
         sender === 'client' && (isConnect || frame.readInt32BE(4) !== RECONFIG),
@@ -110,7 +110,7 @@ describe.each(CLIENTS)('a conversation of the %s client', (client) => {
     );
   });
 
-  it('is answered with the same bytes', () => {
+  it('every recorded ZooKeeper response is reproduced byte for byte', () => {
     const opcodes = new Map<string, number>();
     const writer = new ReplyWriter();
     const expected: Buffer[] = [];

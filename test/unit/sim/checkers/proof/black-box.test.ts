@@ -67,7 +67,7 @@ function withoutRevision({ result }: OperationRecord): OperationRecord['result']
   return result?.type === 'outcome' ? { ...result, revision: 0 } : result;
 }
 
-it('accepts whatever one tree showed, one after the other or overlapping', () => {
+it('the linearizability checker accepts any history of a single tree, sequential or overlapping', () => {
   fc.assert(
     fc.property(script, fc.constantFrom(0, 3, 20), (steps, ms) => {
       const { violations, undecided } = checkLinearizability(blurred(run(steps).history(), ms));
@@ -77,7 +77,7 @@ it('accepts whatever one tree showed, one after the other or overlapping', () =>
   );
 });
 
-it('finds a read of what was replaced before it began', () => {
+it('the linearizability checker detects a read of a value overwritten before the read began', () => {
   const made = begun();
   made.change('a', create('/a/x', { data: bytes('old') }));
   const old = made.read('a', get('/a/x'));
@@ -94,7 +94,7 @@ it('finds a read of what was replaced before it began', () => {
   expect(checkLinearizability(early).violations).toEqual([]);
 });
 
-it('accepts what was refused before those whom nobody records had made the parent', () => {
+it('the linearizability checker accepts NO_PARENT only until an unrecorded client creates the parent', () => {
   const made = new Sample();
   made.change('a', create('/a/x'));
   made.read('b', list('/a'));
@@ -108,7 +108,7 @@ it('accepts what was refused before those whom nobody records had made the paren
   expect(checkLinearizability(late).violations).toHaveLength(1);
 });
 
-it('finds a lost change, and a list without it', () => {
+it('the linearizability checker detects a listing that misses an acknowledged delete', () => {
   const made = begun();
   made.change('a', create('/a/x', { data: bytes('1') }));
   made.change('b', create('/a/y', { data: bytes('2') }));
@@ -123,7 +123,7 @@ it('finds a lost change, and a list without it', () => {
   ).toHaveLength(1);
 });
 
-it('finds two that were given the same number, and one that went twice', () => {
+it('the linearizability checker detects a duplicate sequence number and a node deleted twice', () => {
   const made = begun();
   made.change('a', create('/a/x-', { sequential: true }));
   const second = made.change('b', create('/a/x-', { sequential: true }));
@@ -141,7 +141,7 @@ function again(history: History, id: number): OperationRecord {
   return { ...one, id: 99, startMs: one.endMs! + 1, endMs: one.endMs! + 2 };
 }
 
-it('lets an unknown change have happened once, later or never, and not twice', () => {
+it('the linearizability checker lets a timed-out write take effect, but not a rejected one', () => {
   const made = begun();
   made.change('a', create('/a/x', { data: bytes('0') }));
   made.change('a', set('/a/x', 'u'));
@@ -158,7 +158,7 @@ it('lets an unknown change have happened once, later or never, and not twice', (
   ).toHaveLength(1);
 });
 
-it('finds a transaction of which half is there', () => {
+it('the linearizability checker detects a partially applied transaction', () => {
   const made = begun();
   made.apply(create('/b'));
   made.change('a', create('/a/x'));
@@ -176,7 +176,7 @@ it('finds a transaction of which half is there', () => {
   expect(checkLinearizability(half).violations).toHaveLength(1);
 });
 
-it('finds a check that held of a version that was not there any more', () => {
+it('the linearizability checker detects a version check that passed against an outdated version', () => {
   const made = begun();
   made.change('a', create('/a/x'));
   const held = made.change('b', { kind: 'transact', guards: [], operations: [check('/a/x', 0)] });
@@ -188,7 +188,7 @@ it('finds a check that held of a version that was not there any more', () => {
   expect(checkLinearizability(withOperation(history, 4, { result })).violations).toHaveLength(1);
 });
 
-it('lets the nodes of a session go at any time, and those of nobody never', () => {
+it('the linearizability checker lets ephemeral nodes vanish at any time, but never persistent ones', () => {
   const made = begun();
   const session = made.open('a');
   const asking = { session, epoch: 1 };
@@ -203,7 +203,7 @@ it('lets the nodes of a session go at any time, and those of nobody never', () =
   expect(checkLinearizability(withOperation(history, 5, { result })).violations).toHaveLength(1);
 });
 
-it('says when it gave up', () => {
+it('the linearizability checker reports "undecided" when it exhausts its search budget', () => {
   const history = run([create('/a/q'), get('/a/q'), list('/a')]).history();
   const { undecided, violations } = checkLinearizability(history, 1);
   expect([undecided, violations]).toEqual([1, []]);

@@ -9,7 +9,7 @@ import { createConfigurationBatch } from '../../../../../src/raft/log.js';
 import { ConfigurationChecker } from '../../../../sim/checkers/inside/configurations.js';
 import { A, B, raftAt, run, Setting } from '../../../../sim/checkers/proof/setting.js';
 
-describe('who the members are', () => {
+describe('membership configuration checker', () => {
   const voter = (id: typeof A, name = id.slice(0, 1)) => ({ id, name, peerAddress: `${name}:1` });
   const initialConfiguration = { voters: [voter(A), voter(B)], learners: [] };
   const C = asMemberId('c'.repeat(16));
@@ -46,27 +46,27 @@ describe('who the members are', () => {
   }
   const learning = { ...initialConfiguration, learners: [voter(C)] };
 
-  it('changes by one member at a time (I9)', () => {
+  it('the membership checker detects a change of two members at once (I9)', () => {
     expect(judged([change(2, learning), change(3, initialConfiguration)])).toBe('');
     const two = { voters: [voter(A)], learners: [voter(C)] };
     expect(judged([change(2, two)])).toMatch(/I9: 2 members change at once/);
   });
 
-  it('does not change before the last change is committed (I9), nor anything of the term (R7)', () => {
+  it("the membership checker detects a change while one is uncommitted (I9), or before the term's first commit (R7)", () => {
     expect(judged([change(2, learning), change(3, initialConfiguration)], 2)).toMatch(
       /I9: .* before the last/,
     );
     expect(judged([change(2, learning, 2)])).toMatch(/R7: .* at 2 of term 2/);
   });
 
-  it('does not have one again that was removed (I10), nor forgets it (R15)', () => {
+  it('the membership checker detects a removed member that returns (I10) or whose removal is forgotten (R15)', () => {
     const gone = { ...initialConfiguration, removed: [C] };
     expect(judged([change(2, learning), change(3, gone), change(4, learning)])).toMatch(
       /R15: it is forgotten that c+ was removed[\s\S]*I10: c c+ was removed, and counts again/,
     );
   });
 
-  it('lets nobody vote who lags (R14), nor beside one of its name (R16)', () => {
+  it('the membership checker detects promoting a lagging learner (R14) and duplicate voter names (R16)', () => {
     const next = { voters: [...initialConfiguration.voters, voter(C)], learners: [] };
     expect(judged([change(2, learning), change(3, next)])).toBe('');
     expect(judged([change(2, learning), change(3, next)], 1, 0)).toMatch(/R14: c is to vote/);
@@ -74,7 +74,7 @@ describe('who the members are', () => {
     expect(judged([change(2, twin)])).toMatch(/R16: two voters bear one name: a,b,b/);
   });
 
-  it('is for each member what its log says (R12)', () => {
+  it('the membership checker detects a member whose configuration differs from its log (R12)', () => {
     const setting = new Setting();
     const { entries, committed, problem } = setting;
     const host = {

@@ -36,7 +36,7 @@ function recorded() {
   return { client, seen, moves };
 }
 
-it('holds a call that another cluster answered against both', () => {
+it('a call that starts in the old cluster and completes in the new one is checked against both', () => {
   const { client, seen, moves } = recorded();
   const begin = () => client.begin(ASKED, { session: 0, seq: 0, timeoutMs: 1_000 });
   begin().end(DONE);
@@ -51,7 +51,7 @@ it('holds a call that another cluster answered against both', () => {
   expect(shown('new')).toEqual([DONE, FAILED, undefined]);
 });
 
-it('begins a watch anew where it is shown another history, which must say so', () => {
+it('a watch that receives a resync snapshot from another cluster epoch is recorded as a new watch', () => {
   const { client, seen, moves } = recorded();
   const watch = client.watch({ session: 0, path: '/a', scope: 'node', start: 'snapshot' });
   watch.snapshot({ revision: 7, nodes: [], resync: false, clusterEpoch: 'old' });
@@ -66,7 +66,7 @@ it('begins a watch anew where it is shown another history, which must say so', (
   expect(types('new')).toEqual([['now', 'snapshot', 'bookmark']]);
 });
 
-it('takes no word of the successor for one of the cluster that ended', () => {
+it('a session end reported by the new cluster is not attributed to the old cluster', () => {
   const { client, seen, moves } = recorded();
   const terms = { session: 5, timeoutMs: 1_000, graceMs: 0 };
   const [first, second] = [client.session(terms, 1), client.session({ ...terms, session: 6 }, 1)];

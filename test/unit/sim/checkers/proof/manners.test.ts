@@ -65,7 +65,7 @@ const leader = {
   configuration: { voters: [{ id: A }, { id: B }, { id: C }], learners: [] },
 } as unknown as Raft;
 
-describe('loyalty', () => {
+describe('leader stickiness checker', () => {
   function loyalty() {
     const problems: string[] = [];
     const now = { ms: 0 };
@@ -73,7 +73,7 @@ describe('loyalty', () => {
     return { problems, now, watch: new Loyalty(member, (text) => problems.push(text)) };
   }
 
-  it('is broken by a vote for another just after the leader was heard', () => {
+  it('the leader stickiness checker reports a vote for another candidate right after a leader heartbeat', () => {
     const { problems, now, watch } = loyalty();
     watch.receiving(beat(1));
     now.ms = 50;
@@ -90,7 +90,7 @@ describe('loyalty', () => {
       },
     ],
     ['the connection to the leader is lost', ({ watch }: ReturnType<typeof loyalty>) => watch.peerDown('a')],
-  ])('ends with %s', (_, end) => {
+  ])('the leader stickiness checker allows a vote for another candidate after %s', (_, end) => {
     const all = loyalty();
     all.watch.receiving(beat(1));
     end(all);
@@ -99,7 +99,7 @@ describe('loyalty', () => {
     expect(all.problems).toEqual([]);
   });
 
-  it('does not hold against an order of the leader, nor end with the loss of another', () => {
+  it('leader stickiness is waived for a leadership transfer, but not when a non-leader peer goes down', () => {
     const { problems, watch } = loyalty();
     watch.receiving(beat(1));
     watch.receiving(request(true));
@@ -114,11 +114,11 @@ describe('loyalty', () => {
   });
 });
 
-describe('a reign', () => {
+describe('leader behavior checker', () => {
   const limits = { beatsMax: 3, appendsMax: 2, others: () => [B, C] };
   const to = (message: RaftMessage, peer: typeof B) => ({ ...message, to: peer });
 
-  it('is over without the answers of a quorum', () => {
+  it('the leader checker reports a leader that keeps leading without responses from a quorum', () => {
     const problems: string[] = [];
     const reign = new Reign('a', limits, (text) => problems.push(text));
     for (let round = 1; round <= 5; round++) {
@@ -130,7 +130,7 @@ describe('a reign', () => {
     expect(problems).toEqual(['P1: a leads in term 5, and no quorum answers it']);
   });
 
-  it('sends no more entries than its window without an answer', () => {
+  it('the leader checker reports more unacknowledged appends than the in-flight window allows', () => {
     const problems: string[] = [];
     const reign = new Reign('a', limits, (text) => problems.push(text));
     const append = {
@@ -149,7 +149,7 @@ describe('a reign', () => {
   });
 });
 
-describe('what a leader says of sessions', () => {
+describe("checker for the leader's replies to session reports", () => {
   const touched = [{ session: asSessionId(7), epoch: 1 }];
   const report = { type: 'sessionReport', number: 1, touched, closed: [] } as const;
   const said = { number: 1, term: TERM, committed: asIndex(0), refused: [] } as const;
@@ -172,7 +172,7 @@ describe('what a leader says of sessions', () => {
     };
   }
 
-  it('is confirmed by a round begun after a touch came, and by no earlier one', () => {
+  it('a heartbeat acknowledgement is valid only after a quorum round that began after the heartbeat', () => {
     for (const begun of [10, 30]) {
       const { problems, now, watch } = ends();
       watch.onSend(beat(1));
@@ -188,7 +188,7 @@ describe('what a leader says of sessions', () => {
     }
   });
 
-  it('may end one that is touched before the end is written, if all those touches are refused', () => {
+  it('a session may expire despite heartbeats just before the expiry entry only if all are rejected', () => {
     for (const refused of [[asSessionId(7)], []]) {
       const { problems, now, watch } = ends();
       const round = (number: number) => {

@@ -11,7 +11,7 @@ import { propertyRuns } from '../../../../support/property-runs.js';
 import { create, set } from '../../../../support/state/driver.js';
 import { anyScript } from '../../../state/scripts.js';
 
-it('finds nothing wrong with the production tree, entry by entry', () => {
+it("the checkers' reference model agrees with the production tree on every entry of a random history", () => {
   fc.assert(
     fc.property(anyScript, (script) => {
       const sample = new Sample();
@@ -22,7 +22,7 @@ it('finds nothing wrong with the production tree, entry by entry', () => {
   );
 });
 
-it('believes that a transaction was denied a node that it had just made', () => {
+it('the reference model accepts a transaction that is denied access to a node it has just created', () => {
   const sample = new Sample();
   const acl = [{ scheme: 'digest', id: 'ann', permissions: 31 }];
   const operations = [create('/b', { acl }), set('/b')];

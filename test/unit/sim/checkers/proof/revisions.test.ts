@@ -51,7 +51,7 @@ function withBatch(history: History, at: number, change: (text: string) => strin
   return { ...history, truth: { ...history.truth, batches } };
 }
 
-it('accepts a good history, whether entries and revisions are seen or not', () => {
+it('the history checker accepts a valid history, with or without log entries and revisions', () => {
   const made = good();
   expect(checkHistory(made.history())).toEqual([]);
   expect(checkHistory(made.history({ isBlack: true }))).toEqual([]);
@@ -63,7 +63,7 @@ it('accepts a good history, whether entries and revisions are seen or not', () =
   expect(checkHistory({ ...blind, operations })).toEqual([]);
 });
 
-it('finds an outcome that the state does not bear out', () => {
+it('the history checker detects a write outcome that contradicts the state', () => {
   const history = good().history();
   const result = { ...told(history, 7), outcome: { type: 'deleted' } } as const;
   expect(rulesOf(withOperation(history, 7, { result }))).toContain('I7 acknowledged');
@@ -71,7 +71,7 @@ it('finds an outcome that the state does not bear out', () => {
   expect(rulesOf(withOperation(black, 7, { result }))).toContain('C2 state machine');
 });
 
-it('finds a stat that is not the one', () => {
+it('the history checker detects a write outcome with a wrong node stat', () => {
   const history = good().history();
   const seen = told(history, 3);
   if (seen.outcome.type !== 'set') throw new Error('not a set');
@@ -82,7 +82,7 @@ it('finds a stat that is not the one', () => {
   }
 });
 
-it('finds an acknowledged change that is not there, and one that another stands in for', () => {
+it("the history checker detects an acknowledged write that is missing or has another write's revision", () => {
   const history = good().history();
   const moved = { ...told(history, 3), revision: 2 };
   expect(rulesOf(withOperation(history, 3, { result: moved }))).toContain('I7 acknowledged');
@@ -93,7 +93,7 @@ it('finds an acknowledged change that is not there, and one that another stands 
   expect(rulesOf(bad)).toEqual(expect.arrayContaining(['I7 acknowledged', 'C2 state machine']));
 });
 
-it('lets an unknown change be there once or not, and finds it twice', () => {
+it('the history checker allows a write with unknown outcome to apply at most once', () => {
   const made = good();
   made.change('a', set('/a/x', 'three'));
   const once = withOperation(made.history(), 9, { result: UNKNOWN });
@@ -111,12 +111,12 @@ it('lets an unknown change be there once or not, and finds it twice', () => {
   expect(checkHistory(never.history())).toEqual([]);
 });
 
-it('finds a change that was promised not to be applied', () => {
+it('the history checker detects a write that took effect although it was reported as not applied', () => {
   const history = good().history();
   expect(rulesOf(withOperation(history, 3, { result: NOT_APPLIED }))).toContain('C7 not applied');
 });
 
-it('finds a read that is not the state of its revision', () => {
+it('the history checker detects a read that does not match the state at its revision', () => {
   const history = good().history();
   const { result } = history.operations[3]!;
   if (result?.type !== 'answer' || result.answer.type !== 'node') throw new Error('not a read');
@@ -127,7 +127,7 @@ it('finds a read that is not the state of its revision', () => {
   expect(rulesOf(withOperation(history, 4, { result: late }))).toContain('I20 read');
 });
 
-it('finds a read without a revision that fits nowhere in its time', () => {
+it('the history checker detects a read without a revision that matches no state during the call', () => {
   const made = good();
   const before = made.history();
   const { result } = before.operations[7]!;
@@ -143,7 +143,7 @@ it('finds a read without a revision that fits nowhere in its time', () => {
   expect(rulesOf(future)).toContain('I20 read');
 });
 
-it('finds a refusal without a revision that nothing bears out', () => {
+it('the history checker detects a rejection without a revision that no state during the call explains', () => {
   const made = good();
   made.change('a', remove('/a/nobody'));
   const refusal = (code: 'NO_NODE' | 'BAD_VERSION' | 'NOT_EMPTY') =>
@@ -154,7 +154,7 @@ it('finds a refusal without a revision that nothing bears out', () => {
   expect(rulesOf(refusal('NOT_EMPTY'))).toContain('I20 refusal');
 });
 
-it('finds revisions against the order of time', () => {
+it('the history checker detects revisions that contradict real-time order', () => {
   const history = good().history();
   const later = history.operations[5]!;
   const early = { startMs: later.endMs! + 1, endMs: later.endMs! + 2 };
@@ -165,14 +165,14 @@ it('finds revisions against the order of time', () => {
   expect(checkHistory(withOperation(history, 4, { ...early, request }))).toEqual([]);
 });
 
-it('finds an answer that nobody can have given yet', () => {
+it('the history checker detects a response that arrived before any member applied its entry', () => {
   const history = good().history();
   const entries = history.truth.entries!.map((entry) => ({ ...entry, appliedMs: 5_000 }));
   const bad = { ...history, truth: { ...history.truth, entries } };
   expect(rulesOf(bad)).toContain('I20 real time');
 });
 
-it('finds changes that nobody made, and an end that they do not make', () => {
+it('the history checker detects events that no write caused, and a final state that does not match', () => {
   const history = good().history();
   expect(rulesOf(withBatch(history, 3, () => '/a/y'))).toContain('C2 state machine');
   const black = good().history({ isBlack: true });
@@ -181,7 +181,7 @@ it('finds changes that nobody made, and an end that they do not make', () => {
   expect(rulesOf({ ...history, truth: { ...history.truth, final } })).toEqual(['C2 state machine']);
 });
 
-it('finds a name that was given twice, and one that is not that of its number', () => {
+it('the history checker detects a duplicate sequence number and a name that does not match its number', () => {
   const made = good();
   made.change('c', create('/a/n-', { sequential: true }));
   const history = made.history();
@@ -201,7 +201,7 @@ it('finds a name that was given twice, and one that is not that of its number', 
   expect(rulesOf(named)).toContain('I18 sequence');
 });
 
-it('finds calls that end late or never', () => {
+it('the history checker detects calls that finish after their deadline or never finish', () => {
   const made = good();
   made.nowMs += 10_000;
   const history = made.history();

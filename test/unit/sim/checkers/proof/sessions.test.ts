@@ -60,7 +60,7 @@ function withSession(made: Sample, change: Partial<SessionRecord>): History {
   return { ...history, sessions: [{ ...session!, touches, ...change }] };
 }
 
-it('accepts an end in time, and finds one that comes early', () => {
+it('the session checker accepts an expiry after the timeout and detects one that comes early', () => {
   expect(checkHistory(withSession(ending('expiry', TIMEOUT_MS), {}))).toEqual([]);
   // The leader's clock may run up to 2.5% faster than the history's clock.
   expect(checkHistory(withSession(ending('expiry', TIMEOUT_MS / 1.024), {}))).toEqual([]);
@@ -71,7 +71,7 @@ it('accepts an end in time, and finds one that comes early', () => {
   expect(rulesOf(touched)).toEqual(['I11 session end']);
 });
 
-it('finds a grace that nobody is due, that comes early, or of another connection', () => {
+it('the session checker detects a grace expiry that is unfounded, early, or for another connection', () => {
   const closedAt = (atMs: number, epoch = 1) =>
     rulesOf(withSession(ending('grace', 800), { closes: [{ atMs, epoch }] }));
   expect(closedAt(1_800 - GRACE_MS)).toEqual([]);
@@ -83,7 +83,7 @@ it('finds a grace that nobody is due, that comes early, or of another connection
   expect(rulesOf(none)).toEqual(['I11 session end']);
 });
 
-it('finds a close that nobody asked for', () => {
+it('the session checker detects a session close that no client requested', () => {
   const made = ending('close', 100);
   expect(checkHistory(withSession(made, {}))).toEqual([]);
   const history = withSession(made, {});
@@ -91,7 +91,7 @@ it('finds a close that nobody asked for', () => {
   expect(rulesOf({ ...history, operations })).toContain('I11 session end');
 });
 
-it('finds a client that is told of an end that did not come, or not yet', () => {
+it('the session checker detects a client notified of a session end that has not happened', () => {
   const told = (atMs: number) => ({ endNotice: { atMs, cause: 'expired' } });
   expect(checkHistory(withSession(ending('expiry', TIMEOUT_MS), told(3_001)))).toEqual([]);
   expect(rulesOf(withSession(ending('expiry', TIMEOUT_MS), told(2_900)))).toEqual(['S10 told']);
@@ -100,7 +100,7 @@ it('finds a client that is told of an end that did not come, or not yet', () => 
   expect(rulesOf(withSession(made, told(2_000)))).toEqual(['S10 told']);
 });
 
-it('finds a client that learns of it after others can', () => {
+it('the session checker detects a client that enters LOST only after its session has expired', () => {
   const lost = (atMs: number) => ({
     states: [
       { state: 'CONNECTED', atMs: 1_010 },
@@ -119,7 +119,7 @@ it('finds a client that learns of it after others can', () => {
   expect(rulesOf(ignorant)).toEqual(['S13 lost in time']);
 });
 
-it('finds nodes that outlive their session, and nodes made for one that is over', () => {
+it('the session checker detects ephemeral nodes that outlive their session or are created after it', () => {
   const history = withSession(ending('expiry', TIMEOUT_MS), {});
   const batches = history.truth.batches.map((batch) =>
     batch.events.length < 2 ? batch : { ...batch, events: batch.events.slice(1) },
@@ -137,7 +137,7 @@ it('finds nodes that outlive their session, and nodes made for one that is over'
   expect(rulesOf(undead)).toContain('I12 ephemerals');
 });
 
-it('finds an ephemeral node that goes for no reason that is one', () => {
+it('the session checker detects an ephemeral node that is deleted with the wrong cause', () => {
   const history = withSession(ending('expiry', TIMEOUT_MS), {});
   const withCause = (cause: 'reap' | 'grace') => ({
     ...history,
@@ -155,7 +155,7 @@ it('finds an ephemeral node that goes for no reason that is one', () => {
   expect(rulesOf(withCause('grace'))).toContain('I12 ephemerals');
 });
 
-it('finds a session that outlives its client', () => {
+it('the session checker detects a session that stays open long after its client died', () => {
   const made = new Sample();
   made.open('w', { timeoutMs: TIMEOUT_MS });
   made.nowMs = 20_000;
@@ -168,7 +168,7 @@ it('finds a session that outlives its client', () => {
   expect(rulesOf(dead(5_000, 2_000))).toEqual(['I13 dead sessions']);
 });
 
-it('finds seqs out of order, and answers the other way round', () => {
+it("the session checker detects a session's writes that are applied or acknowledged out of order", () => {
   const history = ending('expiry', TIMEOUT_MS).history();
   const [, , third, fourth] = history.operations;
   const swapped = { clientOrder: fourth!.clientOrder };
@@ -179,7 +179,7 @@ it('finds seqs out of order, and answers the other way round', () => {
   expect(rulesOf(seqs)).toContain('I15 first in first out');
 });
 
-it('finds a read behind what its session was shown, or behind its own changes', () => {
+it("the session checker detects a session read older than the session's own earlier reads or writes", () => {
   const made = new Sample();
   const session = made.open('w');
   made.change('w', create('/a', { data: bytes('1') }), { session, epoch: 1, seq: 1 });
@@ -200,7 +200,7 @@ it('finds a read behind what its session was shown, or behind its own changes', 
   expect(checkHistory(withOperation(bad, 5, { result, session: 0, client: 'v' }))).toEqual([]);
 });
 
-it('finds two results for one request', () => {
+it('the session checker detects two different results for the same request', () => {
   const made = new Sample();
   const session = made.open('w');
   made.change('w', create('/a'), { session, epoch: 1, seq: 1 });
@@ -214,7 +214,7 @@ it('finds two results for one request', () => {
   expect(rulesOf(withOperation(good, 3, { result }))).toContain('I14 exactly once');
 });
 
-it('finds a request that was applied twice', () => {
+it('the session checker detects a request that was applied twice', () => {
   const made = new Sample();
   made.change('a', create('/a'));
   const session = made.open('w');
@@ -249,7 +249,7 @@ function held(...grants: readonly GrantRecord[]): readonly string[] {
   return rulesOf({ ...new Sample().history(), grants });
 }
 
-it('finds two holders at once, tokens that do not rise, and a register that errs', () => {
+it('the lock checker detects two concurrent holders, non-increasing fencing tokens and a faulty register', () => {
   expect(held(GRANT, NEXT)).toEqual([]);
   expect(held({ ...GRANT, releasedMs: undefined, lostMs: 1_550 }, NEXT)).toEqual([]);
   expect(held({ ...GRANT, releasedMs: 1_650 }, NEXT)).toEqual(['I19 one holder']);

@@ -102,13 +102,13 @@ class Cluster {
   }
 }
 
-describe('M1', () => {
-  it('reports a suspect after a grace, and accepts one after a timeout', () => {
+describe('M1: only a timeout creates a suspect', () => {
+  it('the M1 checker reports a suspect created by a grace expiry, and accepts one created by a timeout', () => {
     expect(new Cluster().expire(['a'], 'unlisted', 'grace').problems()).toMatch(/^M1: .* by grace/);
     expect(new Cluster().expire(['a'], 'unlisted').problems()).toBe('');
   });
 
-  it('reports a suspect that survives a registration at its address', () => {
+  it('the M1 checker reports a suspect that survives a registration at its address', () => {
     const cluster = new Cluster().expire(['a'], 'unlisted');
     // Another state machine applies the registration, so the suspect stays in the observed one.
     const body = register('billing', 'x', { address: 'a', isStatic: true });
@@ -119,10 +119,10 @@ describe('M1', () => {
   });
 });
 
-describe('M2', () => {
+describe('M2: suspects are not served beside healthy instances', () => {
   const held = (settings = {}) => new Cluster(ALL, settings).expire(['a'], 'listed');
 
-  it('reports a suspect beside healthy instances after one timeout', () => {
+  it('the M2 checker reports a suspect that is listed beside healthy instances beyond one timeout', () => {
     expect(held().wait(TIMEOUT_MS).problems()).toBe('');
     expect(
       held()
@@ -131,65 +131,65 @@ describe('M2', () => {
     ).toMatch(/^M2: /);
   });
 
-  it('accepts it below the protection threshold, under faults, and after an election', () => {
+  it('the M2 checker accepts a listed suspect below minimumHealthy, during faults, and after an election', () => {
     expect(held({ minimumHealthy: 70 }).wait(10_000).problems()).toBe('');
     expect(held().wait(10_000).problems(10_000)).toBe('');
     expect(held().wait(10_000).elect().wait(TIMEOUT_MS).problems()).toBe('');
   });
 });
 
-describe('M3', () => {
+describe('M3: when suspects must be served', () => {
   const oneByOne = (apartMs: number) =>
     ALL.reduce((cluster, id) => cluster.wait(apartMs).expire([id], 'unlisted'), new Cluster());
 
-  it('reports three timeouts within a minute that are not listed', () => {
+  it('the M3 checker reports three instances that time out within a minute and are not listed', () => {
     expect(oneByOne(20_000).wait(2_000).problems()).toMatch(/^M3: .* not listed as a last resort/);
     expect(oneByOne(20_000).wait(300).update('list').wait(10_000).problems()).toBe('');
     expect(oneByOne(40_000).wait(2_000).problems()).toBe('');
   });
 
-  it('reports two timeouts that are listed', () => {
+  it('the M3 checker reports suspects that are listed after only two timeouts', () => {
     const cluster = new Cluster(['a', 'b']).expire(['a', 'b'], 'listed').wait(10_000);
     expect(cluster.problems()).toMatch(/^M3: .* fewer than 3/);
   });
 
-  it('reports a suspect that is not listed below the protection threshold', () => {
+  it('the M3 checker reports a suspect that is not listed although the service is below minimumHealthy', () => {
     const cluster = new Cluster(ALL, { minimumHealthy: 70 }).expire(['a'], 'unlisted').wait(2_000);
     expect(cluster.problems()).toMatch(/^M3: .* protection threshold/);
   });
 });
 
-describe('M4', () => {
-  it('reports a list that shrinks while the whole service times out', () => {
+describe('M4: the instance list does not shrink during a partition', () => {
+  it('the M4 checker reports an instance list that shrinks while the whole service times out', () => {
     const cut = (apartMs: number) =>
       new Cluster().expire(['a'], 'unlisted').wait(apartMs).expire(['b', 'c'], 'listed');
     expect(cut(500).problems()).toMatch(/^M4: \/services\/web\/a .* whole service/);
     expect(cut(1_500).problems()).toBe('');
   });
 
-  it('reports a list that starts with one instance after a recovery', () => {
+  it('the M4 checker reports suspects that are unlisted as soon as the first instance re-registers', () => {
     const recovered = () => new Cluster().expire(ALL, 'listed').wait(5_000).register('a');
     expect(recovered().wait(200).update('unlist').problems()).toMatch(/^M4: .* registered again/);
     expect(recovered().wait(TIMEOUT_MS).update('unlist').problems()).toBe('');
   });
 });
 
-describe('M5', () => {
+describe('M5: suspects are removed on time', () => {
   const suspect = () =>
     new Cluster(ALL, { fields: { suspectTimeoutMs: '10000' } }).expire(['a'], 'unlisted');
 
-  it('reports a suspect that ends late or early', () => {
+  it('the M5 checker reports a suspect that is removed too late or too early', () => {
     expect(suspect().wait(10_200).update('end').wait(10_000).problems()).toBe('');
     expect(suspect().wait(12_000).problems()).toMatch(/^M5: .* outlived/);
     expect(suspect().wait(5_000).update('end').problems()).toMatch(/^M5: .* too early/);
   });
 
-  it('reports a suspect timeout that a new leader restarts', () => {
+  it('the M5 checker reports a suspect timeout that a new leader restarts', () => {
     expect(suspect().wait(8_000).elect().wait(2_000).update('end').problems()).toBe('');
     expect(suspect().wait(8_000).elect().wait(10_000).update('end').problems()).toMatch(/^M5: /);
   });
 
-  it('reports an empty placeholder session that stays', () => {
+  it('the M5 checker reports an empty placeholder session that is never ended', () => {
     const reclaimed = () => new Cluster().expire(['a'], 'listed').register('a').wait(1_000);
     expect(reclaimed().endEmptyPlaceholders().wait(5_000).problems()).toBe('');
     expect(reclaimed().wait(5_000).problems()).toMatch(/^M5: placeholder session/);

@@ -69,18 +69,18 @@ function withEvent(items: WatchItem[], revision: number, change: object): void {
   items[i] = { ...item, batch: { ...item.batch, events: [eventWith(event!, change), ...rest] } };
 }
 
-it('accepts good watches', () => {
+it('the watch checker accepts valid watches', () => {
   expect(checkHistory(good().history())).toEqual([]);
   expect(checkHistory(good().history({ isBlack: true }))).toEqual([]);
   expect(checkHistory(withItems(() => {}))).toEqual([]);
 });
 
-it('finds events and nodes of elsewhere', () => {
+it('the watch checker detects an event outside the watched scope', () => {
   const bad = withItems((items) => withEvent(items, 4, { path: '/b' }));
   expect(rulesOf(bad)).toContain('I16 filter');
 });
 
-it('finds what comes out of order', () => {
+it('the watch checker detects batches out of order and events out of order within a batch', () => {
   const swapped = withItems((items) => {
     const [i, j] = [at(items, 4), at(items, 5)];
     const [first, second] = [items[i] as Events, items[j] as Events];
@@ -99,12 +99,12 @@ it('finds what comes out of order', () => {
   expect(rulesOf(within)).toContain('I16 ordered');
 });
 
-it('finds what is told twice', () => {
+it('the watch checker detects an event batch that is delivered twice', () => {
   const bad = withItems((items) => void items.splice(at(items, 5), 0, items[at(items, 5)]!));
   expect(rulesOf(bad)).toContain('I16 unique');
 });
 
-it('finds half a revision', () => {
+it("the watch checker detects a batch with only some of its revision's events", () => {
   const bad = withItems((items) => {
     const i = at(items, 5);
     const { batch } = items[i] as Events;
@@ -113,7 +113,7 @@ it('finds half a revision', () => {
   expect(rulesOf(bad)).toContain('I16 atomic');
 });
 
-it('finds a bookmark before what it promises', () => {
+it('the watch checker detects a bookmark that is delivered before the events it covers', () => {
   const bad = withItems((items) => {
     const i = items.findIndex(({ type }) => type === 'bookmark');
     items.splice(at(items, 5), 0, ...items.splice(i, 1));
@@ -121,7 +121,7 @@ it('finds a bookmark before what it promises', () => {
   expect(rulesOf(bad)).toContain('I16 bookmarkable');
 });
 
-it('finds a new connection that goes on behind what was shown, or before a snapshot', () => {
+it('the watch checker detects a watch that resumes at the wrong revision after a reconnect', () => {
   const late = withItems((items) => {
     const i = items.findIndex(({ type }) => type === 'resumed');
     items.splice(at(items, 6), i - at(items, 6));
@@ -134,7 +134,7 @@ it('finds a new connection that goes on behind what was shown, or before a snaps
   expect(rulesOf(blind)).toEqual(expect.arrayContaining(['I16 resumable', 'I16 reliable']));
 });
 
-it('finds what is left out, and what is not as it was', () => {
+it('the watch checker detects a missing event and an event with the wrong data or cause', () => {
   const gap = withItems((items) => void items.splice(at(items, 4), 1));
   expect(rulesOf(gap)).toContain('I16 reliable');
   const other = withItems((items) => withEvent(items, 4, { data: bytes('5') }));
@@ -143,7 +143,7 @@ it('finds what is left out, and what is not as it was', () => {
   expect(rulesOf(cause)).toContain('I16 reliable');
 });
 
-it('finds a snapshot that is not the state, or skips without a word', () => {
+it('the watch checker detects a wrong snapshot, and one that skips events without the resync flag', () => {
   const wrong = withItems((items) => {
     items[0] = { ...(items[0] as WatchItem & { type: 'snapshot' }), nodes: [] };
   });
@@ -176,7 +176,7 @@ it('finds a snapshot that is not the state, or skips without a word', () => {
   expect(rulesOf(snapshot(false))).toEqual(['I16 reliable']);
 });
 
-it('finds a snapshot of before', () => {
+it('the watch checker detects a snapshot that is older than events already delivered', () => {
   const bad = withItems((items) => {
     const first = items[0] as WatchItem & { type: 'snapshot' };
     items.splice(at(items, 5) + 1, 0, { ...first, resync: true });
@@ -184,19 +184,19 @@ it('finds a snapshot of before', () => {
   expect(rulesOf(bad)).toContain('I16 ordered');
 });
 
-it('finds a deleted node that is not shown as it was last', () => {
+it("the watch checker detects a delete event that does not carry the node's last value", () => {
   const bad = withItems((items) => withEvent(items, 7, { data: bytes('2') }));
   expect(rulesOf(bad)).toContain('I16 previous value');
 });
 
-it('finds what is called new and is not, and the other way round', () => {
+it('the watch checker detects an update reported as a create, and a create reported as an update', () => {
   const changed = withItems((items) => withEvent(items, 4, { type: 'created' }));
   expect(rulesOf(changed)).toContain('I16 create flag');
   const created = withItems((items) => withEvent(items, 8, { type: 'changed' }));
   expect(rulesOf(created)).toContain('I16 create flag');
 });
 
-it('finds what is older than was asked for, bookmarks too', () => {
+it('the watch checker detects events and bookmarks older than the requested start revision', () => {
   const watch = { ...good().history().watches[0]!, start: 100 };
   const bookmark = watch.items.filter(({ type }) => type === 'bookmark');
   for (const items of [watch.items, bookmark]) {
@@ -205,7 +205,7 @@ it('finds what is older than was asked for, bookmarks too', () => {
   }
 });
 
-it('lets a watch begin anew only from a revision that the cluster had not reached', () => {
+it('the watch checker allows an older resync snapshot only if the start revision was in the future', () => {
   const history = good().history();
   const beginning = (start: number, startMs: number) => {
     const [first, ...rest] = history.watches[0]!.items as [WatchItem & { type: 'snapshot' }];
@@ -218,7 +218,7 @@ it('lets a watch begin anew only from a revision that the cluster had not reache
   expect(rulesOf(beginning(revision, appliedMs + 1))).toContain('I16 future revision');
 });
 
-it('finds an event after an answer that had seen it, and a watch ahead of another', () => {
+it('the watch checker detects an event delivered after a response or watch that was already past it', () => {
   const answered = withItems((items) => {
     const i = at(items, 5);
     items[i] = { ...(items[i] as Events), clientOrder: 1_000 };
@@ -233,12 +233,12 @@ it('finds an event after an answer that had seen it, and a watch ahead of anothe
   expect(rulesOf(ahead)).toContain('W10 one order');
 });
 
-it('finds a watch that was ended for being slow', () => {
+it('the watch checker detects a watch that was cancelled for being slow', () => {
   expect(rulesOf(withItems(() => {}, { end: 'SESSION_EXPIRED' }))).toEqual([]);
   expect(rulesOf(withItems(() => {}, { end: 'COMPACTED' }))).toEqual(['I17 end']);
 });
 
-it('finds a watch that is never told of the rest', () => {
+it('the watch checker detects a watch that never receives its remaining events after faults heal', () => {
   const made = good();
   const before = { ...made.history(), healedMs: made.nowMs };
   made.nowMs += 10_000;

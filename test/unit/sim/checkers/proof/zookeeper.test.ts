@@ -92,7 +92,7 @@ function behind(line: Line, other: Line): readonly Line[] {
   return rest.toSpliced(at + 1, 0, line);
 }
 
-it('a client that was told everything in its place passes', () => {
+it('the ZooKeeper checker accepts a client that received every response and notification in order', () => {
   expect(rulesOf(GOOD)).toEqual([]);
 });
 
@@ -126,11 +126,11 @@ it.each<readonly [what: string, lines: readonly Line[], rule: string]>([
   ['a change without a notification', without(told(CHILDREN, '/a', 5)), 'Z4 told first'],
   ['a missing notification for a change made while the client was disconnected', without(told(CHANGED, '/a/x', 7)), 'Z4 told first'],
   ['a missing notification for the last change, which no response reflects', without(told(CHANGED, '/a/x', 8)), 'Z4 told first'],
-])('%s', (_, lines, rule) => {
+])('the ZooKeeper checker detects %s', (_, lines, rule) => {
   expect(rulesOf(lines)).toContain(rule);
 });
 
-it('nobody expects that a client hears what happens after it has gone', () => {
+it('the ZooKeeper checker expects no notification after the client has stopped listening', () => {
   const lines = without(told(CHANGED, '/a/x', 8));
   expect(rulesOf(lines, { isListening: false })).toEqual([]);
 });
