@@ -25,11 +25,11 @@ export async function age({ pid, child }) {
     socket.onerror = reject;
   });
   for (let id = 1; id <= COLLECTIONS; id++) {
-    const answered = new Promise((resolve) => {
+    const collected = new Promise((resolve) => {
       socket.onmessage = ({ data }) => JSON.parse(data).id === id && resolve();
     });
     socket.send(JSON.stringify({ id, method: 'HeapProfiler.collectGarbage' }));
-    await answered;
+    await collected;
     await sleep(20);
   }
   socket.close();

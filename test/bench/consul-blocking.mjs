@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { MEMBER_ENVIRONMENT } from '../../dist/cli/member/process.js';
 import { root } from '../../scripts/staleness.mjs';
-import { endEverything, endOnSignals, freePorts, makeFolder, start, until } from './processes.mjs';
+import { endEverything, endOnSignals, freePorts, makeTempDir, start, until } from './processes.mjs';
 import { takeLongestPauseMs } from './systems/rollcall.mjs';
 import { cpuSeconds } from './usage.mjs';
 
@@ -48,7 +48,7 @@ async function startRollcall() {
   const [port, client, peer, http] = await freePorts(4);
   const flags = {
     '--name': 'r1',
-    '--data-dir': makeFolder(),
+    '--data-dir': makeTempDir(),
     '--initial-members': `r1=127.0.0.1:${peer}`,
     '--client-port': client,
     '--peer-port': peer,
@@ -64,18 +64,18 @@ async function startRollcall() {
 
 async function startConsul(binary) {
   const [port, server, serf] = await freePorts(3);
-  const folder = makeFolder();
+  const dir = makeTempDir();
   const config = {
     server: true,
     bootstrap_expect: 1,
-    data_dir: join(folder, 'data'),
+    data_dir: join(dir, 'data'),
     bind_addr: '127.0.0.1',
     disable_update_check: true,
     ports: { http: port, server, serf_lan: serf, serf_wan: -1, dns: -1, grpc: -1 },
     performance: { raft_multiplier: 1 },
     limits: { http_max_conns_per_client: 4 * QUERIES },
   };
-  const file = join(folder, 'consul.json');
+  const file = join(dir, 'consul.json');
   writeFileSync(file, JSON.stringify(config));
   return { child: start(binary, ['agent', `-config-file=${file}`]), port };
 }
@@ -98,14 +98,14 @@ function untilIdle(pid) {
 async function runRound({ child: { pid }, port, takeStallMs }, round) {
   const index = await call(port, PATH);
   const queries = [];
-  let answered = 0;
+  let returnedCount = 0;
   while (queries.length < QUERIES) {
-    queries.push(call(port, `${PATH}&index=${index}&wait=5m`).finally(() => answered++));
+    queries.push(call(port, `${PATH}&index=${index}&wait=5m`).finally(() => returnedCount++));
     // Keeps the listen queue from overflowing.
     if (queries.length % 50 === 0) await call(port, '/v1/status/leader');
   }
   await untilIdle(pid);
-  if (answered > 0) throw new Error(`${answered} queries returned before the change`);
+  if (returnedCount > 0) throw new Error(`${returnedCount} queries returned before the change`);
   await takeStallMs?.();
   // The lag monitor drops its first sample after a reset.
   await sleep(50);

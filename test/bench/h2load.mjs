@@ -11,7 +11,7 @@ import { endedChildrenCpuSeconds } from './usage.mjs';
 const UNIT_MS = { us: 0.001, ms: 1, s: 1000 };
 
 /** Wraps a message in a gRPC frame: an uncompressed flag and a four-byte length. */
-function frameOf(message) {
+function toGrpcFrame(message) {
   const frame = Buffer.alloc(5 + message.length);
   frame.writeUInt32BE(message.length, 1);
   frame.set(message, 5);
@@ -22,9 +22,9 @@ function frameOf(message) {
  * Runs h2load and returns `{ perSecond, meanMs, worstMs, replyBytes, generatorCpu }`. Throws if any
  * request failed.
  */
-export async function h2load({ folder, address, call, connections, depth, count }) {
-  const file = join(folder, 'frame.bin');
-  writeFileSync(file, frameOf(call.message));
+export async function h2load({ folder: dir, address, call, connections, depth, count }) {
+  const file = join(dir, 'frame.bin');
+  writeFileSync(file, toGrpcFrame(call.message));
   const cpuBefore = endedChildrenCpuSeconds();
   const startMs = performance.now();
   const text = await run([
@@ -50,8 +50,8 @@ export async function h2load({ folder, address, call, connections, depth, count 
 async function run(args) {
   const child = start('h2load', args, { stdio: ['ignore', 'pipe', 'pipe'], detached: true });
   let text = '';
-  child.stdout?.setEncoding('utf8').on('data', (part) => {
-    text += part;
+  child.stdout?.setEncoding('utf8').on('data', (chunk) => {
+    text += chunk;
   });
   const { code } = await child.ended;
   if (code === -1)

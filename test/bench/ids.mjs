@@ -20,53 +20,54 @@ const BATCH = 1_000;
 const COUNTED = 200_000;
 
 /** The libraries to compare: for each package, its version and a factory for its ID function. */
-const OTHERS = {
-  '@sapphire/snowflake': ['3.5.5', ({ Snowflake }) => methodOf(new Snowflake(0), 'generate')],
+const LIBRARIES = {
+  '@sapphire/snowflake': ['3.5.5', ({ Snowflake }) => bindMethod(new Snowflake(0), 'generate')],
   '@akashrajpurohit/snowflake-id': ['2.0.0', ({ SnowflakeId }) => SnowflakeId().generate],
-  'flake-idgen': ['1.4.0', (FlakeId) => untilMade(methodOf(new FlakeId(), 'next'))],
-  'nodejs-snowflake': ['2.0.1', ({ Snowflake }) => methodOf(new Snowflake(), 'getUniqueID')],
+  'flake-idgen': ['1.4.0', (FlakeId) => retryUntilSuccess(bindMethod(new FlakeId(), 'next'))],
+  'nodejs-snowflake': ['2.0.1', ({ Snowflake }) => bindMethod(new Snowflake(), 'getUniqueID')],
 };
 
-const methodOf = (maker, name) => () => maker[name]();
+const bindMethod = (generator, name) => () => generator[name]();
 
 /**
  * Retries an ID function that throws when the current millisecond has no IDs left. The other
  * libraries wait on their own.
  */
-function untilMade(make) {
+function retryUntilSuccess(generateId) {
   return () => {
     for (;;) {
       try {
-        return make();
+        return generateId();
       } catch {}
     }
   };
 }
 
-async function makerOf(name, place) {
-  if (name in OTHERS) return OTHERS[name][1](createRequire(join(place, 'package.json'))(name));
+async function createIdGenerator(name, source) {
+  if (name in LIBRARIES)
+    return LIBRARIES[name][1](createRequire(join(source, 'package.json'))(name));
   const { connect, ids } = await import('rollcall');
-  const maker = await ids(connect(place), 'measured');
-  return methodOf(maker, 'next');
+  const generator = await ids(connect(source), 'measured');
+  return bindMethod(generator, 'next');
 }
 
 /** Measures one library. Runs in that library's child process. */
-function measure(make) {
+function measure(generateId) {
   const startMs = performance.now();
-  let made = 0;
-  let passedMs = 0;
-  for (; passedMs < ROUND_MS; passedMs = performance.now() - startMs) {
-    for (let i = 0; i < BATCH; i++) make();
-    made += BATCH;
+  let generatedCount = 0;
+  let elapsedMs = 0;
+  for (; elapsedMs < ROUND_MS; elapsedMs = performance.now() - startMs) {
+    for (let i = 0; i < BATCH; i++) generateId();
+    generatedCount += BATCH;
   }
-  const perSecond = (made * 1_000) / passedMs;
-  const ids = Array.from({ length: COUNTED }, make);
+  const perSecond = (generatedCount * 1_000) / elapsedMs;
+  const ids = Array.from({ length: COUNTED }, generateId);
   const texts = new Set(ids.map((id) => (Buffer.isBuffer(id) ? id.toString('hex') : String(id))));
   return { perSecond, repeats: COUNTED - texts.size };
 }
 
-function inProcess(name, place) {
-  const args = [fileURLToPath(import.meta.url), name, place];
+function measureInChildProcess(name, source) {
+  const args = [fileURLToPath(import.meta.url), name, source];
   return JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8' }));
 }
 
@@ -75,33 +76,40 @@ function median(values) {
 }
 
 async function compare() {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-ids-'));
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-ids-'));
   const cluster = await startCluster();
   try {
-    writeFileSync(join(folder, 'package.json'), '{}');
-    const packages = Object.entries(OTHERS).map(([name, [version]]) => `${name}@${version}`);
-    const quietly = ['--ignore-scripts', '--no-audit', '--no-fund', '--save-exact'];
-    execFileSync('npm', ['install', ...quietly, ...packages], { cwd: folder, stdio: 'ignore' });
-    const places = { rollcall: cluster.endpoints };
-    for (const name of Object.keys(OTHERS)) places[name] = folder;
+    writeFileSync(join(dir, 'package.json'), '{}');
+    const packages = Object.entries(LIBRARIES).map(([name, [version]]) => `${name}@${version}`);
+    const installFlags = ['--ignore-scripts', '--no-audit', '--no-fund', '--save-exact'];
+    execFileSync('npm', ['install', ...installFlags, ...packages], { cwd: dir, stdio: 'ignore' });
+    const sources = { rollcall: cluster.endpoints };
+    for (const name of Object.keys(LIBRARIES)) sources[name] = dir;
     const rounds = Array.from({ length: ROUNDS }, () =>
-      Object.entries(places).map(([name, place]) => ({ name, ...inProcess(name, place) })),
+      Object.entries(sources).map(([name, source]) => ({
+        name,
+        ...measureInChildProcess(name, source),
+      })),
     ).flat();
-    const rows = Object.keys(places).map((name) => {
-      const own = rounds.filter((round) => round.name === name);
-      const perSecond = Math.round(median(own.map((round) => round.perSecond)));
-      return { name, 'ids/s': perSecond, repeats: median(own.map(({ repeats }) => repeats)) };
+    const rows = Object.keys(sources).map((name) => {
+      const libraryRounds = rounds.filter((round) => round.name === name);
+      const perSecond = Math.round(median(libraryRounds.map((round) => round.perSecond)));
+      return {
+        name,
+        'ids/s': perSecond,
+        repeats: median(libraryRounds.map(({ repeats }) => repeats)),
+      };
     });
     console.table(rows);
   } finally {
     await cluster.stop();
-    rmSync(folder, { recursive: true });
+    rmSync(dir, { recursive: true });
   }
 }
 
-const [name, place] = process.argv.slice(2);
+const [name, source] = process.argv.slice(2);
 if (name === undefined) await compare();
 else {
-  process.stdout.write(JSON.stringify(measure(await makerOf(name, place))));
+  process.stdout.write(JSON.stringify(measure(await createIdGenerator(name, source))));
   process.exit();
 }

@@ -25,7 +25,7 @@ async function prepare(args) {
   return { options, command: commandOf(options), versions, USAGE, runRounds };
 }
 
-function aboutRun({ command, versions }) {
+function describeRun({ command, versions }) {
   return {
     command,
     date: new Date().toISOString().slice(0, 10),
@@ -41,7 +41,7 @@ async function bench(args) {
   const { options, command, versions, USAGE, runRounds } = await prepare(args);
   const print = (text) => process.stdout.write(`${text}\n`);
   if (options.help) return print(USAGE);
-  const about = aboutRun({ command, versions });
+  const about = describeRun({ command, versions });
   const progress = (text) => process.stderr.write(`${text}\n`);
   const samples = await runRounds(options, { print, progress });
   await publish({ samples, about, options, print });

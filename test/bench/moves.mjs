@@ -10,26 +10,30 @@ import { systemRandom } from '../../dist/client/core/random.js';
 
 const SIZES = [3, 5, 10, 50];
 const KEYS = Array.from({ length: 20_000 }, (_, i) => `customer/${i}/orders`);
-const terms = { random: systemRandom, nowMs: () => 0, boundedLoad: Number.POSITIVE_INFINITY };
+const policyOptions = {
+  random: systemRandom,
+  nowMs: () => 0,
+  boundedLoad: Number.POSITIVE_INFINITY,
+};
 
 /** Returns the ID of the instance that each key maps to. */
-function ownersOf(name, ids) {
+function assignKeys(name, ids) {
   const loads = new LoadTracker();
   const picks = ids.map((id) => ({ instance: { id }, load: loads.getOrCreate(id), weight: 100 }));
-  const picker = createPolicy(name, terms).createPicker(picks);
+  const picker = createPolicy(name, policyOptions).createPicker(picks);
   return KEYS.map((key) => picker.pick({ key }).instance.id);
 }
 
 function compare(name, size) {
   const ids = Array.from({ length: size }, (_, i) => `10.0.0.${i + 1}-8080`);
-  const all = ownersOf(name, ids);
-  const moves = ids.map((gone) => {
-    const without = ownersOf(
+  const owners = assignKeys(name, ids);
+  const moves = ids.map((removedId) => {
+    const ownersAfterRemoval = assignKeys(
       name,
-      ids.filter((id) => id !== gone),
+      ids.filter((id) => id !== removedId),
     );
-    const moved = all.filter((owner, i) => owner !== without[i]);
-    return { moved: moved.length, others: moved.filter((owner) => owner !== gone).length };
+    const moved = owners.filter((owner, i) => owner !== ownersAfterRemoval[i]);
+    return { moved: moved.length, others: moved.filter((owner) => owner !== removedId).length };
   });
   const percent = (count) => `${((count * 100) / KEYS.length).toFixed(1)} %`;
   const counts = moves.map(({ moved }) => moved);

@@ -6,13 +6,13 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { inOwnNetwork } from './own-network.mjs';
-import { end, makeFolder, start } from './processes.mjs';
+import { end, makeTempDir, start } from './processes.mjs';
 
 const SOURCES = fileURLToPath(new URL('./generators', import.meta.url));
 const FLAGS = ['-std=gnu11', '-O2', '-Wall', '-Wextra', '-Werror'];
 
 const compiled = new Map();
-let folder;
+let buildDir;
 
 /**
  * Runs a native generator and returns its two JSON lines merged. `metered` wraps only the time
@@ -21,9 +21,9 @@ let folder;
 export async function runNative(name, args, metered = (work) => work()) {
   const native = await startNative(name, args);
   try {
-    const found = await metered(() => native.found());
+    const result = await metered(() => native.found());
     await native.ended();
-    return { ...native.opened, ...found };
+    return { ...native.opened, ...result };
   } finally {
     await native.end();
   }
@@ -40,7 +40,7 @@ export async function startNative(name, args, { namespaces } = {}) {
   const options = { stdio: 'pipe', detached: true };
   const child = start(...(namespaces ? inOwnNetwork(...command) : command), options);
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-  const next = () => nextFrom(child, lines);
+  const next = () => readJsonLine(child, lines);
   return {
     opened: await next(),
     found: () => {
@@ -55,7 +55,7 @@ export async function startNative(name, args, { namespaces } = {}) {
   };
 }
 
-async function nextFrom(child, lines) {
+async function readJsonLine(child, lines) {
   const { value } = await lines.next();
   if (value !== undefined) return JSON.parse(value);
   await end(child);
@@ -63,8 +63,8 @@ async function nextFrom(child, lines) {
 }
 
 async function compile(name) {
-  folder ??= makeFolder();
-  const file = join(folder, name);
+  buildDir ??= makeTempDir();
+  const file = join(buildDir, name);
   const compiler = start('gcc', [...FLAGS, '-o', file, join(SOURCES, `${name}.c`)]);
   const { code } = await compiler.ended;
   if (code === -1) throw new Error(`gcc cannot be run (Debian: gcc, libc6-dev)`);

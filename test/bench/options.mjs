@@ -54,34 +54,36 @@ const OPTIONS = {
   help: { type: 'boolean', short: 'h', default: false },
 };
 
-const PAGE = 'docs/reference/performance.md';
+const PERFORMANCE_DOC = 'docs/reference/performance.md';
 const COMPARABLE = WORKLOADS.filter(({ systems }) => systems.some((name) => PEERS.includes(name)));
 
 /** Parses the arguments. Throws an error that describes any invalid option. */
 export function parseOptions(args) {
-  const { values: given, positionals } = parseArgs({
+  const { values: flagValues, positionals } = parseArgs({
     args,
     options: OPTIONS,
     allowPositionals: true,
   });
-  const values = given.compare ? { ...comparisonOf(given, positionals), ...given } : given;
+  const values = flagValues.compare
+    ? { ...compareDefaults(flagValues, positionals), ...flagValues }
+    : flagValues;
   const { seconds, watchers, nodes, sessions, kills, changes, quick, dir, namespaces } = values;
   return {
     ...values,
-    workloads: chosen(positionals, values.compare ? COMPARABLE : WORKLOADS),
-    beside: (values.beside ?? []).map((name) => known(name, PEERS)),
-    apart: numberFrom('apart', values.apart),
-    rounds: numberFrom('rounds', values.rounds) ?? (quick || values.profile ? 1 : 3),
+    workloads: selectWorkloads(positionals, values.compare ? COMPARABLE : WORKLOADS),
+    beside: (values.beside ?? []).map((name) => requireOneOf(name, PEERS)),
+    apart: parsePositiveNumber('apart', values.apart),
+    rounds: parsePositiveNumber('rounds', values.rounds) ?? (quick || values.profile ? 1 : 3),
     settings: settingsFor({
       quick,
       dir,
       namespaces,
-      seconds: numberFrom('seconds', seconds),
-      watchers: numbersFrom('watchers', watchers),
-      nodes: numbersFrom('nodes', nodes),
-      sessions: numberFrom('sessions', sessions),
-      kills: numberFrom('kills', kills),
-      changes: numberFrom('changes', changes),
+      seconds: parsePositiveNumber('seconds', seconds),
+      watchers: parseNumberList('watchers', watchers),
+      nodes: parseNumberList('nodes', nodes),
+      sessions: parsePositiveNumber('sessions', sessions),
+      kills: parsePositiveNumber('kills', kills),
+      changes: parsePositiveNumber('changes', changes),
     }),
   };
 }
@@ -90,51 +92,65 @@ export function parseOptions(args) {
  * Returns the defaults that `--compare` implies. Only a full comparison writes the performance
  * document, so that a partial run cannot overwrite it.
  */
-function comparisonOf({ case: text, quick, apart }, names) {
-  const isWhole = names.length === 0 && text === undefined && apart === undefined && !quick;
-  return { beside: PEERS, section: 'comparison', ...(isWhole ? { markdown: PAGE } : {}) };
+function compareDefaults({ case: text, quick, apart }, names) {
+  const isFullComparison =
+    names.length === 0 && text === undefined && apart === undefined && !quick;
+  return {
+    beside: PEERS,
+    section: 'comparison',
+    ...(isFullComparison ? { markdown: PERFORMANCE_DOC } : {}),
+  };
 }
 
 /** Returns the command line that reproduces the run, without machine-specific file names. */
 export function commandOf({ workloads, rounds, beside, ...values }) {
   const names = workloads.length < WORKLOADS.length ? workloads.map(({ name }) => name) : [];
-  const kept = ['case', 'seconds', 'watchers', 'nodes', 'sessions', 'kills', 'changes', 'apart'];
-  const flags = kept.flatMap((name) =>
-    values[name] === undefined ? [] : [`--${name}`, quoted(values[name])],
+  const reproducedFlags = [
+    'case',
+    'seconds',
+    'watchers',
+    'nodes',
+    'sessions',
+    'kills',
+    'changes',
+    'apart',
+  ];
+  const flags = reproducedFlags.flatMap((name) =>
+    values[name] === undefined ? [] : [`--${name}`, quoteIfNeeded(values[name])],
   );
   const peers = beside.flatMap((name) => ['--beside', name]);
   const switches = ['namespaces', 'quick']
     .filter((name) => values[name])
     .map((name) => `--${name}`);
   const parts = [...names, '--rounds', String(rounds), ...peers, ...flags, ...switches];
-  const engine = process.env.NODE_OPTIONS ? `NODE_OPTIONS='${process.env.NODE_OPTIONS}' ` : '';
-  return `${engine}npm run bench -- ${parts.join(' ')}`;
+  const nodeOptions = process.env.NODE_OPTIONS ? `NODE_OPTIONS='${process.env.NODE_OPTIONS}' ` : '';
+  return `${nodeOptions}npm run bench -- ${parts.join(' ')}`;
 }
 
-const quoted = (value) => (String(value).includes(' ') ? `'${value}'` : value);
+const quoteIfNeeded = (value) => (String(value).includes(' ') ? `'${value}'` : value);
 
-function chosen(names, all) {
+function selectWorkloads(names, all) {
   if (names.length === 0) return all;
   for (const name of names)
-    known(
+    requireOneOf(
       name,
-      all.map((one) => one.name),
+      all.map((workload) => workload.name),
     );
   return all.filter(({ name }) => names.includes(name));
 }
 
-function known(name, all) {
+function requireOneOf(name, all) {
   if (all.includes(name)) return name;
   throw new Error(`unknown name ${name}; expected one of: ${all.join(', ')}`);
 }
 
-function numberFrom(name, text) {
+function parsePositiveNumber(name, text) {
   if (text === undefined) return undefined;
   const number = Number(text);
   if (number > 0) return number;
   throw new Error(`--${name} must be a number above 0`);
 }
 
-function numbersFrom(name, text) {
-  return text?.split(',').map((part) => numberFrom(name, part));
+function parseNumberList(name, text) {
+  return text?.split(',').map((part) => parsePositiveNumber(name, part));
 }

@@ -23,19 +23,19 @@ const ACTIVE = 2;
 const KEYS = Array.from({ length: 4096 }, (_, i) => ({ key: `customer/${i}/orders` }));
 
 const nowMs = () => performance.now();
-const terms = { random: systemRandom, nowMs, boundedLoad: 125 };
+const policyOptions = { random: systemRandom, nowMs, boundedLoad: 125 };
 /** Clock whose timers never fire, since none would be due within a round. */
 const time = { nowMs, wallMs: nowMs, after: () => () => {} };
 
-function instanceOf(i) {
-  const stay = { createRevision: i, ordinal: 0, incarnation: i };
+function createInstance(i) {
+  const revisions = { createRevision: i, ordinal: 0, incarnation: i };
   const id = `10.0.${i >> 8}.${i & 255}-8080`;
-  return { id, weight: 100, state: 'UP', zone: '', tags: {}, ...stay };
+  return { id, weight: 100, state: 'UP', zone: '', tags: {}, ...revisions };
 }
 
-function listOf(size, loads) {
+function createCandidates(size, loads) {
   return Array.from({ length: size }, (_, i) => {
-    const instance = instanceOf(i);
+    const instance = createInstance(i);
     const load = loads.getOrCreate(instance.id);
     load.active = ACTIVE;
     load.latency.add(5 + (i % 7), performance.now());
@@ -65,7 +65,9 @@ function measure(run) {
 }
 
 function pickCost(name, size) {
-  const picker = createPolicy(name, terms).createPicker(listOf(size, new LoadTracker()));
+  const picker = createPolicy(name, policyOptions).createPicker(
+    createCandidates(size, new LoadTracker()),
+  );
   const isKeyed = name === 'ring-hash' || name === 'rendezvous';
   return measure((call) => picker.pick(isKeyed ? KEYS[call & 4095] : undefined));
 }
@@ -75,29 +77,33 @@ function pickCost(name, size) {
  * instance.
  */
 function changeCost(name, size) {
-  const policy = createPolicy(name, terms);
-  const full = listOf(size, new LoadTracker());
-  const less = full.toSpliced(size >> 1, 1);
+  const policy = createPolicy(name, policyOptions);
+  const full = createCandidates(size, new LoadTracker());
+  const withoutOne = full.toSpliced(size >> 1, 1);
   policy.createPicker(full);
-  return measure((call) => policy.createPicker(call % 2 === 0 ? less : full).pick(KEYS[0])) / 1_000;
+  return (
+    measure((call) => policy.createPicker(call % 2 === 0 ? withoutOne : full).pick(KEYS[0])) / 1_000
+  );
 }
 
 function viewChangeCost(balancer, size) {
-  const host = { service: 's', time, random: systemRandom, onHealthEvent: () => {} };
-  const view = new LoadBalancer(host, resolveBalancingConfig({ balancer }, UNSET_SETTINGS, ''));
-  const full = Array.from({ length: size }, (_, i) => instanceOf(i));
-  const less = full.toSpliced(size >> 1, 1);
+  const deps = { service: 's', time, random: systemRandom, onHealthEvent: () => {} };
+  const view = new LoadBalancer(deps, resolveBalancingConfig({ balancer }, UNSET_SETTINGS, ''));
+  const full = Array.from({ length: size }, (_, i) => createInstance(i));
+  const withoutOne = full.toSpliced(size >> 1, 1);
   const change = (call) => {
-    view.setInstances(call % 2 === 0 ? less : full);
+    view.setInstances(call % 2 === 0 ? withoutOne : full);
     view.pick(KEYS[0]);
   };
   return measure(change) / 1_000;
 }
 
-const chosen = process.argv.slice(2);
-const names = chosen.length > 0 ? chosen : POLICY_NAMES;
-const columns = (what, cost) =>
-  Object.fromEntries(SIZES.map((size) => [`${what}, ${size}`, Number(cost(size).toPrecision(3))]));
+const requestedPolicies = process.argv.slice(2);
+const names = requestedPolicies.length > 0 ? requestedPolicies : POLICY_NAMES;
+const columns = (metric, cost) =>
+  Object.fromEntries(
+    SIZES.map((size) => [`${metric}, ${size}`, Number(cost(size).toPrecision(3))]),
+  );
 const rows = names.map((name) => ({
   policy: name,
   ...columns('ns/pick', (size) => pickCost(name, size)),

@@ -13,7 +13,7 @@ const STOP_MS_MAX = 15_000;
 const ERROR_BYTES_MAX = 4096;
 
 const running = new Set();
-const folders = new Set();
+const tempDirs = new Set();
 
 /**
  * Spawns a tracked child process. Its stdin is a pipe that closes when this process exits, which
@@ -40,35 +40,36 @@ export function start(command, args, options = {}) {
 /** Signals a child and resolves when it has exited. Escalates to SIGKILL after `STOP_MS_MAX`. */
 export async function end(child, signal = 'SIGKILL') {
   child.kill(signal);
-  const hard = setTimeout(() => child.kill('SIGKILL'), STOP_MS_MAX);
+  const killTimer = setTimeout(() => child.kill('SIGKILL'), STOP_MS_MAX);
   await child.ended;
-  clearTimeout(hard);
+  clearTimeout(killTimer);
 }
 
 /**
  * Creates a temporary directory on a real disk, because an in-memory file system would make every
  * fsync free.
  */
-export function makeFolder(base = diskFolder()) {
-  const folder = mkdtempSync(join(base, 'rollcall-bench-'));
-  folders.add(folder);
-  return folder;
+export function makeTempDir(base = findDiskTempDir()) {
+  const dir = mkdtempSync(join(base, 'rollcall-bench-'));
+  tempDirs.add(dir);
+  return dir;
 }
 
-export function removeFolder(folder) {
-  rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
-  folders.delete(folder);
+export function removeTempDir(dir) {
+  rmSync(dir, { recursive: true, force: true, maxRetries: 3 });
+  tempDirs.delete(dir);
 }
 
-function diskFolder() {
-  const found = [tmpdir(), '/var/tmp'].find((folder) => !isInMemory(folder));
-  if (found === undefined) throw new Error('no temporary directory is on a real disk; specify one with --dir');
-  return found;
+function findDiskTempDir() {
+  const result = [tmpdir(), '/var/tmp'].find((dir) => !isInMemory(dir));
+  if (result === undefined)
+    throw new Error('no temporary directory is on a real disk; specify one with --dir');
+  return result;
 }
 
-function isInMemory(folder) {
+function isInMemory(dir) {
   try {
-    return statfsSync(folder).type === TMPFS_MAGIC;
+    return statfsSync(dir).type === TMPFS_MAGIC;
   } catch {
     return true;
   }
@@ -87,12 +88,13 @@ export async function freePorts(count) {
 /**
  * Polls until the result is neither undefined nor false, and returns it. Throws after `timeoutMs`.
  */
-export async function until(look, what, timeoutMs = 30_000) {
+export async function until(poll, description, timeoutMs = 30_000) {
   const deadline = performance.now() + timeoutMs;
   for (;;) {
-    const found = await look();
-    if (found !== undefined && found !== false) return found;
-    if (performance.now() > deadline) throw new Error(`timed out after ${timeoutMs} ms waiting for: ${what}`);
+    const result = await poll();
+    if (result !== undefined && result !== false) return result;
+    if (performance.now() > deadline)
+      throw new Error(`timed out after ${timeoutMs} ms waiting for: ${description}`);
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
 }
@@ -101,7 +103,7 @@ export async function endEverything() {
   const children = [...running];
   for (const child of children) child.kill('SIGKILL');
   await Promise.all(children.map((child) => child.ended));
-  for (const folder of [...folders]) removeFolder(folder);
+  for (const dir of [...tempDirs]) removeTempDir(dir);
 }
 
 export function endOnSignals() {

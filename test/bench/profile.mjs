@@ -11,7 +11,7 @@ import { root } from '../../scripts/staleness.mjs';
 const FUNCTIONS_SHOWN = 25;
 const FILES_SHOWN = 25;
 const NATIVE = '(native)';
-const WAITING = new Set(['(idle)', '(root)']);
+const IDLE_FRAMES = new Set(['(idle)', '(root)']);
 
 export function readProfile(file) {
   return JSON.parse(readFileSync(file, 'utf8'));
@@ -26,23 +26,23 @@ export function describeProfile(profile, span = { fromMs: 0, toMs: Number.POSITI
   const times = selfTimes(profile, usById);
   const busyUs = sum(times.map(({ us }) => us));
   const share = ((busyUs / totalUs) * 100).toFixed(0);
-  const functions = grouped(times, ({ name, file, line }) =>
+  const functions = sumByKey(times, ({ name, file, line }) =>
     file === NATIVE ? name : `${name}  ${file}:${line}`,
   );
-  const files = grouped(times, ({ name, file }) => (file === NATIVE ? name : file));
+  const files = sumByKey(times, ({ name, file }) => (file === NATIVE ? name : file));
   return [
     `busy ${(busyUs / 1e6).toFixed(1)} s of ${(totalUs / 1e6).toFixed(1)} s (${share} %)`,
     'self time by function',
-    ...topOf(functions, busyUs, FUNCTIONS_SHOWN),
+    ...formatTop(functions, busyUs, FUNCTIONS_SHOWN),
     'self time by file',
-    ...topOf(files, busyUs, FILES_SHOWN),
+    ...formatTop(files, busyUs, FILES_SHOWN),
   ].join('\n');
 }
 
 /** Returns the self time in microseconds of each file or native function within the span. */
 export function timesByFile(profile, span) {
   const { usById } = timesWithin(profile, span);
-  return grouped(selfTimes(profile, usById), ({ name, file }) => (file === NATIVE ? name : file));
+  return sumByKey(selfTimes(profile, usById), ({ name, file }) => (file === NATIVE ? name : file));
 }
 
 /** Returns the self time in microseconds of each call tree node within the span. */
@@ -62,23 +62,23 @@ function timesWithin({ startTime, samples, timeDeltas }, { fromMs, toMs }) {
 /** Returns the self time of each function, excluding idle time. Native functions have no file. */
 function selfTimes({ nodes }, usById) {
   return nodes
-    .filter(({ id, callFrame }) => usById.has(id) && !WAITING.has(callFrame.functionName))
+    .filter(({ id, callFrame }) => usById.has(id) && !IDLE_FRAMES.has(callFrame.functionName))
     .map(({ id, callFrame }) => ({
       name: callFrame.functionName || '(anonymous)',
-      file: fileOf(callFrame.url),
+      file: toDisplayPath(callFrame.url),
       line: callFrame.lineNumber + 1,
       us: usById.get(id),
     }));
 }
 
 /** Returns a script's path relative to the repository, or relative to node_modules for packages. */
-function fileOf(url) {
+function toDisplayPath(url) {
   if (url === '') return NATIVE;
   if (!url.startsWith('file:')) return url;
   return relative(root, fileURLToPath(url)).replace(/^.*node_modules\//, '');
 }
 
-function grouped(times, keyOf) {
+function sumByKey(times, keyOf) {
   const groups = new Map();
   for (const time of times) {
     const key = keyOf(time);
@@ -87,7 +87,7 @@ function grouped(times, keyOf) {
   return [...groups].sort(([, a], [, b]) => b - a);
 }
 
-function topOf(groups, busyUs, count) {
+function formatTop(groups, busyUs, count) {
   return groups.slice(0, count).map(([key, us]) => {
     const share = ((us / busyUs) * 100).toFixed(1).padStart(6);
     return `${share} %  ${(us / 1e6).toFixed(2).padStart(7)} s  ${key}`;

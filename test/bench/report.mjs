@@ -6,9 +6,9 @@ const UNITS = { Ms: 'ms', Mb: 'MB', Kb: 'kB' };
 
 export function describeFigures({ cases, about }) {
   return [
-    describeAbout(about),
-    ...tablesOf(cases).map((rows) => alignRows(rows)),
-    ...notesOf(cases),
+    describeEnvironment(about),
+    ...buildTables(cases).map((rows) => alignRows(rows)),
+    ...collectNotes(cases),
   ].join('\n\n');
 }
 
@@ -17,33 +17,35 @@ export function describeFigures({ cases, about }) {
  * text between them is replaced.
  */
 export function writeMarkdown(file, { cases, about }, section = 'figures') {
-  const [begin, end] = ['begin', 'end'].map((which) => `<!-- ${section}: ${which} -->`);
-  const notes = notesOf(cases).map((note) => `- ${note}`);
-  const parts = [describeAbout(about), ...tablesOf(cases).map(markdownRows)];
+  const [begin, end] = ['begin', 'end'].map((edge) => `<!-- ${section}: ${edge} -->`);
+  const notes = collectNotes(cases).map((note) => `- ${note}`);
+  const parts = [describeEnvironment(about), ...buildTables(cases).map(markdownRows)];
   const text = [...parts, ...(notes.length > 0 ? [notes.join('\n')] : [])].join('\n\n');
-  const marked = `${begin}\n\n${text}\n\n${end}`;
-  const old = existsSync(file) ? readFileSync(file, 'utf8') : '';
-  const [from, to] = [old.indexOf(begin), old.indexOf(end)];
+  const markedSection = `${begin}\n\n${text}\n\n${end}`;
+  const existing = existsSync(file) ? readFileSync(file, 'utf8') : '';
+  const [from, to] = [existing.indexOf(begin), existing.indexOf(end)];
   const isMarked = from >= 0 && to > from;
-  const whole = isMarked ? old.slice(0, from) + marked + old.slice(to + end.length) : `${marked}\n`;
-  writeFileSync(file, whole);
+  const content = isMarked
+    ? existing.slice(0, from) + markedSection + existing.slice(to + end.length)
+    : `${markedSection}\n`;
+  writeFileSync(file, content);
 }
 
 export function writeJson(file, { cases, about }) {
   writeFileSync(file, `${JSON.stringify({ ...about, cases }, undefined, 2)}\n`);
 }
 
-function describeAbout({ command, date, node, cores, cpu, load, versions }) {
+function describeEnvironment({ command, date, node, cores, cpu, load, versions }) {
   const busy = load > 0.5 ? `; the machine was busy before the run began: load ${load}` : '';
   const peers = versions.map(({ name, version }) => `, ${name} ${version}`).join('');
   return `\`${command}\`, ${date}, Node ${node}${peers}, ${cores} cores (${cpu})${busy}.`;
 }
 
-function tablesOf(cases) {
-  return [figureRows(cases), costRows(cases)];
+function buildTables(cases) {
+  return [resultRows(cases), costRows(cases)];
 }
 
-function figureRows(cases) {
+function resultRows(cases) {
   const names = [...new Set(cases.flatMap(({ systems }) => Object.keys(systems)))];
   const hasRatio = cases.some(({ ratios }) => Object.keys(ratios).length > 0);
   const head = [
@@ -90,7 +92,16 @@ function describeNumber(value) {
 }
 
 function costRows(cases) {
-  const head = ['workload', 'case', 'system', 'details', 'duration', 'leader', 'followers', 'generator'];
+  const head = [
+    'workload',
+    'case',
+    'system',
+    'details',
+    'duration',
+    'leader',
+    'followers',
+    'generator',
+  ];
   const rows = cases.flatMap(({ workload, case: label, systems }) =>
     Object.entries(systems)
       .filter(([, { costs }]) => costs !== undefined)
@@ -124,12 +135,12 @@ function describeCost({ cpuSeconds, residentMb, longestPauseMs }) {
 
 /** Formats a detail using the unit in its name: `p99Ms` with 12.3 becomes "p99 12.3 ms". */
 function describeDetail([name, value]) {
-  const [, what, unit] = /^(.*?)(Ms|Mb|Kb)$/.exec(name);
-  const words = what.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
-  return `${words} ${describeNumber(value)} ${UNITS[unit]}`;
+  const [, metric, unit] = /^(.*?)(Ms|Mb|Kb)$/.exec(name);
+  const label = metric.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+  return `${label} ${describeNumber(value)} ${UNITS[unit]}`;
 }
 
-function notesOf(cases) {
+function collectNotes(cases) {
   return cases.flatMap(({ workload, case: label, systems }) =>
     Object.entries(systems).flatMap(([name, { notes }]) =>
       notes.map((note) => `${workload}, ${label}, ${name}: ${note}`),

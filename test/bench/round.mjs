@@ -10,7 +10,14 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { build } from '../../scripts/build.mjs';
 import { buildIsCurrent } from '../../scripts/staleness.mjs';
-import { end, endEverything, endOnSignals, makeFolder, removeFolder, start } from './processes.mjs';
+import {
+  end,
+  endEverything,
+  endOnSignals,
+  makeTempDir,
+  removeTempDir,
+  start,
+} from './processes.mjs';
 import { readProfile, timesByFile } from './profile.mjs';
 
 const SHAPES = ['1x1', '100x1'];
@@ -41,23 +48,23 @@ const { metered } = await import('./usage.mjs');
  * Runs one load against a fresh cluster. `observe(system, work)` returns its measurements taken
  * while `work` ran.
  */
-async function during(shape, { profile, seconds }, look) {
+async function runUnderLoad(shape, { profile, seconds }, observe) {
   const [connections, depth] = shape.split('x').map(Number);
   const system = await startSystem('rollcall', { profile });
   try {
     const settings = settingsFor({ quick: false, warmUpSeconds: 1.5 });
-    const terms = { system, settings, kind: 'set', connections, depth };
-    await warmUp(terms);
-    const before = await roundsOf(system);
-    const seen = await look(system, () => load({ ...terms, amount: `${seconds}s` }));
-    return { ...seen, rounds: (await roundsOf(system)) - before };
+    const loadOptions = { system, settings, kind: 'set', connections, depth };
+    await warmUp(loadOptions);
+    const before = await countLogSyncs(system);
+    const observed = await observe(system, () => load({ ...loadOptions, amount: `${seconds}s` }));
+    return { ...observed, rounds: (await countLogSyncs(system)) - before };
   } finally {
     await system.stop();
   }
 }
 
 /** Returns the number of fsyncs of the leader's log so far, which is the number of rounds. */
-async function roundsOf(system) {
+async function countLogSyncs(system) {
   const { http } = await system.leader();
   const text = await (await fetch(`http://${http}/metrics`)).text();
   return Number(/^rollcall_log_fsync_seconds_count (\d+)/m.exec(text)[1]);
@@ -65,7 +72,7 @@ async function roundsOf(system) {
 
 /** Returns the CPU time per round of each member in microseconds, leader first. */
 async function totals(shape) {
-  const { rounds, costs, perSecond, leader } = await during(
+  const { rounds, costs, perSecond, leader } = await runUnderLoad(
     shape,
     { seconds: SECONDS },
     async (system, work) => ({
@@ -73,15 +80,15 @@ async function totals(shape) {
       leader: (await system.leader()).name,
     }),
   );
-  const each = costs.map(({ name, cpuSeconds }) => [name, (cpuSeconds * 1e6) / rounds]);
-  each.sort(([name]) => (name === leader ? -1 : 1));
-  return { perSecond, rounds, us: each.map(([, us]) => us) };
+  const perMember = costs.map(({ name, cpuSeconds }) => [name, (cpuSeconds * 1e6) / rounds]);
+  perMember.sort(([name]) => (name === leader ? -1 : 1));
+  return { perSecond, rounds, us: perMember.map(([, us]) => us) };
 }
 
 async function stages(shape) {
-  const folder = makeFolder();
-  const profile = { folder, prefix: shape };
-  const { rounds, span, names } = await during(
+  const dir = makeTempDir();
+  const profile = { folder: dir, prefix: shape };
+  const { rounds, span, names } = await runUnderLoad(
     shape,
     { profile, seconds: SECONDS },
     async (system, work) => ({
@@ -89,17 +96,17 @@ async function stages(shape) {
       names: await leaderFirst(system),
     }),
   );
-  const each = names.map((name) => {
-    const file = join(folder, `${shape}-${name}.cpuprofile`);
+  const perMember = names.map((name) => {
+    const file = join(dir, `${shape}-${name}.cpuprofile`);
     const byStage = new Map(STAGES.map(([, stage]) => [stage, 0]));
-    for (const [place, us] of timesByFile(readProfile(file), span)) {
-      const [, stage] = STAGES.find(([pattern]) => pattern.test(place));
+    for (const [source, us] of timesByFile(readProfile(file), span)) {
+      const [, stage] = STAGES.find(([pattern]) => pattern.test(source));
       byStage.set(stage, byStage.get(stage) + us / rounds);
     }
     return byStage;
   });
-  removeFolder(folder);
-  return each;
+  removeTempDir(dir);
+  return perMember;
 }
 
 async function leaderFirst(system) {
@@ -110,14 +117,14 @@ async function leaderFirst(system) {
 
 /** Returns each member's system calls per round, by category. */
 async function calls(shape) {
-  const folder = makeFolder();
-  const { rounds, names } = await during(
+  const dir = makeTempDir();
+  const { rounds, names } = await runUnderLoad(
     shape,
     { seconds: TRACED_SECONDS },
     async (system, work) => {
       const names = await leaderFirst(system);
       const tracers = system.members.map(({ pid, name }) => {
-        const flags = ['-f', '-qq', '-yy', '-e', `trace=${CALLS}`, '-o', join(folder, name)];
+        const flags = ['-f', '-qq', '-yy', '-e', `trace=${CALLS}`, '-o', join(dir, name)];
         return start('strace', [...flags, '-p', `${pid}`]);
       });
       await sleep(500);
@@ -126,24 +133,25 @@ async function calls(shape) {
       return { names };
     },
   );
-  const each = names.map((name) => countCalls(readFileSync(join(folder, name), 'utf8'), rounds));
-  removeFolder(folder);
-  return each;
+  const perMember = names.map((name) => countCalls(readFileSync(join(dir, name), 'utf8'), rounds));
+  removeTempDir(dir);
+  return perMember;
 }
 
 function countCalls(text, rounds) {
   const counts = new Map();
-  for (const [, call, on] of text.matchAll(/^\d+ +(\w+)\((.*)$/gm)) {
-    const what = describeCall(call, on);
-    if (what !== undefined) counts.set(what, (counts.get(what) ?? 0) + 1 / rounds);
+  for (const [, call, callArgs] of text.matchAll(/^\d+ +(\w+)\((.*)$/gm)) {
+    const category = describeCall(call, callArgs);
+    if (category !== undefined) counts.set(category, (counts.get(category) ?? 0) + 1 / rounds);
   }
   return counts;
 }
 
-function describeCall(call, on) {
+function describeCall(call, callArgs) {
   if (call.startsWith('epoll')) return 'event-loop iterations';
-  if (on.includes('.wal>')) return call.includes('sync') ? 'syncs of the log' : 'writes of the log';
-  if (!/^\d+<TCP/.test(on)) return undefined;
+  if (callArgs.includes('.wal>'))
+    return call.includes('sync') ? 'syncs of the log' : 'writes of the log';
+  if (!/^\d+<TCP/.test(callArgs)) return undefined;
   return call === 'read' ? 'reads from sockets' : 'writes to sockets';
 }
 
@@ -162,13 +170,15 @@ async function main() {
   const hasStrace = spawnSync('strace', ['-V']).status === 0;
   for (const shape of SHAPES) {
     const { us, rounds, perSecond } = await totals(shape);
-    const all = us.reduce((sum, each) => sum + each, 0);
-    const [first, ...others] = us.map((each) => each.toFixed(0));
+    const totalUs = us.reduce((sum, memberUs) => sum + memberUs, 0);
+    const [first, ...others] = us.map((memberUs) => memberUs.toFixed(0));
     process.stdout.write(
-      `\n${shape}: ${perSecond.toFixed(0)} writes/s, ${(rounds / SECONDS).toFixed(0)} rounds/s; ` + `${all.toFixed(0)} µs of CPU time per round: leader ${first}, followers ${others.join(', ')}\n\n`,
+      `\n${shape}: ${perSecond.toFixed(0)} writes/s, ${(rounds / SECONDS).toFixed(0)} rounds/s; ` +
+        `${totalUs.toFixed(0)} µs of CPU time per round: leader ${first}, followers ${others.join(', ')}\n\n`,
     );
     process.stdout.write(`${table('µs per round, profiled', await stages(shape), 0)}\n`);
-    if (hasStrace) process.stdout.write(`\n${table('calls per round, traced', await calls(shape), 2)}\n`);
+    if (hasStrace)
+      process.stdout.write(`\n${table('calls per round, traced', await calls(shape), 2)}\n`);
     else process.stdout.write('\nsystem calls: skipped, strace is not installed\n');
   }
 }

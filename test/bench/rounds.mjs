@@ -15,10 +15,10 @@ export async function runRounds(options, { progress, print }) {
   const samples = [];
   for (let round = 0; round < options.rounds; round++) {
     for (const workload of options.workloads) {
-      for (const name of systemsOf(workload, options.beside, round)) {
+      for (const name of selectSystems(workload, options.beside, round)) {
         progress(`round ${round + 1} of ${options.rounds}: ${workload.name}, ${name}`);
-        const all = casesOf({ name, workload, options });
-        for (const cases of workload.isCold ? all.map((benchCase) => [benchCase]) : [all])
+        const allCases = selectCases({ name, workload, options });
+        for (const cases of workload.isCold ? allCases.map((benchCase) => [benchCase]) : [allCases])
           samples.push(
             ...(await runSystem({ name, workload, cases, round, options, progress, print })),
           );
@@ -28,9 +28,9 @@ export async function runRounds(options, { progress, print }) {
   return samples;
 }
 
-function systemsOf({ systems }, beside, round) {
-  const asked = systems.filter((name, i) => i === 0 || beside.includes(name));
-  return round % 2 === 0 ? asked : asked.reverse();
+function selectSystems({ systems }, beside, round) {
+  const selected = systems.filter((name, i) => i === 0 || beside.includes(name));
+  return round % 2 === 0 ? selected : selected.reverse();
 }
 
 async function runSystem({ name, workload, cases, round, options, progress, print }) {
@@ -42,11 +42,15 @@ async function runSystem({ name, workload, cases, round, options, progress, prin
     system = await startSystem(name, { dir: options.dir, profile, apart: options.apart });
     await workload.prepare?.(system, options.settings);
     for (const [i, benchCase] of cases.entries()) {
-      samples.push(await runCase({ system, benchCase, caseId: i, workload, round, options, progress }));
+      samples.push(
+        await runCase({ system, benchCase, caseId: i, workload, round, options, progress }),
+      );
     }
   } catch (error) {
     progress(`  ${name} failed to start: ${error.message}`);
-    samples = cases.map((benchCase) => failedSample(sampleHead({ benchCase, workload, name, round }), error));
+    samples = cases.map((benchCase) =>
+      failedSample(sampleHead({ benchCase, workload, name, round }), error),
+    );
   } finally {
     await system?.stop();
   }
@@ -67,7 +71,7 @@ function printProfiles(samples, { folder, prefix }, print) {
 /**
  * Returns the workload's cases for a system. A case may support fewer systems than its workload.
  */
-function casesOf({ name, workload, options }) {
+function selectCases({ name, workload, options }) {
   return workload
     .cases(options.settings)
     .filter(({ systems }) => systems === undefined || systems.includes(name))
@@ -97,7 +101,9 @@ async function runCase({ system, benchCase, caseId, workload, round, options, pr
   const context = { system, settings: options.settings, caseId, progress, metered: measure };
   try {
     const { value, values = [value], ...result } = await benchCase.run(context);
-    progress(`  ${label}: ${values.map((each) => Number(each.toPrecision(4))).join(', ')} ${unit}`);
+    progress(
+      `  ${label}: ${values.map((sampleValue) => Number(sampleValue.toPrecision(4))).join(', ')} ${unit}`,
+    );
     // Notes, such as lost sessions, are printed at once: a run that is cut short prints no tables.
     for (const note of result.notes ?? []) progress(`    ${note}`);
     const leader = await system.leader();

@@ -36,7 +36,7 @@ const QUICK = {
   followed: 20,
 };
 
-export function settingsFor({ quick, ...given }) {
-  const stated = Object.entries(given).filter(([, value]) => value !== undefined);
-  return { ...(quick ? QUICK : FULL), ...Object.fromEntries(stated) };
+export function settingsFor({ quick, ...overrides }) {
+  const definedOverrides = Object.entries(overrides).filter(([, value]) => value !== undefined);
+  return { ...(quick ? QUICK : FULL), ...Object.fromEntries(definedOverrides) };
 }

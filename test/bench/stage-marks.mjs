@@ -11,25 +11,26 @@ import { Core } from '../../dist/server/core.js';
 
 const marks = [];
 
-function mark(prototype, method, stageOf, isAfter = true) {
+function instrument(prototype, method, getStage, isAfter = true) {
   const original = prototype[method];
-  prototype[method] = function (...given) {
-    if (!isAfter) marks.push([monotonicMs(), stageOf(...given)]);
-    const answer = original.apply(this, given);
-    if (isAfter) marks.push([monotonicMs(), stageOf(answer)]);
-    return answer;
+  prototype[method] = function (...args) {
+    if (!isAfter) marks.push([monotonicMs(), getStage(...args)]);
+    const result = original.apply(this, args);
+    if (isAfter) marks.push([monotonicMs(), getStage(result)]);
+    return result;
   };
 }
 
 const monotonicMs = () => Number(process.hrtime.bigint()) / 1e6;
-const typeOf = (each) => (each.type === 'raft' ? each.message.type : each.type);
+const messageType = (peerMessage) =>
+  peerMessage.type === 'raft' ? peerMessage.message.type : peerMessage.type;
 
-mark(ClientConnection.prototype, 'submit', () => 'asked', false);
-mark(Core.prototype, 'receive', (_, messages) => messages.map(typeOf).join(), false);
-mark(Raft.prototype, 'persisted', () => 'durable', false);
-mark(Core.prototype, 'settle', () => 'decided');
-mark(Core.prototype, 'apply', (effects) => (effects === undefined ? 'idle' : 'applied'));
-mark(Core.prototype, 'answer', () => 'told');
+instrument(ClientConnection.prototype, 'submit', () => 'asked', false);
+instrument(Core.prototype, 'receive', (_, messages) => messages.map(messageType).join(), false);
+instrument(Raft.prototype, 'persisted', () => 'durable', false);
+instrument(Core.prototype, 'settle', () => 'decided');
+instrument(Core.prototype, 'apply', (effects) => (effects === undefined ? 'idle' : 'applied'));
+instrument(Core.prototype, 'answer', () => 'told');
 
 process.on('exit', () => {
   const file = join(process.env.STAGE_MARKS, `${process.pid}.json`);

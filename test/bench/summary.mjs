@@ -28,16 +28,16 @@ export function summarize(samples) {
 
 function summarizeCase(samples) {
   const { workload, case: label, unit, better, goal } = samples[0];
-  const names = [...new Set(samples.map(({ system }) => system))].sort(oursFirst);
+  const names = [...new Set(samples.map(({ system }) => system))].sort(rollcallFirst);
   const summaries = names.map((name) => {
     return [name, summarizeSystem(samples.filter(({ system }) => system === name))];
   });
   const systems = Object.fromEntries(summaries);
-  const ratios = ratiosOf(samples, better);
+  const ratios = computeRatios(samples, better);
   return { workload, case: label, unit, better, goal, systems, ratios };
 }
 
-function oursFirst(a, b) {
+function rollcallFirst(a, b) {
   return Number(b === 'rollcall') - Number(a === 'rollcall') || a.localeCompare(b);
 }
 
@@ -49,16 +49,16 @@ function summarizeSystem(samples) {
     notes.add(`the generator is the limit: it took ${Math.round(generatorCpu * 100)} % of a core`);
   }
   if (values.length === 0) return { values, notes: [...notes] };
-  const typical = typicalOf(samples.filter((sample) => sample.values.length > 0));
+  const typical = medianRoundCosts(samples.filter((sample) => sample.values.length > 0));
   return {
-    ...spreadOf(values),
+    ...summarizeValues(values),
     generatorCpu,
     notes: [...notes],
     ...typical,
   };
 }
 
-function spreadOf(values) {
+function summarizeValues(values) {
   if (values.length === 0) return undefined;
   const [lowest, highest] = [Math.min(...values), Math.max(...values)];
   return { values, median: median(values), lowest, highest };
@@ -68,7 +68,7 @@ function spreadOf(values) {
  * Returns the resource costs of the median round, so that costs from different rounds are not
  * mixed.
  */
-function typicalOf(samples) {
+function medianRoundCosts(samples) {
   const sorted = [...samples].sort((a, b) => median(a.values) - median(b.values));
   const { details, seconds, costs } = sorted[sorted.length >> 1];
   return { details, seconds, costs };
@@ -78,21 +78,21 @@ function typicalOf(samples) {
  * Returns how many times better Rollcall is than each other system. Ratios are computed per round,
  * so that a temporary slowdown of the machine affects both sides.
  */
-function ratiosOf(samples, better) {
+function computeRatios(samples, better) {
   const ours = samples.filter(({ system }) => system === 'rollcall');
   const peers = new Set(samples.map(({ system }) => system).filter((name) => name !== 'rollcall'));
-  const found = [...peers].map((peer) => {
+  const ratiosByPeer = [...peers].map((peer) => {
     const theirs = new Map(
       samples.filter(({ system }) => system === peer).map((sample) => [sample.round, sample]),
     );
-    const ratios = ours.map((sample) => ratioOf(sample, theirs.get(sample.round), better));
+    const ratios = ours.map((sample) => computeRatio(sample, theirs.get(sample.round), better));
     // A value of 0 was too small to measure, so drop its ratio.
-    return [peer, spreadOf(ratios.filter((ratio) => ratio > 0 && Number.isFinite(ratio)))];
+    return [peer, summarizeValues(ratios.filter((ratio) => ratio > 0 && Number.isFinite(ratio)))];
   });
-  return Object.fromEntries(found.filter(([, spread]) => spread !== undefined));
+  return Object.fromEntries(ratiosByPeer.filter(([, spread]) => spread !== undefined));
 }
 
-function ratioOf(ours, theirs, better) {
-  const [mine, other] = [ours, theirs].map((sample) => median(sample?.values ?? []));
-  return better === 'higher' ? mine / other : other / mine;
+function computeRatio(ours, theirs, better) {
+  const [ourMedian, peerMedian] = [ours, theirs].map((sample) => median(sample?.values ?? []));
+  return better === 'higher' ? ourMedian / peerMedian : peerMedian / ourMedian;
 }

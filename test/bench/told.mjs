@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util';
 import { build } from '../../scripts/build.mjs';
 import { buildIsCurrent } from '../../scripts/staleness.mjs';
 import { quantile, startGenerator } from './generators/generator.mjs';
-import { endEverything, endOnSignals, makeFolder, removeFolder } from './processes.mjs';
+import { endEverything, endOnSignals, makeTempDir, removeTempDir } from './processes.mjs';
 import { monotonicMs } from './usage.mjs';
 
 const { values } = parseArgs({
@@ -46,46 +46,53 @@ if (!buildIsCurrent()) await build();
 const { startSystem } = await import('./systems/index.mjs');
 
 /** Makes the changes, and returns their arrival times and the stage marks of each member. */
-async function watched(folder) {
-  const system = await startSystem('rollcall', { marks: folder });
+async function runChanges(dir) {
+  const system = await startSystem('rollcall', { marks: dir });
   const subscribers = startGenerator(SUBSCRIBERS);
   const { change, subscription, close } = await system.prepareFanout();
   const message = Buffer.from(subscription.message).toString('base64');
-  const asked = { addresses: system.endpoints, count: COUNT };
-  await subscribers.ask({ step: 'open', ...asked, subscription: { ...subscription, message } });
+  const openRequest = { addresses: system.endpoints, count: COUNT };
+  await subscribers.ask({
+    step: 'open',
+    ...openRequest,
+    subscription: { ...subscription, message },
+  });
   const changes = [];
   for (let i = 0; i < CHANGES; i++) {
     await sleep(Number(values.rest));
     await subscribers.ask({ step: 'expect', marker: `change-${i}-` });
-    const held = subscribers.ask({ step: 'collect' });
+    const delivered = subscribers.ask({ step: 'collect' });
     const fromMs = monotonicMs();
-    const [{ arrivals }] = await Promise.all([held, change(`change-${i}-`)]);
-    changes.push({ fromMs, arrivals: arrivals.map((at) => at - fromMs).sort((a, b) => a - b) });
+    const [{ arrivals }] = await Promise.all([delivered, change(`change-${i}-`)]);
+    changes.push({ fromMs, arrivals: arrivals.map((atMs) => atMs - fromMs).sort((a, b) => a - b) });
   }
   const { name: leader } = await system.leader();
   await Promise.all([subscribers.end(), close()]);
   const { members } = system;
   await system.stop();
-  const marksOf = ({ pid }) => JSON.parse(readFileSync(join(folder, `${pid}.json`), 'utf8'));
-  return { changes, members: members.map((one) => [one.name === leader, marksOf(one)]) };
+  const readMarks = ({ pid }) => JSON.parse(readFileSync(join(dir, `${pid}.json`), 'utf8'));
+  return { changes, members: members.map((item) => [item.name === leader, readMarks(item)]) };
 }
 
 /**
  * Returns the milliseconds from the change to the end of each stage, or NaN for a stage that was
  * not observed.
  */
-function timesOf(stages, marks, { fromMs }) {
-  let place = marks.findIndex(([at]) => at >= fromMs);
+function stageTimes(stages, marks, { fromMs }) {
+  let markIndex = marks.findIndex(([atMs]) => atMs >= fromMs);
   return stages.map(([, pattern]) => {
-    while (place >= 0 && place < marks.length && !pattern.test(marks[place][1])) place++;
-    return (marks[place++]?.[0] ?? Number.NaN) - fromMs;
+    while (markIndex >= 0 && markIndex < marks.length && !pattern.test(marks[markIndex][1]))
+      markIndex++;
+    return (marks[markIndex++]?.[0] ?? Number.NaN) - fromMs;
   });
 }
 
 function medians(stages, members, changes) {
-  const all = members.flatMap((marks) => changes.map((one) => timesOf(stages, marks, one)));
+  const allTimes = members.flatMap((marks) =>
+    changes.map((item) => stageTimes(stages, marks, item)),
+  );
   return stages.map(([stage], i) => {
-    const times = all.map((each) => each[i]).filter((ms) => ms < Number(values.rest));
+    const times = allTimes.map((stageMs) => stageMs[i]).filter((ms) => ms < Number(values.rest));
     return `| ${stage} | ${quantile(
       times.sort((a, b) => a - b),
       0.5,
@@ -94,30 +101,30 @@ function medians(stages, members, changes) {
 }
 
 endOnSignals();
-const folder = makeFolder();
+const dir = makeTempDir();
 try {
-  const { changes, members } = await watched(folder);
-  const of = (isLeader) =>
-    members.filter(([leads]) => leads === isLeader).map(([, marks]) => marks);
-  const arrived = (share) =>
+  const { changes, members } = await runChanges(dir);
+  const marksByRole = (isLeader) =>
+    members.filter(([isMemberLeader]) => isMemberLeader === isLeader).map(([, marks]) => marks);
+  const medianArrivalMs = (fraction) =>
     quantile(
-      changes.map(({ arrivals }) => quantile(arrivals, share)).sort((a, b) => a - b),
+      changes.map(({ arrivals }) => quantile(arrivals, fraction)).sort((a, b) => a - b),
       0.5,
     );
   const lines = [
     '| At the leader | ms since the request |\n|---|---|',
-    ...medians(LEADER, of(true), changes),
+    ...medians(LEADER, marksByRole(true), changes),
     '\n| At a follower | ms |\n|---|---|',
-    ...medians(FOLLOWER, of(false), changes),
+    ...medians(FOLLOWER, marksByRole(false), changes),
     '\n| Delivered to | ms |\n|---|---|',
     ...[
       ['the first subscriber', 0],
       ['half of the subscribers', 0.5],
       ['all subscribers', 1],
-    ].map(([what, share]) => `| ${what} | ${arrived(share).toFixed(2)} |`),
+    ].map(([label, fraction]) => `| ${label} | ${medianArrivalMs(fraction).toFixed(2)} |`),
   ];
   process.stdout.write(`${lines.join('\n')}\n`);
 } finally {
   await endEverything();
-  removeFolder(folder);
+  removeTempDir(dir);
 }

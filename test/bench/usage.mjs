@@ -58,7 +58,7 @@ export async function metered(members, work) {
   await takePauses(members());
   const before = new Map(members().map(({ pid }) => [pid, cpuSeconds(pid)]));
   const fromMs = monotonicMs();
-  const answer = await work();
+  const result = await work();
   const toMs = monotonicMs();
   const costs = members().map(({ name, pid }) => ({
     name,
@@ -67,7 +67,7 @@ export async function metered(members, work) {
   }));
   const pauses = await takePauses(members());
   for (const [i, cost] of costs.entries()) cost.longestPauseMs = pauses[i];
-  return { ...answer, span: { fromMs, toMs }, seconds: (toMs - fromMs) / 1000, costs };
+  return { ...result, span: { fromMs, toMs }, seconds: (toMs - fromMs) / 1000, costs };
 }
 
 /**

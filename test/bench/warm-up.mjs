@@ -4,7 +4,7 @@
  */
 
 /** A slice counts as an improvement if its rate exceeds the best so far by this factor. */
-const RISE = 1.03;
+const IMPROVEMENT_FACTOR = 1.03;
 const STEADY_SLICES = 2;
 const SLICES_MAX = 15;
 /**
@@ -21,10 +21,10 @@ const SLICE_SHARE = 2 / 3;
 export async function untilSteady({ warmUpSeconds }, load) {
   let rate = 0;
   let best = 0;
-  let steady = 0;
-  for (let i = 0; i < SLICES_MAX && steady < STEADY_SLICES; i++) {
+  let steadySlices = 0;
+  for (let i = 0; i < SLICES_MAX && steadySlices < STEADY_SLICES; i++) {
     rate = await load(warmUpSeconds * SLICE_SHARE, rate);
-    steady = rate > best * RISE ? 0 : steady + 1;
+    steadySlices = rate > best * IMPROVEMENT_FACTOR ? 0 : steadySlices + 1;
     best = Math.max(best, rate);
   }
   return rate;

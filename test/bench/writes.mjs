@@ -7,28 +7,30 @@ import { setTimeout as sleep } from 'node:timers/promises';
 /** Starts the writers. `paceMs` is the interval between two writes of one writer. */
 export function startWrites(writers, paceMs) {
   let stopping = false;
-  let times = [];
-  const work = writers.map(async (writer) => {
+  let ackTimes = [];
+  const writerLoops = writers.map(async (writer) => {
     while (!stopping) {
       const nextMs = performance.now() + paceMs;
       // Ignore errors. A failed write appears as a gap between the acknowledgement times.
       await writer.write().then(
-        () => times.push(performance.now()),
+        () => ackTimes.push(performance.now()),
         () => {},
       );
       await sleep(Math.max(0, nextMs - performance.now()));
     }
   });
   return {
-    lastMs: () => times.at(-1) ?? 0,
+    lastMs: () => ackTimes.at(-1) ?? 0,
     longestGapMs: (fromMs) => {
-      const gaps = times.slice(1).map((at, i) => (at > fromMs ? at - times[i] : 0));
-      times = times.slice(-1);
+      const gaps = ackTimes
+        .slice(1)
+        .map((timeMs, i) => (timeMs > fromMs ? timeMs - ackTimes[i] : 0));
+      ackTimes = ackTimes.slice(-1);
       return gaps.reduce((longest, gap) => Math.max(longest, gap), 0);
     },
     stop: async () => {
       stopping = true;
-      await Promise.all(work);
+      await Promise.all(writerLoops);
       await Promise.all(writers.map((writer) => writer.close()));
     },
   };

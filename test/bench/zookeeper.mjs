@@ -7,7 +7,7 @@ import { untilSteady } from './warm-up.mjs';
  * Returns the ZooKeeper ports of all members as a comma-separated list for the generators. The
  * leader's port comes first, so that a single connection goes to the leader.
  */
-export async function portsOf(system) {
+export async function zooKeeperPorts(system) {
   const leader = await system.leader();
   const others = system.members.filter(({ name }) => name !== leader.name);
   return [leader, ...others].map(({ zooKeeperPort }) => zooKeeperPort).join(',');
@@ -15,14 +15,14 @@ export async function portsOf(system) {
 
 /** Runs the load generator. `amount` is a number of requests, or a duration such as `5s`. */
 export async function load({ system, kind, connections, depth, amount, metered }) {
-  const args = [await portsOf(system), kind, connections, depth, VALUE.length, amount];
+  const args = [await zooKeeperPorts(system), kind, connections, depth, VALUE.length, amount];
   return runNative('zookeeper-load', args, metered);
 }
 
 export async function warmUp({ system, settings, kind, connections, depth }) {
   await untilSteady(settings, async (seconds) => {
-    const terms = { system, kind, connections, depth, amount: `${seconds}s` };
-    return (await load(terms)).perSecond;
+    const options = { system, kind, connections, depth, amount: `${seconds}s` };
+    return (await load(options)).perSecond;
   });
 }
 

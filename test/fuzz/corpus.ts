@@ -15,10 +15,10 @@ const LINE = /^(\S+) ([0-9a-f]*) (.+)$/;
  */
 export function readCorpus(file = 'test/fuzz/corpus.txt'): CorpusEntry[] {
   const lines = readFileSync(file, 'utf8').split('\n');
-  return lines.filter((line) => line !== '' && !line.startsWith('#')).map(entryOf);
+  return lines.filter((line) => line !== '' && !line.startsWith('#')).map(parseEntry);
 }
 
-function entryOf(line: string): CorpusEntry {
+function parseEntry(line: string): CorpusEntry {
   const match = LINE.exec(line);
   if (match === null) throw new Error(`invalid corpus line: ${line}`);
   const [, target, hex, reason] = match as unknown as [string, string, string, string];

@@ -5,33 +5,33 @@
  */
 import { type Profiler, Session } from 'node:inspector';
 
-type Answer = Profiler.TakePreciseCoverageReturnType;
+type CoverageResult = Profiler.TakePreciseCoverageReturnType;
 
 export class Coverage {
   readonly #session = new Session();
-  readonly #seen = new Set<string>();
-  readonly #isOurs: (url: string) => boolean;
+  readonly #seenBlocks = new Set<string>();
+  readonly #isProductFile: (url: string) => boolean;
 
-  constructor(isOurs = (url: string) => url.includes('/src/')) {
-    this.#isOurs = isOurs;
+  constructor(isProductFile = (url: string) => url.includes('/src/')) {
+    this.#isProductFile = isProductFile;
     this.#session.connect();
     this.#post('Profiler.enable');
     this.#post('Profiler.startPreciseCoverage', { callCount: true, detailed: true });
   }
 
   get blocks(): number {
-    return this.#seen.size;
+    return this.#seenBlocks.size;
   }
 
   /** Returns the blocks that ran since the last call and have not been passed to `remember()`. */
   takeNew(): readonly string[] {
-    const { result } = this.#post('Profiler.takePreciseCoverage') as Answer;
-    const ours = result.filter(({ url }) => this.#isOurs(url));
-    return ours.flatMap(blocksThatRan).filter((block) => !this.#seen.has(block));
+    const { result } = this.#post('Profiler.takePreciseCoverage') as CoverageResult;
+    const productScripts = result.filter(({ url }) => this.#isProductFile(url));
+    return productScripts.flatMap(blocksThatRan).filter((block) => !this.#seenBlocks.has(block));
   }
 
   remember(blocks: readonly string[]): void {
-    for (const block of blocks) this.#seen.add(block);
+    for (const block of blocks) this.#seenBlocks.add(block);
   }
 
   close(): void {
@@ -40,14 +40,14 @@ export class Coverage {
 
   /** Calls the inspector. An in-process inspector session responds synchronously. */
   #post(method: string, parameters: object = {}): unknown {
-    let answer: unknown;
+    let response: unknown;
     let failure: Error | null = null;
     this.#session.post(method, parameters, (error, result) => {
       failure = error;
-      answer = result;
+      response = result;
     });
     if (failure !== null) throw failure;
-    return answer;
+    return response;
   }
 }
 

@@ -11,7 +11,7 @@ import type { Target } from './target.js';
 
 /** Inputs per coverage query. One query costs about as much as running a hundred inputs. */
 const BATCH = 200;
-const KEPT_MAX = 2_000;
+const POOL_SIZE_MAX = 2_000;
 /**
  * Time limit for one input of up to INPUT_BYTES_MAX bytes. It is far above what any parser needs on
  * a busy machine.
@@ -39,22 +39,22 @@ export interface FuzzResult {
 }
 
 export async function fuzz(target: Target, options: FuzzOptions): Promise<FuzzResult> {
-  return new Fuzzing(target, options).run();
+  return new Fuzzer(target, options).run();
 }
 
 /** Runs the target on one input. Returns the failure text, or undefined if the input passes. */
-export async function failureOf(target: Target, input: Uint8Array): Promise<string | undefined> {
+export async function runInput(target: Target, input: Uint8Array): Promise<string | undefined> {
   const startedMs = performance.now();
   try {
     await target.run(input.slice());
   } catch (error) {
     return error instanceof Error ? (error.stack ?? error.message) : String(error);
   }
-  const tookMs = performance.now() - startedMs;
-  return tookMs > SLOW_MS ? `took ${tookMs.toFixed(0)} ms` : undefined;
+  const durationMs = performance.now() - startedMs;
+  return durationMs > SLOW_MS ? `took ${durationMs.toFixed(0)} ms` : undefined;
 }
 
-class Fuzzing {
+class Fuzzer {
   readonly #target: Target;
   readonly #options: FuzzOptions;
   readonly #pool: Uint8Array[];
@@ -69,8 +69,8 @@ class Fuzzing {
 
   async run(): Promise<FuzzResult> {
     let finding = await this.#feed(this.#pool);
-    this.#learn();
-    while (finding === undefined && !this.#isOver()) {
+    this.#rememberCoverage();
+    while (finding === undefined && !this.#isFinished()) {
       const batch = Array.from({ length: BATCH }, () => this.#draw());
       finding = await this.#feed(batch);
       const blocks = this.#options.coverage?.takeNew() ?? [];
@@ -81,27 +81,27 @@ class Fuzzing {
     return { inputs: this.#inputs, kept: this.#kept, finding };
   }
 
-  #isOver(): boolean {
+  #isFinished(): boolean {
     const { inputs, untilMs = Number.POSITIVE_INFINITY } = this.#options;
     return this.#inputs >= inputs || performance.now() >= untilMs;
   }
 
   #draw(): Uint8Array {
     const { random } = this.#options;
-    const one = () => this.#pool[random.below(this.#pool.length)]!;
-    return mutate(one(), random, one());
+    const pickInput = () => this.#pool[random.below(this.#pool.length)]!;
+    return mutate(pickInput(), random, pickInput());
   }
 
   async #feed(batch: readonly Uint8Array[]): Promise<Finding | undefined> {
     for (const input of batch) {
       this.#inputs++;
-      const error = await failureOf(this.#target, input);
-      if (error !== undefined) return this.#shrunk(input, error);
+      const error = await runInput(this.#target, input);
+      if (error !== undefined) return this.#shrink(input, error);
     }
     return undefined;
   }
 
-  #learn(): void {
+  #rememberCoverage(): void {
     const { coverage } = this.#options;
     coverage?.remember(coverage.takeNew());
   }
@@ -110,7 +110,7 @@ class Fuzzing {
   async #keepNew(batch: readonly Uint8Array[]): Promise<void> {
     // V8 reports a block separately only if it ran less often than the enclosing block, so run
     // another input as well.
-    for (const input of [this.#pool[0]!, ...batch]) await failureOf(this.#target, input);
+    for (const input of [this.#pool[0]!, ...batch]) await runInput(this.#target, input);
     if (batch.length > 1) {
       if (this.#options.coverage!.takeNew().length === 0) return;
       const half = batch.length >> 1;
@@ -121,24 +121,24 @@ class Fuzzing {
     const blocks = this.#options.coverage!.takeNew();
     if (blocks.length === 0) return;
     this.#options.coverage!.remember(blocks);
-    this.#keep(batch[0]!);
+    this.#addToPool(batch[0]!);
   }
 
-  #keep(input: Uint8Array): void {
+  #addToPool(input: Uint8Array): void {
     this.#kept++;
-    if (this.#pool.length < KEPT_MAX) this.#pool.push(input);
-    else this.#pool[this.#options.random.below(KEPT_MAX)] = input;
+    if (this.#pool.length < POOL_SIZE_MAX) this.#pool.push(input);
+    else this.#pool[this.#options.random.below(POOL_SIZE_MAX)] = input;
   }
 
   /** Minimizes a failing input by removing every range that is not needed for the failure. */
-  async #shrunk(input: Uint8Array, error: string): Promise<Finding> {
+  async #shrink(input: Uint8Array, error: string): Promise<Finding> {
     let smallest = { input, error };
     for (let step = Math.ceil(input.length / 2); step >= 1; step = step >> 1)
-      for (let at = 0; at < smallest.input.length; ) {
-        const parts = [smallest.input.subarray(0, at), smallest.input.subarray(at + step)];
+      for (let offset = 0; offset < smallest.input.length; ) {
+        const parts = [smallest.input.subarray(0, offset), smallest.input.subarray(offset + step)];
         const shorter = Uint8Array.from(Buffer.concat(parts));
-        const failure = await failureOf(this.#target, shorter);
-        if (failure === undefined) at += step;
+        const failure = await runInput(this.#target, shorter);
+        if (failure === undefined) offset += step;
         else smallest = { input: shorter, error: failure };
       }
     return { target: this.#target.name, ...smallest };

@@ -6,7 +6,7 @@ import type { Target } from './target.js';
 
 export const LOCKED: Target = {
   name: 'locked',
-  about: 'four locks',
+  description: 'four locks',
   seeds: [new Uint8Array(4)],
   run: (input) => {
     if (input[0] !== 0x72) return;

@@ -6,9 +6,9 @@ import type { Random } from '../../src/lib/environment.js';
 
 /** Maximum input size. Larger inputs only slow the fuzzer down without finding more bugs. */
 export const INPUT_BYTES_MAX = 4_096;
-const HURTS_MAX = 4;
+const MUTATIONS_MAX = 4;
 
-type Hurt = (input: Uint8Array, random: Random, other: Uint8Array) => Uint8Array;
+type Mutation = (input: Uint8Array, random: Random, other: Uint8Array) => Uint8Array;
 
 /**
  * Byte sequences that tend to break parsers: boundary values, negative lengths, long varints and
@@ -35,76 +35,80 @@ const MAGIC: readonly (readonly number[])[] = [
   [...new TextEncoder().encode('1e999')],
 ];
 
-const HURTS: readonly Hurt[] = [
-  (input, random) => changed(input, random, (byte) => byte ^ (1 << random.below(8))),
-  (input, random) => changed(input, random, () => random.below(256)),
-  (input, random) => changed(input, random, (byte) => byte + 1 + random.below(4)),
+const MUTATIONS: readonly Mutation[] = [
+  (input, random) => changeByte(input, random, (byte) => byte ^ (1 << random.below(8))),
+  (input, random) => changeByte(input, random, () => random.below(256)),
+  (input, random) => changeByte(input, random, (byte) => byte + 1 + random.below(4)),
   (input, random) => input.slice(0, random.below(input.length + 1)),
-  (input, random) => without(input, random),
-  (input, random) => repeated(input, random),
-  (input, random) => overwritten(input, random, magic(random)),
-  (input, random) => inserted(input, random, magic(random)),
-  (input, random) => inserted(input, random, noise(random)),
-  (input, random, other) => spliced(input, random, other),
-  (input, random, other) => inserted(input, random, part(other, random)),
+  (input, random) => deleteRange(input, random),
+  (input, random) => duplicateRange(input, random),
+  (input, random) => overwriteChunk(input, random, randomMagicValue(random)),
+  (input, random) => insertChunk(input, random, randomMagicValue(random)),
+  (input, random) => insertChunk(input, random, randomBytes(random)),
+  (input, random, other) => spliceInputs(input, random, other),
+  (input, random, other) => insertChunk(input, random, randomSlice(other, random)),
 ];
 
 export function mutate(input: Uint8Array, random: Random, other: Uint8Array): Uint8Array {
   let bytes = input;
-  for (let hurts = 1 + random.below(HURTS_MAX); hurts > 0; hurts--)
-    bytes = HURTS[random.below(HURTS.length)]!(bytes, random, other);
+  for (let remaining = 1 + random.below(MUTATIONS_MAX); remaining > 0; remaining--)
+    bytes = MUTATIONS[random.below(MUTATIONS.length)]!(bytes, random, other);
   return bytes.length > INPUT_BYTES_MAX ? bytes.slice(0, INPUT_BYTES_MAX) : bytes;
 }
 
-function changed(input: Uint8Array, random: Random, change: (byte: number) => number): Uint8Array {
+function changeByte(
+  input: Uint8Array,
+  random: Random,
+  change: (byte: number) => number,
+): Uint8Array {
   if (input.length === 0) return Uint8Array.of(random.below(256));
   const bytes = input.slice();
-  const at = random.below(bytes.length);
-  bytes[at] = change(bytes[at]!);
+  const offset = random.below(bytes.length);
+  bytes[offset] = change(bytes[offset]!);
   return bytes;
 }
 
-function without(input: Uint8Array, random: Random): Uint8Array {
+function deleteRange(input: Uint8Array, random: Random): Uint8Array {
   const from = random.below(input.length + 1);
   const to = Math.min(input.length, from + 1 + random.below(8));
-  return joined(input.subarray(0, from), input.subarray(to));
+  return concat(input.subarray(0, from), input.subarray(to));
 }
 
-function repeated(input: Uint8Array, random: Random): Uint8Array {
-  const piece = part(input, random);
-  return inserted(input, random, joined(piece, piece));
+function duplicateRange(input: Uint8Array, random: Random): Uint8Array {
+  const chunk = randomSlice(input, random);
+  return insertChunk(input, random, concat(chunk, chunk));
 }
 
-function overwritten(input: Uint8Array, random: Random, piece: Uint8Array): Uint8Array {
+function overwriteChunk(input: Uint8Array, random: Random, chunk: Uint8Array): Uint8Array {
   const bytes = input.slice();
-  const at = random.below(bytes.length + 1);
-  bytes.set(piece.subarray(0, bytes.length - at), at);
+  const offset = random.below(bytes.length + 1);
+  bytes.set(chunk.subarray(0, bytes.length - offset), offset);
   return bytes;
 }
 
-function inserted(input: Uint8Array, random: Random, piece: Uint8Array): Uint8Array {
-  const at = random.below(input.length + 1);
-  return joined(input.subarray(0, at), piece, input.subarray(at));
+function insertChunk(input: Uint8Array, random: Random, chunk: Uint8Array): Uint8Array {
+  const offset = random.below(input.length + 1);
+  return concat(input.subarray(0, offset), chunk, input.subarray(offset));
 }
 
-function spliced(input: Uint8Array, random: Random, other: Uint8Array): Uint8Array {
+function spliceInputs(input: Uint8Array, random: Random, other: Uint8Array): Uint8Array {
   const [from, to] = [random.below(input.length + 1), random.below(other.length + 1)];
-  return joined(input.subarray(0, from), other.subarray(to));
+  return concat(input.subarray(0, from), other.subarray(to));
 }
 
-function part(input: Uint8Array, random: Random): Uint8Array {
+function randomSlice(input: Uint8Array, random: Random): Uint8Array {
   const from = random.below(input.length + 1);
   return input.subarray(from, from + 1 + random.below(32));
 }
 
-function magic(random: Random): Uint8Array {
+function randomMagicValue(random: Random): Uint8Array {
   return Uint8Array.from(MAGIC[random.below(MAGIC.length)]!);
 }
 
-function noise(random: Random): Uint8Array {
+function randomBytes(random: Random): Uint8Array {
   return Uint8Array.from({ length: 1 + random.below(12) }, () => random.below(256));
 }
 
-function joined(...parts: readonly Uint8Array[]): Uint8Array {
+function concat(...parts: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(Buffer.concat(parts));
 }

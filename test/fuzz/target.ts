@@ -3,7 +3,7 @@
 export interface Target {
   readonly name: string;
   /** Describes what the target parses and where the bytes come from. */
-  readonly about: string;
+  readonly description: string;
   /** Valid starting inputs. Their mutations reach deeper code than random bytes do. */
   readonly seeds: readonly Uint8Array[];
   /**
@@ -25,9 +25,11 @@ export function roundTrip<T>(
     const value = decode(input);
     if (value === undefined) return;
     const bytes = encode(value);
-    const again = decode(bytes);
-    if (again === undefined) throw new Error('the decoder rejects the output of the encoder');
-    if (!isEqual(bytes, encode(again))) throw new Error('the value changed in an encode/decode round trip');
+    const decodedAgain = decode(bytes);
+    if (decodedAgain === undefined)
+      throw new Error('the decoder rejects the output of the encoder');
+    if (!isEqual(bytes, encode(decodedAgain)))
+      throw new Error('the value changed in an encode/decode round trip');
   };
 }
 

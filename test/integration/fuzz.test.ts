@@ -5,31 +5,32 @@
  */
 import { describe, expect, it } from 'vitest';
 import { readCorpus } from '../fuzz/corpus.js';
-import { failureOf, fuzz } from '../fuzz/engine.js';
+import { fuzz, runInput } from '../fuzz/engine.js';
 import { TARGETS } from '../fuzz/targets/index.js';
 import { createRandom } from '../support/storage/wal-support.js';
 
 const INPUTS = 1_500;
 /** Targets that start a whole member for each input. */
 const SLOW_INPUTS = 100;
-const SLOW = new Set(['start', 'apply']);
+const SLOW_TARGETS = new Set(['start', 'apply']);
 
 describe('fuzzing', () => {
   it.each(TARGETS.map((target) => [target.name, target] as const))(
     'fuzz target %s survives mutated inputs',
     async (name, target) => {
-      const inputs = SLOW.has(name) ? SLOW_INPUTS : INPUTS;
+      const inputs = SLOW_TARGETS.has(name) ? SLOW_INPUTS : INPUTS;
       const { finding } = await fuzz(target, { random: createRandom(1), inputs });
-      const found = finding && `${Buffer.from(finding.input).toString('hex')} ${finding.error}`;
-      expect(found).toBeUndefined();
+      const failureReport =
+        finding && `${Buffer.from(finding.input).toString('hex')} ${finding.error}`;
+      expect(failureReport).toBeUndefined();
     },
   );
 
   it('no input in the regression corpus makes its fuzz target fail', async () => {
     const corpus = readCorpus();
     for (const { target: name, input, reason } of corpus) {
-      const target = TARGETS.find((one) => one.name === name);
-      expect(target && (await failureOf(target, input)), `${name}: ${reason}`).toBeUndefined();
+      const target = TARGETS.find((candidate) => candidate.name === name);
+      expect(target && (await runInput(target, input)), `${name}: ${reason}`).toBeUndefined();
       expect(target, `no target ${name}`).toBeDefined();
     }
   });

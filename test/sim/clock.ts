@@ -18,7 +18,7 @@ export const RATE_ERROR = 0.05;
  * deviates from simulated time by at most half of it; otherwise two could differ by twice the drift
  * that the guarantees allow.
  */
-export function rateOf(error: number): number {
+export function toClockRate(error: number): number {
   return (1 + RATE_ERROR) ** (error / 2);
 }
 
@@ -27,8 +27,8 @@ export function rateOf(error: number): number {
  * maximum drift.
  */
 export function drawRate(random: SeededRandom): number {
-  const off = random.pick([0, 0, -1, 1, (random.below(201) - 100) / 100]);
-  return rateOf(off);
+  const error = random.pick([0, 0, -1, 1, (random.below(201) - 100) / 100]);
+  return toClockRate(error);
 }
 
 export class SimClock implements Clock {
@@ -37,7 +37,7 @@ export class SimClock implements Clock {
   #wallOffsetMs = 0;
   /** Time at which the current rate took effect, in simulated time and in local time. */
   #sinceMs = 0;
-  #ownMs = 0;
+  #localMs = 0;
   #isSuspended = false;
 
   constructor(world: World) {
@@ -49,8 +49,8 @@ export class SimClock implements Clock {
   }
 
   nowMs(): number {
-    if (this.#isSuspended) return this.#ownMs;
-    return this.#ownMs + (this.#world.nowMs() - this.#sinceMs) * this.#rate;
+    if (this.#isSuspended) return this.#localMs;
+    return this.#localMs + (this.#world.nowMs() - this.#sinceMs) * this.#rate;
   }
 
   wallMs(): number {
@@ -59,8 +59,8 @@ export class SimClock implements Clock {
 
   /** Sets the drift as a fraction of the maximum, from -1 to 1. */
   drift(error: number): void {
-    this.#settle();
-    this.#rate = rateOf(error);
+    this.#rebase();
+    this.#rate = toClockRate(error);
   }
 
   setWall(offsetMs: number): void {
@@ -68,7 +68,7 @@ export class SimClock implements Clock {
   }
 
   suspend(): void {
-    this.#settle();
+    this.#rebase();
     this.#isSuspended = true;
   }
 
@@ -78,8 +78,8 @@ export class SimClock implements Clock {
     this.#sinceMs = this.#world.nowMs();
   }
 
-  #settle(): void {
-    this.#ownMs = this.nowMs();
+  #rebase(): void {
+    this.#localMs = this.nowMs();
     this.#sinceMs = this.#world.nowMs();
   }
 }
@@ -94,21 +94,24 @@ const NEVER_MS = TIMER_MS_MAX;
  * Returns the clock and timers of a simulated process, which can be paused and whose clock may
  * drift.
  */
-export function timeOf(process: SimProcess, clock: Clock & { readonly rate: number }): Time {
-  const own = (ms: number): number => Math.max(0, Math.ceil(ms)) / clock.rate;
+export function createProcessTime(
+  process: SimProcess,
+  clock: Clock & { readonly rate: number },
+): Time {
+  const toWorldMs = (ms: number): number => Math.max(0, Math.ceil(ms)) / clock.rate;
   return {
     nowMs: () => clock.nowMs(),
     wallMs: () => clock.wallMs(),
     defer: (run) => process.after(0, run),
     after(ms, run) {
       let isCancelled = false;
-      process.after(own(ms), () => {
+      process.after(toWorldMs(ms), () => {
         if (!isCancelled) run();
       });
       return () => {
         isCancelled = true;
       };
     },
-    every: (ms, run) => (ms >= NEVER_MS ? () => {} : process.every(own(ms), run)),
+    every: (ms, run) => (ms >= NEVER_MS ? () => {} : process.every(toWorldMs(ms), run)),
   };
 }

@@ -17,20 +17,20 @@ import { Traffic } from './traffic.js';
 import { type SeededRandom, shuffled, type World } from './world.js';
 
 /** Cluster ID and first member number of the cluster that replaces the original one. */
-const OTHER = { clusterId: asClusterId('f'.repeat(32)), firstMember: 10 };
+const REPLACEMENT_CLUSTER = { clusterId: asClusterId('f'.repeat(32)), firstMember: 10 };
 
 export class Cluster implements SimCluster {
   readonly world: World;
   readonly network: MemoryNetwork;
   members: SimMember[];
-  founders: Configuration;
-  changesAsked = 0;
+  initialMembers: Configuration;
+  membershipChangesRequested = 0;
   roster: Roster = { isQuorum: () => true, isRemoved: () => false };
   former: FormerCluster | undefined;
   readonly recorder: Recorder;
   readonly problems: string[] = [];
   readonly traffic: Traffic;
-  #standing: readonly SimMember[];
+  #activeMembers: readonly SimMember[];
   suspects: () => readonly SimMember[] = () => [];
   readonly #links: Links;
   readonly swarm: Swarm;
@@ -45,9 +45,9 @@ export class Cluster implements SimCluster {
     this.traffic = new Traffic(world);
     const onFrameArrived: Traffic['arrived'] = (...frame) => this.traffic.arrived(...frame);
     this.network = new MemoryNetwork({ schedule, policy: this.#links, onFrameArrived });
-    this.founders = foundersOf(swarm, 1);
+    this.initialMembers = createInitialConfiguration(swarm, 1);
     this.members = createMembers(this, swarm, CLUSTER_ID);
-    this.#standing = this.members;
+    this.#activeMembers = this.members;
     this.recorder = new Recorder(() => world.nowMs());
   }
 
@@ -60,9 +60,9 @@ export class Cluster implements SimCluster {
    * Members that are expected to run: all until `heal()` drops the permanently dead ones, except
    * those that were removed or correctly rejected.
    */
-  get standing(): readonly SimMember[] {
-    return this.#standing.filter(
-      (sim) => !sim.isRemoved && !sim.isTurnedAway && !this.#waitsForPlace(sim),
+  get activeMembers(): readonly SimMember[] {
+    return this.#activeMembers.filter(
+      (sim) => !sim.isRemoved && !sim.isJoinRejected && !this.#isWaitingToReplace(sim),
     );
   }
 
@@ -70,15 +70,18 @@ export class Cluster implements SimCluster {
    * Returns true if the voter that a learner was to replace has come back. The learner then waits
    * for as long as that voter is running.
    */
-  #waitsForPlace(newcomer: SimMember): boolean {
-    const isBefore = ({ id, name, isServing }: SimMember) =>
-      id !== newcomer.id && name === newcomer.name && isServing && !this.roster.isRemoved(id);
-    return !newcomer.isServing && this.members.some(isBefore);
+  #isWaitingToReplace(joiningMember: SimMember): boolean {
+    const isLivePredecessor = ({ id, name, isServing }: SimMember) =>
+      id !== joiningMember.id &&
+      name === joiningMember.name &&
+      isServing &&
+      !this.roster.isRemoved(id);
+    return !joiningMember.isServing && this.members.some(isLivePredecessor);
   }
 
   /** True if all active members are running and at the same revision. */
-  get isLevel(): boolean {
-    const revisions = this.standing.map(({ member }) => member?.core.tree.revision);
+  get isConverged(): boolean {
+    const revisions = this.activeMembers.map(({ member }) => member?.core.tree.revision);
     return new Set(revisions).size === 1 && revisions[0] !== undefined;
   }
 
@@ -97,13 +100,13 @@ export class Cluster implements SimCluster {
   add(name: string): SimMember {
     const id = asMemberId(this.members.length.toString(16).padStart(16, 'a'));
     const { world, network, clusterId } = { ...this, clusterId: this.members[0]!.clusterId };
-    const founders = this.founders.voters;
+    const initialMembers = this.initialMembers.voters;
     const sim = new SimMember({
       ...this.swarm,
       id,
       name,
       clusterId,
-      founders,
+      initialMembers,
       network,
       world,
       joins: true,
@@ -118,34 +121,34 @@ export class Cluster implements SimCluster {
    * Destroys every machine and its disk, and creates the members of a brand-new cluster at the same
    * addresses.
    */
-  replace(how: 'kill' | 'power'): void {
+  replace(cause: 'kill' | 'power'): void {
     this.world.count('cluster replaced');
     const { members, history } = this;
     for (const sim of members) {
-      sim.stop(how);
+      sim.stop(cause);
       sim.isOut = true;
     }
     this.former = { members, history, endedMs: this.world.nowMs() };
-    this.founders = foundersOf(this.swarm, OTHER.firstMember);
-    this.members = createMembers(this, this.swarm, OTHER.clusterId);
-    this.#standing = this.members;
+    this.initialMembers = createInitialConfiguration(this.swarm, REPLACEMENT_CLUSTER.firstMember);
+    this.members = createMembers(this, this.swarm, REPLACEMENT_CLUSTER.clusterId);
+    this.#activeMembers = this.members;
     this.suspects = () => [];
     for (const listener of this.#replaceListeners) listener();
   }
 
   /** Powers off as many members as possible for the rest of the run, while keeping a quorum. */
-  leaveDead(random: SeededRandom): void {
+  killMembersPermanently(random: SeededRandom): void {
     // Losing a voter while another is being removed may leave a quorum of two out of two, which no
     // guard can foresee.
-    if (this.changesAsked > 0) return;
+    if (this.membershipChangesRequested > 0) return;
     const suspects = this.suspects();
-    const spare = this.members.filter(({ isOut }) => !isOut);
-    const order = suspects.length > 0 ? suspects : shuffled(spare, random);
-    const left = new Set(spare.map(({ id }) => id));
+    const candidates = this.members.filter(({ isOut }) => !isOut);
+    const order = suspects.length > 0 ? suspects : shuffled(candidates, random);
+    const survivors = new Set(candidates.map(({ id }) => id));
     for (const sim of order) {
       if (sim.isOut) continue;
-      left.delete(sim.id);
-      if (!this.roster.isQuorum(left)) return;
+      survivors.delete(sim.id);
+      if (!this.roster.isQuorum(survivors)) return;
       this.world.count('left dead for ever');
       sim.stop('power');
       sim.isOut = true;
@@ -154,29 +157,32 @@ export class Cluster implements SimCluster {
 
   /** Adds high latency to all links between healthy members. */
   slowDown(): void {
-    this.#links.busy();
+    this.#links.makeSlow();
   }
 
   heal(): void {
-    this.#links.calm();
-    this.#standing = this.members.filter(({ isOut }) => !isOut);
+    this.#links.makeHealthy();
+    this.#activeMembers = this.members.filter(({ isOut }) => !isOut);
     const { network } = this;
-    const standing = this.#standing;
-    for (const { id: a } of standing)
-      for (const { id: b } of standing)
+    const activeMembers = this.#activeMembers;
+    for (const { id: a } of activeMembers)
+      for (const { id: b } of activeMembers)
         if (a !== b) {
           network.heal(a, b);
           network.unclog(a, b);
         }
-    for (const member of standing) {
-      member.calmDisk();
-      member.goOn();
+    for (const member of activeMembers) {
+      member.healDisk();
+      member.resume();
     }
-    for (const member of standing) if (!member.isUp) member.start();
+    for (const member of activeMembers) if (!member.isUp) member.start();
   }
 }
 
-function foundersOf({ members }: Pick<Swarm, 'members'>, firstMember: number): Configuration {
+function createInitialConfiguration(
+  { members }: Pick<Swarm, 'members'>,
+  firstMember: number,
+): Configuration {
   const voters = Array.from({ length: members }, (_, i) => ({
     id: asMemberId((firstMember + i).toString(16).repeat(16)),
     name: `r${i + 1}`,
@@ -186,11 +192,12 @@ function foundersOf({ members }: Pick<Swarm, 'members'>, firstMember: number): C
 }
 
 function createMembers(
-  { world, network, founders: { voters: founders } }: Cluster,
+  { world, network, initialMembers: { voters: initialMembers } }: Cluster,
   swarm: Swarm,
   clusterId: ClusterId,
 ): SimMember[] {
-  return founders.map(
-    ({ id, name }) => new SimMember({ ...swarm, id, name, clusterId, founders, network, world }),
+  return initialMembers.map(
+    ({ id, name }) =>
+      new SimMember({ ...swarm, id, name, clusterId, initialMembers, network, world }),
   );
 }

@@ -31,7 +31,7 @@ const FRAME_SECTORS_MAX = 4;
 
 type LogFields = { readonly event: LogEvent };
 
-export interface Said {
+export interface LoggedMessage {
   readonly member: string;
   readonly text: string;
   readonly fields: LogFields;
@@ -44,7 +44,7 @@ export class DamagedCluster {
   readonly acknowledged: string[] = [];
   readonly problems: string[] = [];
   /** Warnings and errors logged by all members. */
-  readonly said: Said[] = [];
+  readonly logMessages: LoggedMessage[] = [];
   readonly #create: (id: MemberId, name: string) => SimMember;
   readonly #leaders = new Map<number, string>();
   readonly #digests = new Map<number, string>();
@@ -62,36 +62,44 @@ export class DamagedCluster {
     const policy = createRandomPolicy(world.random, NO_FAULTS);
     const network = new MemoryNetwork({ schedule: (ms, fn) => world.schedule(ms, fn), policy });
     this.network = network;
-    const founders = [1, 2, 3].map((n) => ({
+    const initialMembers = [1, 2, 3].map((n) => ({
       id: asMemberId(`${n}`.repeat(16)),
       name: `r${n}`,
       peerAddress: `r${n}:1`,
     }));
-    const all = { ...DEFAULT_TUNING, ...tuning };
+    const fullTuning = { ...DEFAULT_TUNING, ...tuning };
     this.#create = (id, name) => {
-      const options = { id, name, founders, network, world, tuning: all, diskDelayMsMax: 1 };
+      const options = {
+        id,
+        name,
+        initialMembers,
+        network,
+        world,
+        tuning: fullTuning,
+        diskDelayMsMax: 1,
+      };
       return new SimMember({ ...options, logger: this.#logger(name) });
     };
-    this.members = founders.map(({ id, name }) => this.#create(id, name));
+    this.members = initialMembers.map(({ id, name }) => this.#create(id, name));
   }
 
-  static async founded(seed: number, tuning: Partial<Tuning> = {}): Promise<DamagedCluster> {
+  static async bootstrap(seed: number, tuning: Partial<Tuning> = {}): Promise<DamagedCluster> {
     const cluster = new DamagedCluster(seed, tuning);
     for (const member of cluster.members) member.start();
-    await cluster.pass(2_000);
+    await cluster.advance(2_000);
     return cluster;
   }
 
   /** Creates a new member with an empty disk. The caller must start it and make it join. */
   add(name: string): SimMember {
     const id = asMemberId((++this.#added).toString(16).padStart(16, '0'));
-    const newcomer = this.#create(id, name);
-    this.members = [...this.members, newcomer];
-    return newcomer;
+    const joiningMember = this.#create(id, name);
+    this.members = [...this.members, joiningMember];
+    return joiningMember;
   }
 
   /** Members that are not permanently down. */
-  get standing(): readonly SimMember[] {
+  get activeMembers(): readonly SimMember[] {
     return this.members.filter(({ isOut }) => !isOut);
   }
 
@@ -99,7 +107,7 @@ export class DamagedCluster {
     return this.members.find(({ member }) => member?.core.raft.role === 'leader');
   }
 
-  async pass(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     await this.world.run(ms, () => this.#check());
   }
 
@@ -110,15 +118,15 @@ export class DamagedCluster {
       isSettled = true;
     };
     promise.then(settle, settle);
-    while (!isSettled) await this.pass(1);
+    while (!isSettled) await this.advance(1);
     return promise;
   }
 
-  async until(what: string, holds: () => boolean, withinMs = 20_000): Promise<void> {
+  async until(description: string, condition: () => boolean, withinMs = 20_000): Promise<void> {
     const endMs = this.world.nowMs() + withinMs;
-    while (!holds()) {
-      if (this.world.nowMs() > endMs) throw new Error(`timed out waiting until ${what}`);
-      await this.pass(1);
+    while (!condition()) {
+      if (this.world.nowMs() > endMs) throw new Error(`timed out waiting until ${description}`);
+      await this.advance(1);
     }
   }
 
@@ -136,11 +144,13 @@ export class DamagedCluster {
    * Waits until the diverged member has been fenced, or has received a full snapshot before any
    * digest comparison.
    */
-  async untilRight(sim: SimMember, withinMs: number): Promise<void> {
+  async untilRepaired(sim: SimMember, withinMs: number): Promise<void> {
     const isEqual = () => {
       const trees = this.members.flatMap(({ member }) => (member ? [member.core.tree] : []));
-      const isLevel = new Set(trees.map(({ revision }) => revision)).size === 1;
-      return isLevel && trees.length === 3 && new Set(trees.map((t) => t.digest())).size === 1;
+      const isSameRevision = new Set(trees.map(({ revision }) => revision)).size === 1;
+      return (
+        isSameRevision && trees.length === 3 && new Set(trees.map((t) => t.digest())).size === 1
+      );
     };
     const isFenced = () => sim.fencings >= (this.#diverged.get(sim) ?? 0);
     await this.until(`${sim.name} is repaired`, () => isFenced() || isEqual(), withinMs);
@@ -150,31 +160,36 @@ export class DamagedCluster {
   /** Sends writes to random running members, at 50 per second. */
   async write(count: number): Promise<void> {
     for (let i = 0; i < count; i++) {
-      const up = this.members.filter(({ member }) => member?.core.parts.quarantine.isOn === false);
-      if (up.length > 0) this.#writeAt(this.world.random.pick(up));
-      await this.pass(20);
+      const servingMembers = this.members.filter(
+        ({ member }) => member?.core.parts.quarantine.isOn === false,
+      );
+      if (servingMembers.length > 0) this.#writeAt(this.world.random.pick(servingMembers));
+      await this.advance(20);
     }
   }
 
   async untilEqual(): Promise<void> {
     await this.until('all members have the same state', () => {
-      const cores = this.standing.flatMap(({ member }) => (member ? [member.core] : []));
-      if (cores.length < this.standing.length || cores.some((core) => core.parts.quarantine.isOn))
+      const cores = this.activeMembers.flatMap(({ member }) => (member ? [member.core] : []));
+      if (
+        cores.length < this.activeMembers.length ||
+        cores.some((core) => core.parts.quarantine.isOn)
+      )
         return false;
       return new Set(cores.map(({ tree }) => tree.digest())).size === 1;
     });
-    const { tree } = this.standing[0]!.member!.core;
+    const { tree } = this.activeMembers[0]!.member!.core;
     for (const path of this.acknowledged)
       if (tree.get(path) === undefined) this.problems.push(`${path} was acknowledged and is lost`);
   }
 
   /** Sends one read to the member and returns the response. */
-  async ask(at: SimMember): Promise<Delivery | undefined> {
-    let answer: Delivery | undefined;
+  async readAt(sim: SimMember): Promise<Delivery | undefined> {
+    let response: Delivery | undefined;
     const deliver = (batch: readonly Delivery[]) => {
-      answer ??= batch.find((delivery) => 'id' in delivery);
+      response ??= batch.find((delivery) => 'id' in delivery);
     };
-    const attachment = at.member!.attach(
+    const attachment = sim.member!.attach(
       { identities: [], ordered: false },
       { deliver, unsentBytes: () => 0 },
     );
@@ -182,27 +197,27 @@ export class DamagedCluster {
     const consistency = 'session' as const;
     const minRevision = 0 as never;
     attachment.submit([{ type: 'read', id: 1, timeoutMs: 1_000, query, consistency, minRevision }]);
-    await this.pass(10);
-    return answer;
+    await this.advance(10);
+    return response;
   }
 
   /** Sends one write to the member and returns the response. */
-  async change(at: SimMember): Promise<Delivery | undefined> {
-    let answer: Delivery | undefined;
-    this.#writeAt(at, (delivery) => {
-      answer = delivery;
+  async change(sim: SimMember): Promise<Delivery | undefined> {
+    let response: Delivery | undefined;
+    this.#writeAt(sim, (delivery) => {
+      response = delivery;
     });
-    for (let i = 0; i < 100 && answer === undefined; i++) await this.pass(20);
-    return answer;
+    for (let i = 0; i < 100 && response === undefined; i++) await this.advance(20);
+    return response;
   }
 
-  #writeAt(sim: SimMember, answered: (delivery: Delivery) => void = () => {}): void {
+  #writeAt(sim: SimMember, onResponse: (delivery: Delivery) => void = () => {}): void {
     const path = `/w-${++this.#writes}`;
     const create = { kind: 'create', path, nodeKind: 'persistent', sequential: false } as const;
     const body = encodeBody({ ...create, data: new Uint8Array(600), ttlMs: 0, acl: [] });
     const deliver = (batch: readonly Delivery[]) => {
       for (const delivery of batch) {
-        if ('id' in delivery) answered(delivery);
+        if ('id' in delivery) onResponse(delivery);
         if (delivery.type === 'outcome' && delivery.outcome.type === 'created')
           this.acknowledged.push(path);
       }
@@ -213,8 +228,9 @@ export class DamagedCluster {
   }
 
   #logger(member: string) {
-    const say = (fields: LogFields, text: string) => void this.said.push({ member, text, fields });
-    return { debug() {}, info() {}, warn: say, error: say };
+    const log = (fields: LogFields, text: string) =>
+      void this.logMessages.push({ member, text, fields });
+    return { debug() {}, info() {}, warn: log, error: log };
   }
 
   #check(): void {
@@ -225,26 +241,31 @@ export class DamagedCluster {
       if (sim.fencings < (this.#diverged.get(sim) ?? 0)) continue;
       if (raft.role !== 'follower' && parts.quarantine.isOn)
         this.problems.push(`${name} campaigned`);
-      if (raft.role === 'leader') this.#note(this.#leaders, raft.term, `${name} ${sim.id}`);
-      this.#note(this.#digests, tree.revision, tree.digest());
+      if (raft.role === 'leader')
+        this.#checkConsistent(this.#leaders, raft.term, `${name} ${sim.id}`);
+      this.#checkConsistent(this.#digests, tree.revision, tree.digest());
     }
   }
 
-  #note(known: Map<number, string>, place: number, value: string): void {
-    const before = known.get(place);
-    if (before === undefined) known.set(place, value);
-    else if (before !== value) this.problems.push(`${value} and ${before} at ${place}`);
+  #checkConsistent(recorded: Map<number, string>, position: number, value: string): void {
+    const previous = recorded.get(position);
+    if (previous === undefined) recorded.set(position, value);
+    else if (previous !== value) this.problems.push(`${value} and ${previous} at ${position}`);
   }
 }
 
 /** Flips a bit in the member's oldest log segment, in a frame that is not the last. */
-export async function flipLog(cluster: DamagedCluster, sim: SimMember, share = 0.5): Promise<void> {
+export async function flipLog(
+  cluster: DamagedCluster,
+  sim: SimMember,
+  fraction = 0.5,
+): Promise<void> {
   const [name] = await logNames(cluster, sim);
   const bytes = sim.machine.disk.contents(name!);
   const used = bytes.findLastIndex((byte) => byte !== 0);
   // Skip zero bytes, because frame padding is not covered by any checksum.
-  const at = bytes.findIndex((byte, i) => byte !== 0 && i >= used * share);
-  bytes[at]! ^= 4;
+  const offset = bytes.findIndex((byte, i) => byte !== 0 && i >= used * fraction);
+  bytes[offset]! ^= 4;
   sim.machine.disk.overwrite(name!, bytes);
 }
 
@@ -257,7 +278,8 @@ export async function flipLastFrame(cluster: DamagedCluster, sim: SimMember): Pr
   const bytes = sim.machine.disk.contents(name);
   const last = bytes.findLastIndex((byte) => byte !== 0);
   const sector = last - (last % SECTOR_BYTES);
-  for (let at = 0; at < FRAME_SECTORS_MAX; at++) bytes[sector - at * SECTOR_BYTES + 9]! ^= 4;
+  for (let sectorsBack = 0; sectorsBack < FRAME_SECTORS_MAX; sectorsBack++)
+    bytes[sector - sectorsBack * SECTOR_BYTES + 9]! ^= 4;
   sim.machine.disk.overwrite(name, bytes);
 }
 
@@ -272,7 +294,7 @@ export function flipEntry({ id, machine }: SimMember, index: number): boolean {
     const bytes = machine.disk.contents(name);
     const owner = { clusterId: CLUSTER_ID, memberId: id };
     const seed = scanSegment(bytes, { owner, number }).preamble!.seed;
-    const offset = frameOf(bytes, seed, index);
+    const offset = findFrameOffset(bytes, seed, index);
     if (offset === undefined) continue;
     bytes[offset + FRAME_HEADER_BYTES + 1]! ^= 4;
     machine.disk.overwrite(name, bytes);
@@ -281,16 +303,18 @@ export function flipEntry({ id, machine }: SimMember, index: number): boolean {
   return false;
 }
 
-function frameOf(bytes: Uint8Array, seed: number, index: number): number | undefined {
+function findFrameOffset(bytes: Uint8Array, seed: number, index: number): number | undefined {
   for (let offset = SECTOR_BYTES; offset < bytes.length; offset += SECTOR_BYTES) {
     const header = readHeader(bytes, offset, seed);
     if (typeof header !== 'object') continue;
     const payload = readPayload(bytes, { offset, header }, seed)!;
-    const holds = decodeOperations(payload)!.some(
-      (one) =>
-        one.type === 'run' && one.run.first <= index && index < one.run.first + one.run.count,
+    const containsEntry = decodeOperations(payload)!.some(
+      (operation) =>
+        operation.type === 'run' &&
+        operation.run.first <= index &&
+        index < operation.run.first + operation.run.count,
     );
-    if (holds) return offset;
+    if (containsEntry) return offset;
   }
   return undefined;
 }
@@ -311,11 +335,11 @@ export async function flipState(cluster: DamagedCluster, sim: SimMember): Promis
 }
 
 /** Damages the member's state directory so that it cannot be opened. */
-export async function spoilState(cluster: DamagedCluster, sim: SimMember): Promise<void> {
+export async function makeStateUnopenable(cluster: DamagedCluster, sim: SimMember): Promise<void> {
   sim.machine.states.damage(await stateName(cluster, sim));
 }
 
-export async function filesOf(cluster: DamagedCluster, sim: SimMember): Promise<string[]> {
+export async function listFiles(cluster: DamagedCluster, sim: SimMember): Promise<string[]> {
   return cluster.settled(sim.machine.disk.list());
 }
 
@@ -333,7 +357,7 @@ export function copyDisk({ machine: { disk, states } }: SimMember): DiskCopy {
 }
 
 /** Restores a stopped member's disk from a copy, as from a backup. All newer data is lost. */
-export async function putBack(
+export async function restoreDisk(
   cluster: DamagedCluster,
   { machine: { disk, states } }: SimMember,
   copy: DiskCopy,
@@ -345,7 +369,7 @@ export async function putBack(
 }
 
 async function logNames(cluster: DamagedCluster, sim: SimMember): Promise<string[]> {
-  return (await filesOf(cluster, sim)).filter((name) => /^log-.*wal$/.test(name));
+  return (await listFiles(cluster, sim)).filter((name) => /^log-.*wal$/.test(name));
 }
 
 async function stateName(cluster: DamagedCluster, sim: SimMember): Promise<string> {

@@ -6,11 +6,11 @@
 
 import type { MemberId } from '../../src/model/ids.js';
 import type { Delivery, NetworkPolicy } from '../../src/transport/memory-network.js';
-import { drawLink, type LinkTerms } from './swarm.js';
+import { drawLink, type LinkConfig } from './swarm.js';
 import type { SeededRandom, World } from './world.js';
 
-const CALM: LinkTerms = {
-  floorMs: 0.1,
+const HEALTHY_LINK: LinkConfig = {
+  minDelayMs: 0.1,
   meanMs: 0.4,
   loss: 0,
   repeat: 0,
@@ -18,44 +18,50 @@ const CALM: LinkTerms = {
   silentDeath: 0,
 };
 /** A lossless link with high latency, as between overloaded machines. */
-const BUSY: LinkTerms = { ...CALM, floorMs: 1, meanMs: 40 };
+const SLOW_LINK: LinkConfig = { ...HEALTHY_LINK, minDelayMs: 1, meanMs: 40 };
 /** Maximum delay, as a multiple of the mean delay. */
-const TAIL = 20;
+const DELAY_MEANS_MAX = 20;
 /** Extra delay of a duplicate frame, as a multiple of the mean delay. */
-const COPY_LATER = 10;
-const FINE = 1_000_000;
+const DUPLICATE_DELAY_MEANS = 10;
+const RANDOM_RESOLUTION = 1_000_000;
 
 export class Links implements NetworkPolicy {
   readonly #world: World;
-  readonly #terms: LinkTerms;
-  readonly #differ: boolean;
-  readonly #links = new Map<string, { readonly terms: LinkTerms; readonly random: SeededRandom }>();
+  readonly #config: LinkConfig;
+  readonly #isPerLink: boolean;
+  readonly #links = new Map<
+    string,
+    { readonly config: LinkConfig; readonly random: SeededRandom }
+  >();
   /** If set, replaces the randomly drawn config of every link. */
-  #now: LinkTerms | undefined;
+  #override: LinkConfig | undefined;
 
   /** If `isPerLink` is true, each link draws its own config and `config` is ignored. */
-  constructor(world: World, terms: LinkTerms, differ: boolean) {
+  constructor(world: World, config: LinkConfig, isPerLink: boolean) {
     this.#world = world;
-    this.#terms = terms;
-    this.#differ = differ;
+    this.#config = config;
+    this.#isPerLink = isPerLink;
   }
 
   /** Makes all links fast and reliable from now on. */
-  calm(): void {
-    this.#now = CALM;
+  makeHealthy(): void {
+    this.#override = HEALTHY_LINK;
   }
 
   /** Makes all links lossless but slow from now on. */
-  busy(): void {
-    this.#now = BUSY;
+  makeSlow(): void {
+    this.#override = SLOW_LINK;
   }
 
   deliveries(from: MemberId, to: MemberId): readonly Delivery[] {
-    const { terms, random } = this.#link(from, to);
-    if (random.chance(terms.loss)) return this.#counted('frame lost', []);
+    const { config, random } = this.#link(from, to);
+    if (random.chance(config.loss)) return this.#counted('frame lost', []);
     const first = this.#delivery(from, to, 0);
-    if (!random.chance(terms.repeat)) return [first];
-    return this.#counted('frame repeated', [first, this.#delivery(from, to, COPY_LATER)]);
+    if (!random.chance(config.repeat)) return [first];
+    return this.#counted('frame repeated', [
+      first,
+      this.#delivery(from, to, DUPLICATE_DELAY_MEANS),
+    ]);
   }
 
   dialMs(from: MemberId, to: MemberId): number {
@@ -63,38 +69,38 @@ export class Links implements NetworkPolicy {
   }
 
   closeDetectionMs(killed: MemberId, observer: MemberId): number | undefined {
-    const { terms, random } = this.#link(killed, observer);
-    if (!random.chance(terms.silentDeath)) return this.#delayMs(killed, observer);
+    const { config, random } = this.#link(killed, observer);
+    if (!random.chance(config.silentDeath)) return this.#delayMs(killed, observer);
     this.#world.count('death unseen');
     return undefined;
   }
 
-  #delivery(from: MemberId, to: MemberId, later: number): Delivery {
-    const { terms, random } = this.#link(from, to);
-    const overtakes = random.chance(terms.overtake);
+  #delivery(from: MemberId, to: MemberId, extraMeans: number): Delivery {
+    const { config, random } = this.#link(from, to);
+    const overtakes = random.chance(config.overtake);
     if (overtakes) this.#world.count('frame overtaking');
-    return { delayMs: this.#delayMs(from, to) + later * terms.meanMs, overtakes };
+    return { delayMs: this.#delayMs(from, to) + extraMeans * config.meanMs, overtakes };
   }
 
   #delayMs(from: MemberId, to: MemberId): number {
-    const { terms, random } = this.#link(from, to);
-    const means = -Math.log(1 - random.below(FINE) / FINE);
-    return terms.floorMs + Math.min(means, TAIL) * terms.meanMs;
+    const { config, random } = this.#link(from, to);
+    const means = -Math.log(1 - random.below(RANDOM_RESOLUTION) / RANDOM_RESOLUTION);
+    return config.minDelayMs + Math.min(means, DELAY_MEANS_MAX) * config.meanMs;
   }
 
-  #counted<T>(what: string, deliveries: T): T {
-    this.#world.count(what);
+  #counted<T>(counter: string, deliveries: T): T {
+    this.#world.count(counter);
     return deliveries;
   }
 
-  #link(from: MemberId, to: MemberId): { terms: LinkTerms; random: SeededRandom } {
+  #link(from: MemberId, to: MemberId): { config: LinkConfig; random: SeededRandom } {
     const key = `link ${from}>${to}`;
     let link = this.#links.get(key);
     if (link === undefined) {
       const random = this.#world.stream(key);
-      link = { terms: this.#differ ? drawLink(random) : this.#terms, random };
+      link = { config: this.#isPerLink ? drawLink(random) : this.#config, random };
       this.#links.set(key, link);
     }
-    return this.#now === undefined ? link : { terms: this.#now, random: link.random };
+    return this.#override === undefined ? link : { config: this.#override, random: link.random };
   }
 }

@@ -6,77 +6,77 @@
 import { RollcallError } from '../../src/model/errors.js';
 import type { MembershipResponse } from '../../src/model/membership.js';
 import type { SimCluster } from './parts.js';
-import type { Life, SimMember } from './sim-member.js';
+import type { Boot, SimMember } from './sim-member.js';
 import type { SeededRandom } from './world.js';
 
-const ASK_EVERY_MS = 100;
-const GIVEN_UP_MS = 3_000;
+const JOIN_INTERVAL_MS = 100;
+const JOIN_TIMEOUT_MS = 3_000;
 
 /** Makes the member run the join procedure on every boot. Call it before the first start. */
 export function joinOnStart(cluster: SimCluster, sim: SimMember): void {
   const random = cluster.world.stream(`newcomer ${sim.id}`);
-  sim.onLife((life) => new Joining({ cluster, sim, life, random }));
+  sim.onBoot((boot) => new JoinLoop({ cluster, sim, boot, random }));
 }
 
-interface Joiner {
+interface JoinContext {
   readonly cluster: SimCluster;
   readonly sim: SimMember;
-  readonly life: Life;
+  readonly boot: Boot;
   readonly random: SeededRandom;
 }
 
-class Joining {
-  readonly #joiner: Joiner;
-  #askedAtMs = Number.NEGATIVE_INFINITY;
+class JoinLoop {
+  readonly #context: JoinContext;
+  #requestedAtMs = Number.NEGATIVE_INFINITY;
   readonly #stop: () => void;
 
-  constructor(joiner: Joiner) {
-    const { life, sim } = joiner;
-    this.#joiner = joiner;
-    this.#stop = life.process.every(ASK_EVERY_MS, () => this.#ask());
-    const { voters } = life.member.core.raft.configuration;
-    if (voters.some(({ id }) => id === sim.id)) this.#settled();
+  constructor(context: JoinContext) {
+    const { boot, sim } = context;
+    this.#context = context;
+    this.#stop = boot.process.every(JOIN_INTERVAL_MS, () => this.#sendJoinRequest());
+    const { voters } = boot.member.core.raft.configuration;
+    if (voters.some(({ id }) => id === sim.id)) this.#onJoined();
   }
 
-  #settled(): void {
+  #onJoined(): void {
     this.#stop();
-    this.#joiner.sim.told = undefined;
-    this.#joiner.sim.serve(this.#joiner.life);
+    this.#context.sim.lastJoinResponse = undefined;
+    this.#context.sim.serve(this.#context.boot);
   }
 
-  #ask(): void {
-    const { cluster, sim, random } = this.#joiner;
+  #sendJoinRequest(): void {
+    const { cluster, sim, random } = this.#context;
     const { world, network } = cluster;
     const nowMs = world.nowMs();
-    const others = cluster.members.filter((one) => one !== sim && one.isUp);
-    if (others.length === 0 || nowMs - this.#askedAtMs < GIVEN_UP_MS) return;
-    this.#askedAtMs = nowMs;
-    const asked = random.pick(others);
+    const others = cluster.members.filter((candidate) => candidate !== sim && candidate.isUp);
+    if (others.length === 0 || nowMs - this.#requestedAtMs < JOIN_TIMEOUT_MS) return;
+    this.#requestedAtMs = nowMs;
+    const target = random.pick(others);
     const member = { id: sim.id, name: sim.name, peerAddress: sim.peerAddress };
-    const answered = (answer: MembershipResponse) =>
-      network.simulateHop(asked.id, sim.id).then(
-        () => this.#joiner.life.process.run(() => this.#hear(answer)),
+    const onResponse = (response: MembershipResponse) =>
+      network.simulateHop(target.id, sim.id).then(
+        () => this.#context.boot.process.run(() => this.#handleResponse(response)),
         () => {},
       );
-    network.simulateHop(sim.id, asked.id).then(
+    network.simulateHop(sim.id, target.id).then(
       () =>
-        asked.changeMembers(
+        target.changeMembers(
           { action: 'join', member, by: { actor: 'member:r4', reason: '' } },
-          answered,
+          onResponse,
         ),
       () => {
-        this.#askedAtMs = Number.NEGATIVE_INFINITY;
+        this.#requestedAtMs = Number.NEGATIVE_INFINITY;
       },
     );
   }
 
-  #hear(answer: MembershipResponse): void {
-    const { sim } = this.#joiner;
-    const { isSettled, code, text } = answer;
-    this.#askedAtMs = Number.NEGATIVE_INFINITY;
-    if (isSettled) return this.#settled();
+  #handleResponse(response: MembershipResponse): void {
+    const { sim } = this.#context;
+    const { isSettled, code, text } = response;
+    this.#requestedAtMs = Number.NEGATIVE_INFINITY;
+    if (isSettled) return this.#onJoined();
     // Ignore UNAVAILABLE and NO_QUORUM, which may come from another member that has not joined yet.
-    if (code !== 'UNAVAILABLE' && code !== 'NO_QUORUM') sim.told = answer;
+    if (code !== 'UNAVAILABLE' && code !== 'NO_QUORUM') sim.lastJoinResponse = response;
     if (code === 'REMOVED') sim.fail(new RollcallError('REMOVED', text));
   }
 }

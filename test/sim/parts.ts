@@ -35,7 +35,7 @@ export interface SimCluster {
   readonly swarm: Swarm;
   /** The current members. Replacing the cluster replaces all of them. */
   readonly members: readonly SimMember[];
-  readonly founders: Configuration;
+  readonly initialMembers: Configuration;
   /** Adds a new member with an empty disk. It joins the cluster when it is started. */
   add(name: string): SimMember;
   /** Registers a listener that is called for each added member, before it starts. */
@@ -56,13 +56,13 @@ export interface SimCluster {
   /** Records what clients observe. */
   readonly recorder: Recorder;
   /** Reports an invariant violation immediately. */
-  readonly problem: Problem;
+  readonly problem: ReportViolation;
   /** Members that must be healthy at the end of the run: all except those left permanently down. */
-  readonly standing: readonly SimMember[];
+  readonly activeMembers: readonly SimMember[];
   /** Returns the members whose disks may have lost acknowledged data. Set by the disk nemesis. */
   suspects: () => readonly SimMember[];
   /** Number of operator membership changes that await a response. Each may still take effect. */
-  changesAsked: number;
+  membershipChangesRequested: number;
 }
 
 /** A simulated client program of any kind. It runs on its own once started. */
@@ -125,4 +125,4 @@ export type StepCheckFactory = (cluster: SimCluster) => StepCheck;
  */
 export type TruthTap = (cluster: SimCluster) => () => GroundTruth;
 
-export type Problem = (text: string) => void;
+export type ReportViolation = (text: string) => void;

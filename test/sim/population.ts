@@ -3,7 +3,7 @@
  * and starts replacements.
  */
 import type { Fleet, SimCluster, SimProgram } from './parts.js';
-import type { Clients } from './swarm.js';
+import type { FleetSize } from './swarm.js';
 import type { SeededRandom } from './world.js';
 
 const REPLACE_EVERY_MS = 300;
@@ -12,19 +12,19 @@ export class Population {
   readonly programs: SimProgram[] = [];
   readonly #cluster: SimCluster;
   readonly #fleet: Fleet;
-  readonly #terms: Clients;
+  readonly #config: FleetSize;
   readonly #random: SeededRandom;
 
-  constructor(cluster: SimCluster, fleet: Fleet, terms: Clients) {
+  constructor(cluster: SimCluster, fleet: Fleet, config: FleetSize) {
     this.#cluster = cluster;
     this.#fleet = fleet;
-    this.#terms = terms;
+    this.#config = config;
     this.#random = cluster.world.stream(`population ${fleet.name}`);
   }
 
   /** Starts programs up to the target number. Returns a function that stops replacing them. */
   start(): () => void {
-    for (let i = this.#active.length; i < this.#terms.atOnce; i++) this.#add();
+    for (let i = this.#active.length; i < this.#config.concurrent; i++) this.#add();
     return this.#cluster.world.every(REPLACE_EVERY_MS, () => this.#replace());
   }
 
@@ -33,13 +33,13 @@ export class Population {
   }
 
   #replace(): void {
-    const { atOnce, max, deaths } = this.#terms;
+    const { concurrent, max, deathPercent } = this.#config;
     const active = this.#active;
-    if (active.length > 0 && this.#random.below(100) < deaths) {
+    if (active.length > 0 && this.#random.below(100) < deathPercent) {
       this.#cluster.world.count('client died');
       this.#random.pick(active).die();
     }
-    if (this.programs.length < max && active.length < atOnce) this.#add();
+    if (this.programs.length < max && active.length < concurrent) this.#add();
   }
 
   #add(): void {

@@ -8,8 +8,8 @@ export class SimProcess {
   readonly #world: World;
   #isDead = false;
   #isPaused = false;
-  #waiting: (() => void)[] = [];
-  readonly #turns = new Set<() => void>();
+  #queuedTasks: (() => void)[] = [];
+  readonly #turnRejecters = new Set<() => void>();
 
   constructor(world: World) {
     this.#world = world;
@@ -25,7 +25,7 @@ export class SimProcess {
    */
   run(task: () => void): void {
     if (this.#isDead) return;
-    if (this.#isPaused || this.#waiting.length > 0) this.#waiting.push(task);
+    if (this.#isPaused || this.#queuedTasks.length > 0) this.#queuedTasks.push(task);
     else task();
   }
 
@@ -35,34 +35,34 @@ export class SimProcess {
 
   resume(): void {
     this.#isPaused = false;
-    this.#world.schedule(0, () => this.#goOn());
+    this.#world.schedule(0, () => this.#runNextQueued());
   }
 
   /**
    * Runs one queued task per simulation event. New tasks queue behind the backlog, which preserves
    * order as on a connection.
    */
-  #goOn(): void {
+  #runNextQueued(): void {
     if (this.#isPaused) return;
-    this.#waiting.shift()?.();
-    if (this.#waiting.length > 0) this.#world.schedule(0, () => this.#goOn());
+    this.#queuedTasks.shift()?.();
+    if (this.#queuedTasks.length > 0) this.#world.schedule(0, () => this.#runNextQueued());
   }
 
   kill(): void {
     this.#isDead = true;
-    this.#waiting = [];
-    for (const lost of this.#turns) lost();
-    this.#turns.clear();
+    this.#queuedTasks = [];
+    for (const rejectTurn of this.#turnRejecters) rejectTurn();
+    this.#turnRejecters.clear();
   }
 
   /** Resolves when the process next gets to run. Rejects if it dies first. */
   turn(): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.#isDead) reject(new Error('the process is dead'));
-      const lost = () => reject(new Error('the process died'));
-      this.#turns.add(lost);
+      const rejectTurn = () => reject(new Error('the process died'));
+      this.#turnRejecters.add(rejectTurn);
       this.run(() => {
-        this.#turns.delete(lost);
+        this.#turnRejecters.delete(rejectTurn);
         resolve();
       });
     });
@@ -75,12 +75,12 @@ export class SimProcess {
   /** Runs a task periodically and returns a function that stops it. Missed ticks are skipped. */
   every(intervalMs: number, task: () => void): () => void {
     let isStopped = false;
-    const again = () => {
+    const tick = () => {
       if (isStopped) return;
       task();
-      this.after(intervalMs, again);
+      this.after(intervalMs, tick);
     };
-    this.after(intervalMs, again);
+    this.after(intervalMs, tick);
     return () => {
       isStopped = true;
     };

@@ -4,31 +4,33 @@ import { RUN, runSeed } from './run.js';
 
 /** Minimum average number of log entries per seed, so that runs that do nothing cannot pass. */
 const ENTRIES_MIN = 50;
-const PROBLEMS_SHOWN = 5;
+const VIOLATIONS_PRINTED_MAX = 5;
 
 export function testSeeds(seeds: readonly number[], name: string): void {
   test(`${name} violate no guarantee in the simulator`, { timeout: 600_000 }, async () => {
-    const broken: string[] = [];
+    const failures: string[] = [];
     let entries = 0;
     for (const seed of seeds) {
       const { problems, revision } = await runSeed({ seed, ...RUN });
       entries += revision;
-      const shown = problems.slice(0, PROBLEMS_SHOWN).join('\n  ');
-      if (problems.length > 0) broken.push(`npm run simulate -- --seed ${seed}\n  ${shown}`);
+      const summary = problems.slice(0, VIOLATIONS_PRINTED_MAX).join('\n  ');
+      if (problems.length > 0) failures.push(`npm run simulate -- --seed ${seed}\n  ${summary}`);
     }
-    expect(broken.join('\n')).toBe('');
+    expect(failures.join('\n')).toBe('');
     expect(entries).toBeGreaterThanOrEqual(seeds.length * ENTRIES_MIN);
   });
 }
 
 /** Runs each seed twice. Both runs must be equal, and neither may violate a guarantee. */
 export function testDeterminism(seeds: readonly number[]): void {
-  test('the simulator produces an identical run when given the same seed twice', { timeout: 600_000 }, async () => {
+  test('the simulator produces an identical run when given the same seed twice', {
+    timeout: 600_000,
+  }, async () => {
     for (const seed of seeds) {
-      const once = await runSeed({ seed, ...RUN });
-      const again = await runSeed({ seed, ...RUN });
-      expect([seed, again]).toEqual([seed, once]);
-      expect(once.problems, `npm run simulate -- --seed ${seed}`).toEqual([]);
+      const firstRun = await runSeed({ seed, ...RUN });
+      const secondRun = await runSeed({ seed, ...RUN });
+      expect([seed, secondRun]).toEqual([seed, firstRun]);
+      expect(firstRun.problems, `npm run simulate -- --seed ${seed}`).toEqual([]);
     }
   });
 }

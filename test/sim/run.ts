@@ -6,7 +6,7 @@
 import { encodeBody } from '../../src/codec/command.js';
 import { sliceHistoryForEra } from './checkers/eras.js';
 import { checkHistory } from './checkers/index.js';
-import { erasOf, STEP_CHECKS } from './checkers/steps.js';
+import { listEras, STEP_CHECKS } from './checkers/steps.js';
 import { FLEETS } from './clients/index.js';
 import { clientNetOf } from './clients/net/client-net.js';
 import { createClientFaults } from './clients/net/nemesis.js';
@@ -15,7 +15,7 @@ import { NEMESES } from './faults/index.js';
 import type { Fleet, Nemesis, StepCheck } from './parts.js';
 import { Population } from './population.js';
 import type { SimMember } from './sim-member.js';
-import { Standstills } from './standstills.js';
+import { OverloadScenario } from './standstills.js';
 import { drawSwarm, type Swarm } from './swarm.js';
 import { Trace, traceHistory } from './trace.js';
 import { World } from './world.js';
@@ -44,28 +44,28 @@ export const RUN = { faultyMs: 6_000, healedMs: 4_500 };
 /**
  * Number of bootstrap attempts. It is high because links may be very lossy and slow from the start.
  */
-const FOUNDING_TRIES = 100;
-const FOUNDING_TRY_MS = 200;
+const BOOTSTRAP_TRIES = 100;
+const BOOTSTRAP_TRY_MS = 200;
 /**
  * Time allowed for a leader to emerge after healing. It covers restarts, elections, and fetching a
  * snapshot from a leader that first has its own digest verified.
  */
-const LED_WITHIN_MS = 6_000;
+const LEADER_WITHIN_MS = 6_000;
 /**
  * Time allowed for a replacement: the dead member must be unreachable for long enough, then its
  * successor catches up as a learner and takes its place.
  */
 const JOINED_WITHIN_MS = 10_000;
-const CALM_MS = 1_500;
+const SETTLE_MS = 1_500;
 /** Extra time until the suspects held after an outage must have been unlisted. */
-const HOLDS_MS = 2_000;
-const STANDSTILLS_MS = 12_000;
+const SUSPECT_HOLD_MS = 2_000;
+const OVERLOAD_PHASE_MS = 12_000;
 /**
  * Maximum time without any cluster during a replacement, and maximum delay between the starts of
  * the new members.
  */
-const GONE_MS_MAX = 4_000;
-const APART_MS_MAX = 600;
+const REPLACEMENT_GAP_MS_MAX = 4_000;
+const START_STAGGER_MS_MAX = 600;
 
 export async function runSeed(options: RunOptions): Promise<RunResult> {
   return new Simulation(options).run();
@@ -83,7 +83,7 @@ class Simulation {
    * White-box checks of the current cluster. Like the nemeses, they are recreated when the cluster
    * is replaced.
    */
-  #inside: readonly StepCheck[];
+  #whiteBoxChecks: readonly StepCheck[];
   #nemeses: readonly Nemesis[];
 
   constructor(options: RunOptions) {
@@ -96,44 +96,44 @@ class Simulation {
     this.#cluster = cluster;
     this.#fleets = FLEETS.map((create, i) => create(cluster, world.stream(`fleet ${i}`)));
     this.#populations = this.#fleets.flatMap((fleet) => {
-      const terms = swarm.clients.get(fleet.name);
-      return terms === undefined ? [] : [new Population(cluster, fleet, terms)];
+      const config = swarm.clients.get(fleet.name);
+      return config === undefined ? [] : [new Population(cluster, fleet, config)];
     });
     this.#nemeses = this.#createNemeses('nemesis');
-    this.#inside = STEP_CHECKS.map((create) => create(cluster));
+    this.#whiteBoxChecks = STEP_CHECKS.map((create) => create(cluster));
     this.#trace = new Trace(cluster);
   }
 
   get #checks(): readonly StepCheck[] {
-    return [this.#trace, ...this.#inside, ...this.#fleets.flatMap(({ checks }) => checks)];
+    return [this.#trace, ...this.#whiteBoxChecks, ...this.#fleets.flatMap(({ checks }) => checks)];
   }
 
   #createNemeses(purpose: string): readonly Nemesis[] {
     // Disk faults and membership changes exclude each other, because the fault atlas assumes a
     // fixed set of members.
-    const without = this.#swarm.changesMembers ? 'disk faults' : 'members';
-    return NEMESES.filter(([name]) => name !== without).flatMap(
+    const excluded = this.#swarm.changesMembers ? 'disk faults' : 'members';
+    return NEMESES.filter(([name]) => name !== excluded).flatMap(
       ([name, create]) => create(this.#cluster, this.#world.stream(`${purpose} ${name}`)) ?? [],
     );
   }
 
   async run(): Promise<RunResult> {
     for (const member of this.#cluster.members) member.start();
-    await this.#found();
-    await this.#disturbed();
-    if (this.#swarm.isReplaced) await this.#replaced();
-    if (this.#swarm.standsStill) await this.#standStill();
-    if (this.#swarm.leavesDead) this.#cluster.leaveDead(this.#world.stream('dead'));
+    await this.#bootstrap();
+    await this.#runFaultPhase();
+    if (this.#swarm.isReplaced) await this.#runReplacementPhase();
+    if (this.#swarm.hasOverloadPhase) await this.#runOverloadPhase();
+    if (this.#swarm.leavesDead) this.#cluster.killMembersPermanently(this.#world.stream('dead'));
     this.#cluster.heal();
-    const healedAtMs = await this.#led();
-    await this.#joined();
-    await this.#pass(this.#options.healedMs);
+    const healedAtMs = await this.#waitForLeader();
+    await this.#waitForJoins();
+    await this.#advance(this.#options.healedMs);
     const programs = this.#populations.flatMap((population) => population.programs);
     for (const program of programs) program.drain();
-    await this.#pass(CALM_MS + (this.#swarm.clients.has('outages') ? HOLDS_MS : 0));
+    await this.#advance(SETTLE_MS + (this.#swarm.clients.has('outages') ? SUSPECT_HOLD_MS : 0));
     // Let in-flight messages reach the members.
-    for (let i = 0; i < 40 && !this.#cluster.isLevel; i++) await this.#pass(20);
-    this.#judge(healedAtMs);
+    for (let i = 0; i < 40 && !this.#cluster.isConverged; i++) await this.#advance(20);
+    this.#runFinalChecks(healedAtMs);
     return this.#result();
   }
 
@@ -141,14 +141,14 @@ class Simulation {
    * Runs the overload phase with all other faults healed, so that a writer that makes no progress
    * must be blocked by its own client.
    */
-  async #standStill(): Promise<void> {
+  async #runOverloadPhase(): Promise<void> {
     this.#cluster.heal();
-    await this.#led();
-    await this.#pass(CALM_MS);
+    await this.#waitForLeader();
+    await this.#advance(SETTLE_MS);
     this.#cluster.slowDown();
-    const standstills = new Standstills(this.#cluster, this.#world.stream('standstills'));
-    const stop = standstills.start();
-    await this.#pass(STANDSTILLS_MS);
+    const overload = new OverloadScenario(this.#cluster, this.#world.stream('standstills'));
+    const stop = overload.start();
+    await this.#advance(OVERLOAD_PHASE_MS);
     stop();
   }
 
@@ -156,14 +156,14 @@ class Simulation {
    * After the faults end, waits until no client is paused and a leader is ready, which must happen
    * soon. Returns that time, from which the cluster counts as healed.
    */
-  async #led(): Promise<number> {
-    const stillMs = clientNetOf(this.#cluster).stillUntilMs - this.#world.nowMs();
-    if (stillMs > 0) await this.#pass(stillMs);
-    const dueMs = this.#world.nowMs() + LED_WITHIN_MS;
-    const isLed = () =>
-      this.#cluster.standing.some(({ member }) => member?.core.raft.isReady === true);
-    while (!isLed() && this.#world.nowMs() < dueMs) await this.#pass(20);
-    if (!isLed()) this.#cluster.problem(`I21: no leader ${LED_WITHIN_MS} ms after healing`);
+  async #waitForLeader(): Promise<number> {
+    const remainingPauseMs = clientNetOf(this.#cluster).pausedUntilMs - this.#world.nowMs();
+    if (remainingPauseMs > 0) await this.#advance(remainingPauseMs);
+    const dueMs = this.#world.nowMs() + LEADER_WITHIN_MS;
+    const hasLeader = () =>
+      this.#cluster.activeMembers.some(({ member }) => member?.core.raft.isReady === true);
+    while (!hasLeader() && this.#world.nowMs() < dueMs) await this.#advance(20);
+    if (!hasLeader()) this.#cluster.problem(`I21: no leader ${LEADER_WITHIN_MS} ms after healing`);
     return this.#world.nowMs();
   }
 
@@ -171,25 +171,25 @@ class Simulation {
    * Waits until joining members have been admitted or correctly rejected, and removed members have
    * been notified.
    */
-  async #joined(): Promise<void> {
+  async #waitForJoins(): Promise<void> {
     const dueMs = this.#world.nowMs() + JOINED_WITHIN_MS;
     const isJoined = () =>
-      this.#cluster.standing.every(
+      this.#cluster.activeMembers.every(
         ({ id, isServing }) => isServing && !this.#cluster.roster.isRemoved(id),
       );
-    while (!isJoined() && this.#world.nowMs() < dueMs) await this.#pass(50);
+    while (!isJoined() && this.#world.nowMs() < dueMs) await this.#advance(50);
   }
 
-  #judge(healedAtMs: number): void {
+  #runFinalChecks(healedAtMs: number): void {
     const { problem, recorder } = this.#cluster;
     for (const check of this.#checks) check.final(healedAtMs);
     for (const { programs } of this.#populations)
       for (const program of programs) for (const text of program.problems()) problem(text);
-    const eras = erasOf(this.#cluster);
-    const all = recorder.history(eras.at(-1)!.truth, healedAtMs);
-    traceHistory(this.#world, all);
+    const eras = listEras(this.#cluster);
+    const fullHistory = recorder.history(eras.at(-1)!.truth, healedAtMs);
+    traceHistory(this.#world, fullHistory);
     for (const era of eras)
-      for (const { rule, text } of checkHistory(sliceHistoryForEra(era, all)))
+      for (const { rule, text } of checkHistory(sliceHistoryForEra(era, fullHistory)))
         problem(`${rule}: ${text}`);
   }
 
@@ -197,31 +197,31 @@ class Simulation {
    * Replaces the cluster with a new one at the same addresses while client network faults are
    * active, then runs the fault phase against it.
    */
-  async #replaced(): Promise<void> {
+  async #runReplacementPhase(): Promise<void> {
     const [cluster, random] = [this.#cluster, this.#world.stream('successor')];
     cluster.replace(random.pick(['kill', 'power']));
     this.#nemeses = this.#createNemeses('successor');
-    this.#inside = STEP_CHECKS.map((create) => create(cluster));
-    const calm = createClientFaults(cluster, random)?.start();
-    await this.#pass(random.below(GONE_MS_MAX));
+    this.#whiteBoxChecks = STEP_CHECKS.map((create) => create(cluster));
+    const stopClientFaults = createClientFaults(cluster, random)?.start();
+    await this.#advance(random.below(REPLACEMENT_GAP_MS_MAX));
     for (const member of cluster.members) {
       member.start();
-      await this.#pass(random.below(APART_MS_MAX));
+      await this.#advance(random.below(START_STAGGER_MS_MAX));
     }
-    await this.#found();
-    calm?.();
-    await this.#disturbed();
+    await this.#bootstrap();
+    stopClientFaults?.();
+    await this.#runFaultPhase();
   }
 
   /** Runs the client programs with all nemeses active. */
-  async #disturbed(): Promise<void> {
+  async #runFaultPhase(): Promise<void> {
     const stops = this.#populations.map((population) => population.start());
     for (const nemesis of this.#nemeses) stops.push(nemesis.start());
-    await this.#pass(this.#options.faultyMs);
+    await this.#advance(this.#options.faultyMs);
     for (const stop of stops) stop();
   }
 
-  #pass(ms: number): Promise<void> {
+  #advance(ms: number): Promise<void> {
     const checks = this.#checks;
     return this.#world.run(ms, () => {
       for (const check of checks) check.step();
@@ -229,18 +229,18 @@ class Simulation {
   }
 
   /** Waits for a leader, and creates the parent nodes that the clients need. */
-  async #found(): Promise<void> {
+  async #bootstrap(): Promise<void> {
     const paths = [...new Set(this.#fleets.flatMap(({ paths }) => paths))];
-    for (let i = 0; i < FOUNDING_TRIES; i++) {
-      const missing = paths.filter((path) => !this.#isEverywhere(path));
+    for (let i = 0; i < BOOTSTRAP_TRIES; i++) {
+      const missing = paths.filter((path) => !this.#existsOnAllMembers(path));
       if (missing.length === 0) return;
       const leader = this.#cluster.members.find(({ member }) => member?.core.raft.isReady);
       if (leader !== undefined) this.#create(leader, missing);
-      await this.#pass(FOUNDING_TRY_MS);
+      await this.#advance(BOOTSTRAP_TRY_MS);
     }
   }
 
-  #isEverywhere(path: string): boolean {
+  #existsOnAllMembers(path: string): boolean {
     return this.#cluster.members.every(({ member }) => member?.core.tree.get(path) !== undefined);
   }
 
@@ -258,7 +258,9 @@ class Simulation {
 
   #result(): RunResult {
     const { traceHash, events, counts } = this.#world;
-    const revisions = this.#cluster.standing.map(({ member }) => member?.core.tree.revision ?? 0);
+    const revisions = this.#cluster.activeMembers.map(
+      ({ member }) => member?.core.tree.revision ?? 0,
+    );
     return {
       problems: this.#cluster.problems,
       traceHash,

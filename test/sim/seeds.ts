@@ -7,7 +7,8 @@ export function knownSeeds(): readonly number[] {
   const lines = text.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
   return lines.map((line) => {
     const [, seed] = /^(\d+) \S/.exec(line) ?? [];
-    if (seed === undefined) throw new Error(`seeds.txt: expected a seed followed by a description, got "${line}"`);
+    if (seed === undefined)
+      throw new Error(`seeds.txt: expected a seed followed by a description, got "${line}"`);
     return Number(seed);
   });
 }

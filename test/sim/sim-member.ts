@@ -24,9 +24,9 @@ import {
 } from '../../src/storage/open.js';
 import type { MemoryNetwork } from '../../src/transport/memory-network.js';
 import type { Transport } from '../../src/transport/transport.js';
-import { SimClock, timeOf } from './clock.js';
+import { createProcessTime, SimClock } from './clock.js';
 import { SimProcess } from './process.js';
-import { stoppable } from './stoppable.js';
+import { createPausableTransport } from './stoppable.js';
 import type { StorageSizes } from './swarm.js';
 import type { SeededRandom, World } from './world.js';
 
@@ -35,16 +35,18 @@ export const CLUSTER_ID = asClusterId('c'.repeat(32));
 /** Small storage sizes, so that log segments rotate often. */
 const STORAGE_SIZES: StorageSizes = { segmentBytes: 16 * 1024, allocateBytes: 4 * 1024 };
 
-const say = (fields: object, message: string) => console.log(message, fields);
-const isShown = process.env.SIM_SHOW !== undefined;
-const QUIET = { debug() {}, info() {}, warn() {}, error() {} };
-const LOGGER: Logger = isShown ? { ...QUIET, warn: say, error: say } : QUIET;
+const printLog = (fields: object, message: string) => console.log(message, fields);
+const isLoggingEnabled = process.env.SIM_SHOW !== undefined;
+const SILENT_LOGGER = { debug() {}, info() {}, warn() {}, error() {} };
+const LOGGER: Logger = isLoggingEnabled
+  ? { ...SILENT_LOGGER, warn: printLog, error: printLog }
+  : SILENT_LOGGER;
 
 export interface SimMemberOptions {
   readonly id: MemberId;
   readonly name: string;
   readonly clusterId?: ClusterId;
-  readonly founders: readonly ConfiguredMember[];
+  readonly initialMembers: readonly ConfiguredMember[];
   readonly network: MemoryNetwork;
   readonly world: World;
   readonly tuning: Tuning;
@@ -63,7 +65,7 @@ export interface SimMemberOptions {
 /**
  * One boot of a member: the running `Member` and its process, available once startup has finished.
  */
-export interface Life {
+export interface Boot {
   readonly member: Member;
   readonly process: SimProcess;
 }
@@ -100,7 +102,7 @@ export class SimMember {
    * Returns true if an injected fault explains the error. The process then exits without a
    * violation.
    */
-  excuses: (error: Error) => boolean = () => false;
+  isExpectedFailure: (error: Error) => boolean = () => false;
   /** Highest cluster version that the member's build supports, from its next boot on. */
   maxSupportedVersion: number;
   /** True if a nemesis may damage this member's disk. */
@@ -113,33 +115,33 @@ export class SimMember {
   /** True if the member was notified of its removal and its process has exited. */
   isRemoved = false;
   /** The last response to its join request, or undefined once it has joined. */
-  told: MembershipResponse | undefined;
+  lastJoinResponse: MembershipResponse | undefined;
   #syncsFromMs = 0;
   #diskDelayMsMax: number;
   readonly #random: SeededRandom;
   readonly #decorators: Decorator[] = [];
-  readonly #lifeListeners: ((life: Life) => void)[] = [];
-  readonly #doorListeners: ((life: Life) => void)[] = [];
+  readonly #bootListeners: ((boot: Boot) => void)[] = [];
+  readonly #servingListeners: ((boot: Boot) => void)[] = [];
   #serving: Member | undefined;
-  readonly #deathListeners: ((how: 'kill' | 'power') => void)[] = [];
+  readonly #deathListeners: ((crashKind: 'kill' | 'power') => void)[] = [];
 
   constructor(options: SimMemberOptions) {
     const { world, clusterId = CLUSTER_ID } = options;
     // A member with the same name in a replacement cluster gets its own random streams.
-    const own = clusterId === CLUSTER_ID ? options.name : `${options.name} of ${clusterId}`;
+    const streamName = clusterId === CLUSTER_ID ? options.name : `${options.name} of ${clusterId}`;
     this.#diskDelayMsMax = options.diskDelayMsMax;
     this.id = options.id;
     this.name = options.name;
     this.clusterId = clusterId;
     this.maxSupportedVersion = options.tuning.maxSupportedVersion;
     this.#options = options;
-    this.#random = world.stream(`member ${own}`);
+    this.#random = world.stream(`member ${streamName}`);
     this.clock = new SimClock(world);
     this.#process = new SimProcess(world);
-    const diskRandom = world.stream(`disk delays ${own}`);
+    const diskRandom = world.stream(`disk delays ${streamName}`);
     const schedule = (operation: string, complete: () => void) =>
       this.#process.after(
-        diskRandom.below(this.#diskDelayMsMax * 10 + 1) / 10 + this.#stallOf(operation),
+        diskRandom.below(this.#diskDelayMsMax * 10 + 1) / 10 + this.#remainingStallMs(operation),
         complete,
       );
     this.#disk = new MemoryDisk({ schedule });
@@ -164,8 +166,8 @@ export class SimMember {
    * True if the join was rejected, by an operator's decision or because a live member has the same
    * name.
    */
-  get isTurnedAway(): boolean {
-    return this.told?.code === 'DENIED' || this.told?.code === 'ID_IN_USE';
+  get isJoinRejected(): boolean {
+    return this.lastJoinResponse?.code === 'DENIED' || this.lastJoinResponse?.code === 'ID_IN_USE';
   }
 
   /**
@@ -196,28 +198,31 @@ export class SimMember {
   /**
    * Registers a listener that is called whenever the process is killed or the machine loses power.
    */
-  onDeath(listener: (how: 'kill' | 'power') => void): void {
+  onDeath(listener: (crashKind: 'kill' | 'power') => void): void {
     this.#deathListeners.push(listener);
   }
 
   /** Registers a listener that is called after each boot. */
-  onLife(listener: (life: Life) => void): void {
-    this.#lifeListeners.push(listener);
+  onBoot(listener: (boot: Boot) => void): void {
+    this.#bootListeners.push(listener);
   }
 
   /** Registers a listener that is called on each boot, when the member starts serving clients. */
-  onDoors(listener: (life: Life) => void): void {
-    this.#doorListeners.push(listener);
+  onServing(listener: (boot: Boot) => void): void {
+    this.#servingListeners.push(listener);
   }
 
-  serve(life: Life): void {
-    this.#serving = life.member;
-    for (const listener of this.#doorListeners) listener(life);
+  serve(boot: Boot): void {
+    this.#serving = boot.member;
+    for (const listener of this.#servingListeners) listener(boot);
   }
 
   /** Sends a membership change to this member. There is no response if it is down. */
-  changeMembers(request: MembershipRequest, answer: (answer: MembershipResponse) => void): void {
-    this.#process.run(() => this.member?.changeMembers(request, 3_000, answer));
+  changeMembers(
+    request: MembershipRequest,
+    onResponse: (onResponse: MembershipResponse) => void,
+  ): void {
+    this.#process.run(() => this.member?.changeMembers(request, 3_000, onResponse));
   }
 
   /**
@@ -225,7 +230,7 @@ export class SimMember {
    * failure.
    */
   fail(error: Error): void {
-    if (this.excuses(error)) this.stop('kill');
+    if (this.isExpectedFailure(error)) this.stop('kill');
     else this.failure = error;
   }
 
@@ -240,7 +245,7 @@ export class SimMember {
   }
 
   /** Kills the process. With `power`, the machine also loses its unsynced data. */
-  stop(how: 'kill' | 'power'): void {
+  stop(crashKind: 'kill' | 'power'): void {
     this.#isStarted = false;
     this.#process.kill();
     if (this.#process.isPaused) this.clock.wake();
@@ -248,8 +253,8 @@ export class SimMember {
     this.#options.network.kill(this.id);
     this.member?.stop();
     this.member = undefined;
-    for (const listener of this.#deathListeners) listener(how);
-    if (how === 'kill') {
+    for (const listener of this.#deathListeners) listener(crashKind);
+    if (crashKind === 'kill') {
       this.#disk.kill();
       this.#states.kill();
     } else {
@@ -266,7 +271,7 @@ export class SimMember {
     this.#syncsFromMs = this.#options.world.nowMs() + forMs;
   }
 
-  #stallOf(operation: string): number {
+  #remainingStallMs(operation: string): number {
     if (operation !== 'sync') return 0;
     return Math.max(0, this.#syncsFromMs - this.#options.world.nowMs());
   }
@@ -274,23 +279,23 @@ export class SimMember {
   /**
    * Pauses the process, unless it is already paused. Suspending the machine also stops its clock.
    */
-  pause(forMs: number, what: 'process' | 'machine' = 'process'): void {
+  pause(forMs: number, scope: 'process' | 'machine' = 'process'): void {
     const process = this.#process;
     if (process.isPaused || !this.#isStarted) return;
     process.pause();
-    if (what === 'machine') this.clock.suspend();
+    if (scope === 'machine') this.clock.suspend();
     this.#options.world.schedule(forMs, () => {
-      if (process === this.#process) this.goOn();
+      if (process === this.#process) this.resume();
     });
   }
 
   /** Makes the disk fast from now on and ends any stall. */
-  calmDisk(): void {
+  healDisk(): void {
     this.#diskDelayMsMax = Math.min(this.#diskDelayMsMax, 1);
     this.#syncsFromMs = 0;
   }
 
-  goOn(): void {
+  resume(): void {
     if (!this.#process.isPaused) return;
     this.clock.wake();
     this.#process.resume();
@@ -313,65 +318,72 @@ export class SimMember {
 
   async #start(process: SimProcess): Promise<void> {
     const { network, tuning, id, name, raftLimits } = this.#options;
-    const clock = timeOf(process, this.clock);
+    const clock = createProcessTime(process, this.clock);
     const storage = await this.#openStorage({ timer: clock });
     if (process !== this.#process) return;
     const history = initialEpoch(this.clusterId);
-    const joined = network.join({ self: { id, name }, history });
+    const peerTransport = network.join({ self: { id, name }, history });
     const { member } = await assembleMember({
       self: id,
       boot: storage.identity!.boot,
       history,
-      storage: this.#watched(storage),
+      storage: this.#decorateStorage(storage),
       transport: this.#decorators.reduce(
         (transport, { transport: wrap }) => wrap?.(transport, this) ?? transport,
-        stoppable(joined, process),
+        createPausableTransport(peerTransport, process),
       ),
       clock,
       random: this.#random,
       logger: this.#options.logger ?? LOGGER,
       tuning: { ...tuning, maxSupportedVersion: this.maxSupportedVersion },
       ...(raftLimits === undefined ? {} : { raftLimits }),
-      describeSelf: () => describe(id, name, this.peerAddress),
+      describeSelf: () => describeMember(id, name, this.peerAddress),
       sessionEnded: () => {},
       accessDenied: () => {},
       pushed: () => {},
     });
     if (process !== this.#process) return member.stop();
     this.member = member;
-    const life = { member, process };
-    for (const listener of this.#lifeListeners) listener(life);
-    if (this.#options.joins !== true) this.serve(life);
+    const boot = { member, process };
+    for (const listener of this.#bootListeners) listener(boot);
+    if (this.#options.joins !== true) this.serve(boot);
     member.failed.then((error) => {
       if (process !== this.#process) return;
-      if (error instanceof Fenced) this.#beginAnew();
+      if (error instanceof Fenced) this.#restartAfterFence();
       else this.fail(error);
     });
   }
 
-  #watched(storage: MemberStorage): Pick<MemberStorage, 'openLog' | 'startOver'> {
-    const all = (opened: OpenedLog) =>
+  #decorateStorage(storage: MemberStorage): Pick<MemberStorage, 'openLog' | 'startOver'> {
+    const decorate = (opened: OpenedLog) =>
       this.#decorators.reduce((log, decorator) => decorator.log?.(log, this) ?? log, opened);
     return {
-      openLog: async () => all(await storage.openLog()),
-      startOver: async (reason) => all(await storage.startOver(reason)),
+      openLog: async () => decorate(await storage.openLog()),
+      startOver: async (reason) => decorate(await storage.startOver(reason)),
     };
   }
 
   /** Restarts the member after it fenced itself, as the production process does. */
-  #beginAnew(): void {
+  #restartAfterFence(): void {
     this.fencings++;
     this.stop('kill');
     this.start();
   }
 
   async #openStorage(options: Pick<MemoryStorageOptions, 'timer'>): Promise<MemberStorage> {
-    const { founders, id, tuning } = this.#options;
+    const { initialMembers, id, tuning } = this.#options;
     const [disk, databases, { world }] = [this.#disk, this.#states, this.#options];
     const sizes = this.#options.storage ?? STORAGE_SIZES;
-    const all = { ...options, ...sizes, disk, databases, random: this.#random, clock: world };
-    const storage = await openMemoryStorage(all);
-    const configuration = { voters: founders, learners: [] };
+    const storageOptions = {
+      ...options,
+      ...sizes,
+      disk,
+      databases,
+      random: this.#random,
+      clock: world,
+    };
+    const storage = await openMemoryStorage(storageOptions);
+    const configuration = { voters: initialMembers, learners: [] };
     const identity = {
       memberId: id,
       history: initialEpoch(this.clusterId),
@@ -384,7 +396,7 @@ export class SimMember {
   }
 }
 
-function describe(id: MemberId, name: string, peerAddress: string) {
+function describeMember(id: MemberId, name: string, peerAddress: string) {
   const address = `${name}:1`;
   const addresses = { peerAddress, clientAddress: address, httpAddress: address };
   return { id, name, pid: 1, version: 'sim', ...addresses, peerAuth: 'none' as const };

@@ -14,8 +14,8 @@ import type { SeededRandom } from './world.js';
 const WRITERS = 4;
 const WRITES_EVERY_MS = 40;
 const SECOND_MS = 1_000;
-const LOOK_MS = 20;
-const STANDS_STILL_MS = 333;
+const POLL_MS = 20;
+const PAUSE_MS = 333;
 /** Call timeout. It is about the response time under this load, so many calls time out. */
 const TIMEOUT_MS = 1_000;
 /**
@@ -27,24 +27,24 @@ const HUNG_MS_MAX = 4_000;
 interface Writer {
   readonly machine: Machine;
   /** Time of the writer's last successful write, counting only time with a leader. */
-  writtenMs: number;
+  lastWriteMs: number;
   /** Longest period in which this writer made no progress while a new client did. */
   hungMs: number;
 }
 
-export class Standstills {
+export class OverloadScenario {
   readonly #cluster: SimCluster;
   readonly #random: SeededRandom;
   readonly #writers: readonly Writer[];
-  #newcomers = 0;
-  #ledMs = 0;
+  #probeCount = 0;
+  #leaderTimeMs = 0;
 
   constructor(cluster: SimCluster, random: SeededRandom) {
     this.#cluster = cluster;
     this.#random = random;
     this.#writers = Array.from({ length: WRITERS }, (_, i) => ({
       machine: this.#createMachine(`writer-${i}`),
-      writtenMs: 0,
+      lastWriteMs: 0,
       hungMs: 0,
     }));
   }
@@ -53,16 +53,16 @@ export class Standstills {
   start(): () => void {
     const { world, members, problem } = this.#cluster;
     world.count('everybody stands still by turns');
-    const lost = this.#random.pick(members);
-    lost.stop('kill');
-    const stops = members.map((member) => this.#everySecond(() => member.pause(STANDS_STILL_MS)));
+    const killedMember = this.#random.pick(members);
+    killedMember.stop('kill');
+    const stops = members.map((member) => this.#everySecond(() => member.pause(PAUSE_MS)));
     for (const writer of this.#writers) {
       const { machine } = writer;
-      stops.push(this.#everySecond(() => machine.pause(STANDS_STILL_MS)));
-      machine.every(WRITES_EVERY_MS, () => write(machine, () => this.#wrote(writer)));
+      stops.push(this.#everySecond(() => machine.pause(PAUSE_MS)));
+      machine.every(WRITES_EVERY_MS, () => write(machine, () => this.#recordWrite(writer)));
     }
-    stops.push(world.every(SECOND_MS, () => this.#compare()));
-    stops.push(world.every(LOOK_MS, () => this.#look()));
+    stops.push(world.every(SECOND_MS, () => this.#probeWithNewClient()));
+    stops.push(world.every(POLL_MS, () => this.#accumulateLeaderTime()));
     return () => {
       for (const stop of stops) stop();
       for (const { machine, hungMs } of this.#writers) {
@@ -82,30 +82,32 @@ export class Standstills {
   /** Calls `pause` at a random moment of each second. */
   #everySecond(pause: () => void): () => void {
     const { world } = this.#cluster;
-    const spareMs = SECOND_MS - STANDS_STILL_MS;
+    const spareMs = SECOND_MS - PAUSE_MS;
     return world.every(SECOND_MS, () => world.schedule(this.#random.below(spareMs), pause));
   }
 
-  #wrote(writer: Writer): void {
-    writer.writtenMs = this.#ledMs;
+  #recordWrite(writer: Writer): void {
+    writer.lastWriteMs = this.#leaderTimeMs;
   }
 
-  #look(): void {
-    const isLed = this.#cluster.members.some(({ member }) => member?.core.raft.isReady === true);
-    if (isLed) this.#ledMs += LOOK_MS;
+  #accumulateLeaderTime(): void {
+    const hasLeader = this.#cluster.members.some(
+      ({ member }) => member?.core.raft.isReady === true,
+    );
+    if (hasLeader) this.#leaderTimeMs += POLL_MS;
   }
 
   /**
    * Starts a new client that writes once and exits, and compares its progress with the long-running
    * writers.
    */
-  #compare(): void {
-    const cameMs = this.#ledMs;
-    const machine = this.#createMachine(`newcomer-${this.#newcomers++}`);
+  #probeWithNewClient(): void {
+    const probeStartMs = this.#leaderTimeMs;
+    const machine = this.#createMachine(`newcomer-${this.#probeCount++}`);
     write(machine, () => {
       for (const writer of this.#writers) {
-        if (writer.writtenMs >= cameMs) continue;
-        writer.hungMs = Math.max(writer.hungMs, this.#ledMs - writer.writtenMs);
+        if (writer.lastWriteMs >= probeStartMs) continue;
+        writer.hungMs = Math.max(writer.hungMs, this.#leaderTimeMs - writer.lastWriteMs);
       }
     });
     machine.process.after(SECOND_MS + TIMEOUT_MS, () => machine.die('exit'));
@@ -115,10 +117,10 @@ export class Standstills {
 /**
  * Sends one write. NODE_EXISTS also counts as success, because the request went through the log.
  */
-function write(machine: Machine, answered: () => void): void {
+function write(machine: Machine, onResponse: () => void): void {
   machine.process.run(() => {
-    machine.client.create(`/${machine.name}`).then(answered, (error: unknown) => {
-      if (isRollcallError(error, 'NODE_EXISTS')) answered();
+    machine.client.create(`/${machine.name}`).then(onResponse, (error: unknown) => {
+      if (isRollcallError(error, 'NODE_EXISTS')) onResponse();
     });
   });
 }

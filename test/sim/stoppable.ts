@@ -5,7 +5,7 @@
 import type { Transport, TransportHandler } from '../../src/transport/transport.js';
 import type { SimProcess } from './process.js';
 
-export function stoppable(transport: Transport, process: SimProcess): Transport {
+export function createPausableTransport(transport: Transport, process: SimProcess): Transport {
   return {
     address: transport.address,
     start: (handler: TransportHandler) =>
@@ -15,23 +15,27 @@ export function stoppable(transport: Transport, process: SimProcess): Transport 
         peerDown: (peer) => process.run(() => handler.peerDown(peer)),
         onSuperseded: (by) => process.run(() => handler.onSuperseded(by)),
         getPeerRecord: (peer) => handler.getPeerRecord(peer),
-        onPeerRecord: (of) => process.run(() => handler.onPeerRecord(of)),
-        changeMembers: (request, timeoutMs, answer) =>
-          process.run(() => handler.changeMembers(request, timeoutMs, answer)),
-        handleForwarded: (question) => process.turn().then(() => handler.handleForwarded(question)),
-        serveCheckpoint: (request) => inTurns(handler.serveCheckpoint(request), process),
+        onPeerRecord: (reminder) => process.run(() => handler.onPeerRecord(reminder)),
+        changeMembers: (request, timeoutMs, onResponse) =>
+          process.run(() => handler.changeMembers(request, timeoutMs, onResponse)),
+        handleForwarded: (request) => process.turn().then(() => handler.handleForwarded(request)),
+        serveCheckpoint: (request) => yieldWhileRunning(handler.serveCheckpoint(request), process),
       }),
     setPeers: (peers) => transport.setPeers(peers),
     disconnectMember: (member) => transport.disconnectMember(member),
     send: (to, messages) => transport.send(to, messages),
-    fetchCheckpoint: (from, request) => inTurns(transport.fetchCheckpoint(from, request), process),
-    forwardRequest: (member, question, timeoutMs) =>
-      transport.forwardRequest(member, question, timeoutMs),
+    fetchCheckpoint: (from, request) =>
+      yieldWhileRunning(transport.fetchCheckpoint(from, request), process),
+    forwardRequest: (member, request, timeoutMs) =>
+      transport.forwardRequest(member, request, timeoutMs),
     close: () => transport.close(),
   };
 }
 
-async function* inTurns<T>(items: AsyncIterable<T>, process: SimProcess): AsyncGenerator<T> {
+async function* yieldWhileRunning<T>(
+  items: AsyncIterable<T>,
+  process: SimProcess,
+): AsyncGenerator<T> {
   for await (const item of items) {
     await process.turn();
     yield item;

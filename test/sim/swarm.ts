@@ -15,8 +15,8 @@ export interface Swarm {
   /** Longest time that a disk operation takes. */
   readonly diskDelayMsMax: number;
   /** Client counts by fleet name. Fleets that are not listed have no clients. */
-  readonly clients: ReadonlyMap<string, Clients>;
-  readonly network: LinkTerms;
+  readonly clients: ReadonlyMap<string, FleetSize>;
+  readonly network: LinkConfig;
   readonly linksDiffer: boolean;
   /** If true, members join, lose their disks, and are replaced and removed. */
   readonly changesMembers: boolean;
@@ -29,7 +29,7 @@ export interface Swarm {
    * If true, an overload phase follows the faults: one member is killed, and the others and their
    * clients are paused repeatedly.
    */
-  readonly standsStill: boolean;
+  readonly hasOverloadPhase: boolean;
   /** If true, only a majority is healed at the end, and the other members stay down. */
   readonly leavesDead: boolean;
 }
@@ -39,19 +39,19 @@ export interface StorageSizes {
   readonly allocateBytes: number;
 }
 
-export interface Clients {
-  readonly atOnce: number;
+export interface FleetSize {
+  readonly concurrent: number;
   /** Maximum number of programs over the whole run, including replacements. */
   readonly max: number;
   /** Probability in percent, per 300 ms, that one program is killed. */
-  readonly deaths: number;
+  readonly deathPercent: number;
 }
 
 /**
  * Fault parameters of a peer link. Delays are in milliseconds, and probabilities are out of 10,000.
  */
-export interface LinkTerms {
-  readonly floorMs: number;
+export interface LinkConfig {
+  readonly minDelayMs: number;
   readonly meanMs: number;
   readonly loss: number;
   readonly repeat: number;
@@ -63,36 +63,42 @@ export interface LinkTerms {
 export function drawSwarm(world: World): Swarm {
   const sizes = world.stream('members');
   const links = world.stream('links');
-  const isCalm = links.below(5) === 0;
+  const isNetworkReliable = links.below(5) === 0;
   const tuning = drawTuning(world);
-  const slow = world.stream('disk delay').pick([0, 1, 5, 30]);
-  const changesMembers = world.stream('changes members').below(CHANGES_SHARE) === 0;
+  const drawnDiskDelayMs = world.stream('disk delay').pick([0, 1, 5, 30]);
+  const changesMembers = world.stream('changes members').below(MEMBER_CHANGES_ONE_IN) === 0;
   return {
     members: sizes.pick([1, 3, 3, 3, 3, 3, 3, 5]),
     tuning,
     raftLimits: drawLimits(world.stream('raft limits')),
     storage: drawStorage(world.stream('storage')),
-    diskDelayMsMax: Math.min(slow, shortestElectionMs(tuning) / DISK_SHARE),
+    diskDelayMsMax: Math.min(
+      drawnDiskDelayMs,
+      shortestElectionMs(tuning) / ELECTION_TO_DISK_DELAY_RATIO,
+    ),
     clients: drawFleets(world),
-    network: { ...drawLink(links), ...(isCalm ? { loss: 0, repeat: 0, overtake: 0 } : {}) },
-    linksDiffer: !isCalm && links.below(3) === 0,
+    network: {
+      ...drawLink(links),
+      ...(isNetworkReliable ? { loss: 0, repeat: 0, overtake: 0 } : {}),
+    },
+    linksDiffer: !isNetworkReliable && links.below(3) === 0,
     changesMembers,
-    isReplaced: !changesMembers && world.stream('replaced').below(REPLACED_SHARE) === 0,
-    standsStill: !changesMembers && world.stream('stands still').below(STILL_SHARE) === 0,
+    isReplaced: !changesMembers && world.stream('replaced').below(REPLACED_ONE_IN) === 0,
+    hasOverloadPhase: !changesMembers && world.stream('stands still').below(OVERLOAD_ONE_IN) === 0,
     leavesDead: world.stream('dead for ever').below(2) === 0,
   };
 }
 
 /** Each of these scenarios is enabled for one in this many seeds. */
-const REPLACED_SHARE = 10;
-const CHANGES_SHARE = 4;
-const STILL_SHARE = 10;
+const REPLACED_ONE_IN = 10;
+const MEMBER_CHANGES_ONE_IN = 4;
+const OVERLOAD_ONE_IN = 10;
 
 /**
  * Caps disk latency at the shortest election timeout divided by this ratio. Members would consider
  * a consistently slower disk unhealthy, and such a cluster could keep no leader.
  */
-const DISK_SHARE = 10;
+const ELECTION_TO_DISK_DELAY_RATIO = 10;
 
 function shortestElectionMs({ electionTicksMin, raftTickMs }: Tuning): number {
   return electionTicksMin * raftTickMs;
@@ -102,7 +108,7 @@ function shortestElectionMs({ electionTicksMin, raftTickMs }: Tuning): number {
  * Raft timings: the tick in milliseconds, then the heartbeat interval and the minimum and maximum
  * election timeout in ticks. Low values cause many elections.
  */
-const RAFT_CLOCKS = [
+const RAFT_TIMINGS = [
   [15, 5, 30, 50],
   [15, 5, 30, 50],
   [10, 3, 15, 30],
@@ -115,7 +121,7 @@ function drawTuning(world: World): Tuning {
   const random = world.stream('tuning');
   const [raftTickMs, heartbeatTicks, electionTicksMin, electionTicksMax] = world
     .stream('raft clock')
-    .pick(RAFT_CLOCKS);
+    .pick(RAFT_TIMINGS);
   return {
     ...DEFAULT_TUNING,
     raftTickMs,
@@ -157,44 +163,48 @@ function drawStorage(random: SeededRandom): StorageSizes {
 }
 
 /** One in this many seeds also has ZooKeeper clients. */
-const ZOOKEEPER_SHARE = 3;
+const ZOOKEEPER_ONE_IN = 3;
 
 /** One in this many seeds has servers with TTL registrations, renewed by heartbeats. */
-const KEPT_SHARE = 4;
+const TTL_SERVERS_ONE_IN = 4;
 
 /**
  * One in this many seeds has services whose instances are cut off together. Each program is one
  * service.
  */
-const OUTAGES_SHARE = 3;
-const OUTAGES: Clients = { atOnce: 3, max: 3, deaths: 0 };
+const OUTAGES_ONE_IN = 3;
+const OUTAGES: FleetSize = { concurrent: 3, max: 3, deathPercent: 0 };
 
 /** Draws the client fleets of a run. There is always at least one. */
-function drawFleets(world: World): ReadonlyMap<string, Clients> {
-  const which = world.stream('fleets').pick(['raw', 'raw', 'sdk', 'both', 'both']);
-  const names = which === 'both' ? ['raw', 'sdk'] : [which];
-  if (world.stream('zookeeper').below(ZOOKEEPER_SHARE) === 0) names.push('zookeeper');
-  if (world.stream('kept').below(KEPT_SHARE) === 0) names.push('kept');
+function drawFleets(world: World): ReadonlyMap<string, FleetSize> {
+  const fleetChoice = world.stream('fleets').pick(['raw', 'raw', 'sdk', 'both', 'both']);
+  const names = fleetChoice === 'both' ? ['raw', 'sdk'] : [fleetChoice];
+  if (world.stream('zookeeper').below(ZOOKEEPER_ONE_IN) === 0) names.push('zookeeper');
+  if (world.stream('kept').below(TTL_SERVERS_ONE_IN) === 0) names.push('kept');
   const fleets = new Map(names.map((name) => [name, drawClients(world.stream(`clients ${name}`))]));
-  if (world.stream('outages').below(OUTAGES_SHARE) === 0) fleets.set('outages', OUTAGES);
+  if (world.stream('outages').below(OUTAGES_ONE_IN) === 0) fleets.set('outages', OUTAGES);
   return fleets;
 }
 
-function drawClients(random: SeededRandom): Clients {
-  return { atOnce: random.pick([2, 3, 4, 4, 6]), max: 12, deaths: random.pick([0, 5, 12, 25]) };
+function drawClients(random: SeededRandom): FleetSize {
+  return {
+    concurrent: random.pick([2, 3, 4, 4, 6]),
+    max: 12,
+    deathPercent: random.pick([0, 5, 12, 25]),
+  };
 }
 
 /**
  * Draws the fault parameters of a link. Each fault is absent on some links and severe on others.
  */
-export function drawLink(random: SeededRandom): LinkTerms {
-  const some = (max: number) => (random.below(3) === 0 ? 0 : random.below(max));
+export function drawLink(random: SeededRandom): LinkConfig {
+  const drawRateOrZero = (max: number) => (random.below(3) === 0 ? 0 : random.below(max));
   return {
-    floorMs: random.pick([0.1, 0.5, 2, 8]),
+    minDelayMs: random.pick([0.1, 0.5, 2, 8]),
     meanMs: random.pick([0.3, 1, 3, 10, 25]),
-    loss: some(random.pick([300, 3_000])),
-    repeat: some(random.pick([500, 5_000])),
-    overtake: some(3_000),
-    silentDeath: some(5_000),
+    loss: drawRateOrZero(random.pick([300, 3_000])),
+    repeat: drawRateOrZero(random.pick([500, 5_000])),
+    overtake: drawRateOrZero(3_000),
+    silentDeath: drawRateOrZero(5_000),
   };
 }

@@ -10,7 +10,7 @@ export interface Frame {
   readonly bytes: Uint8Array;
 }
 
-const FRAMES_KEPT = 4_000;
+const FRAMES_RETAINED = 4_000;
 
 export class Traffic {
   readonly #world: World;
@@ -26,18 +26,18 @@ export class Traffic {
     this.#world.noteNumber(this.#world.nowMs() * 1_000);
     this.#world.noteNumber(bytes.length);
     this.#frames[this.#next] = { from, to, bytes };
-    this.#next = (this.#next + 1) % FRAMES_KEPT;
+    this.#next = (this.#next + 1) % FRAMES_RETAINED;
   }
 
   /**
    * Returns up to `count` consecutive frames in arrival order, starting `percent` of the way from
    * the oldest to the newest.
    */
-  slice(at: number, count: number): readonly Frame[] {
+  slice(percent: number, count: number): readonly Frame[] {
     const { length } = this.#frames;
-    const oldest = length < FRAMES_KEPT ? 0 : this.#next;
-    const first = Math.floor((at * length) / 100);
-    const places = Array.from({ length: Math.min(count, length - first) }, (_, i) => first + i);
-    return places.map((place) => this.#frames[(oldest + place) % length]!);
+    const oldest = length < FRAMES_RETAINED ? 0 : this.#next;
+    const first = Math.floor((percent * length) / 100);
+    const offsets = Array.from({ length: Math.min(count, length - first) }, (_, i) => first + i);
+    return offsets.map((offset) => this.#frames[(oldest + offset) % length]!);
   }
 }

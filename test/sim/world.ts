@@ -32,8 +32,8 @@ export class SeededRandom implements Random {
   }
 
   /** Returns true with the given probability, out of 10,000. */
-  chance(share: number): boolean {
-    return this.below(10_000) < share;
+  chance(probability: number): boolean {
+    return this.below(10_000) < probability;
   }
 
   pick<T>(items: readonly T[]): T {
@@ -42,7 +42,7 @@ export class SeededRandom implements Random {
 }
 
 /** Maximum number of events without time advancing. Exceeding it indicates a livelock. */
-const EVENTS_AT_ONCE_MAX = 50_000;
+const EVENTS_PER_INSTANT_MAX = 50_000;
 
 export class World implements Clock {
   readonly seed: number;
@@ -50,7 +50,7 @@ export class World implements Clock {
   #nowMs = 0;
   #order = 0;
   #heap: Event[] = [];
-  #eventsNow = 0;
+  #eventsAtInstant = 0;
   /** Running hash of everything that happens. It is identical for identical runs. */
   #trace = 0x811c_9dc5;
   events = 0;
@@ -90,8 +90,8 @@ export class World implements Clock {
     this.#trace = Math.imul(this.#trace ^ (number | 0), 0x0100_0193);
   }
 
-  count(what: string, times = 1): void {
-    this.counts.set(what, (this.counts.get(what) ?? 0) + times);
+  count(counter: string, times = 1): void {
+    this.counts.set(counter, (this.counts.get(counter) ?? 0) + times);
   }
 
   schedule(delayMs: number, run: () => void): void {
@@ -101,12 +101,12 @@ export class World implements Clock {
   /** Runs a callback periodically. Returns a function that stops it. */
   every(intervalMs: number, run: () => void): () => void {
     let stopped = false;
-    const again = () => {
+    const tick = () => {
       if (stopped) return;
       run();
-      this.schedule(intervalMs, again);
+      this.schedule(intervalMs, tick);
     };
-    this.schedule(intervalMs, again);
+    this.schedule(intervalMs, tick);
     return () => {
       stopped = true;
     };
@@ -120,15 +120,16 @@ export class World implements Clock {
       this.#moveTo(next.atMs);
       this.events++;
       next.run();
-      await drained();
+      await flushMicrotasks();
       check();
     }
     this.#nowMs = end;
   }
 
   #moveTo(atMs: number): void {
-    this.#eventsNow = atMs > this.#nowMs ? 1 : this.#eventsNow + 1;
-    if (this.#eventsNow > EVENTS_AT_ONCE_MAX) throw new Error(`livelock: virtual time is stuck at ${atMs} ms`);
+    this.#eventsAtInstant = atMs > this.#nowMs ? 1 : this.#eventsAtInstant + 1;
+    if (this.#eventsAtInstant > EVENTS_PER_INSTANT_MAX)
+      throw new Error(`livelock: virtual time is stuck at ${atMs} ms`);
     this.#nowMs = atMs;
   }
 
@@ -162,12 +163,12 @@ export class World implements Clock {
 }
 
 export function shuffled<T>(items: readonly T[], random: SeededRandom): T[] {
-  const all = [...items];
-  for (let i = all.length - 1; i > 0; i--) {
+  const result = [...items];
+  for (let i = result.length - 1; i > 0; i--) {
     const j = random.below(i + 1);
-    [all[i], all[j]] = [all[j]!, all[i]!];
+    [result[i], result[j]] = [result[j]!, result[i]!];
   }
-  return all;
+  return result;
 }
 
 /** Hashes a string with FNV-1a, continuing from `start`. */
@@ -182,6 +183,6 @@ function isBefore(a: Event, b: Event): boolean {
 }
 
 /** Resolves once all pending promise callbacks have run. */
-function drained(): Promise<void> {
+function flushMicrotasks(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

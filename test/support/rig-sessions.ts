@@ -56,7 +56,7 @@ export class SessionsRecorder {
 
   recordCloseRequest(session: number): void {
     this.sample();
-    this.#sessions.get(session)?.recorder.closeAsked();
+    this.#sessions.get(session)?.recorder.recordCloseRequest();
   }
 
   /** Records that the client asked to close all its sessions. */
@@ -118,6 +118,6 @@ export class SessionsRecorder {
     if (session.state !== 'LOST') return;
     this.#recordState(tracked, 'LOST');
     const cause = / the session has ended: (\w+)/.exec(String(session.signal.reason))?.[1];
-    if (cause !== undefined) tracked.recorder.told(cause);
+    if (cause !== undefined) tracked.recorder.recordEndNotification(cause);
   }
 }

@@ -8,7 +8,7 @@ import { initialBaseline, sumReports } from '../../src/catalog/rollout-baseline.
 import { type SplitReport, sumCallResults } from '../../src/model/call-stats.js';
 import { CALL_REPORT_MS } from '../../src/model/limits.js';
 import type { Rollout } from '../../src/model/rollout.js';
-import { seeded } from '../unit/client/balancers/support.js';
+import { seededRandom } from '../unit/client/balancers/support.js';
 import { calls, INITIAL_ROLLOUT, STEP_INTERVAL_MS } from './rollouts.js';
 
 export const CORRECT_SCENARIOS = ['steady', 'cold start', '404 user', '404 identity'] as const;
@@ -44,7 +44,7 @@ interface Service {
 }
 
 export function simulate(scenario: Scenario, runs: number, seed: number): Outcomes {
-  const random = seeded(seed);
+  const random = seededRandom(seed);
   const draw = () => random.below(2 ** 32) / 2 ** 32;
   const outcomes = { promoted: 0, blocked: 0, rolledBack: 0 };
   for (let run = 0; run < runs; run++) outcomes[rollOut(drawService(scenario, draw), draw)]++;

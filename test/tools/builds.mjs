@@ -37,8 +37,8 @@ export function discard(copy) {
 export function applyPatch(build, { name, file, find, replace }) {
   const path = join(build, ...file.split('/'));
   const source = readFileSync(path, 'utf8');
-  const places = source.split(find).length - 1;
-  if (places !== 1) throw new Error(`${name}: found ${places} times in ${file}: ${find}`);
+  const occurrences = source.split(find).length - 1;
+  if (occurrences !== 1) throw new Error(`${name}: found ${occurrences} times in ${file}: ${find}`);
   writeFileSync(
     path,
     source.replace(find, () => replace),
@@ -49,14 +49,14 @@ export function applyPatch(build, { name, file, find, replace }) {
  * Rewrites `#private` fields as plain ones, so that the model checker can clone and compare the
  * state of the Raft core.
  */
-export function openFields(build, folder) {
-  const path = join(build, ...folder.split('/'));
+export function exposePrivateFields(build, dir) {
+  const path = join(build, ...dir.split('/'));
   for (const name of readdirSync(path).filter((entry) => entry.endsWith('.js'))) {
     const source = readFileSync(join(path, name), 'utf8');
     writeFileSync(join(path, name), source.replace(/#([a-zA-Z]\w*)/g, '_$1'));
   }
 }
 
-export function programOf(build, name) {
+export function programPath(build, name) {
   return join(build, 'test', 'support', 'programs', name);
 }

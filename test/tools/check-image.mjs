@@ -15,29 +15,31 @@ import { buildImage, run } from '../../scripts/release/rootfs.mjs';
 import { root } from '../../scripts/staleness.mjs';
 import { Container } from './container.mjs';
 
-const FOLDER = join(root, 'cluster', 'docker');
-const PATIENCE_MS = 120_000;
+const DOCKER_DIR = join(root, 'cluster', 'docker');
+const TIMEOUT_MS = 120_000;
 
-function build(folder) {
-  npm(['pack', '--ignore-scripts', '--pack-destination', folder], { cwd: root });
-  const dockerfile = join(FOLDER, 'Dockerfile');
-  return buildImage({ dockerfile, context: folder, folder, node: ensureNodeInstalled('24') });
+function build(dir) {
+  npm(['pack', '--ignore-scripts', '--pack-destination', dir], { cwd: root });
+  const dockerfile = join(DOCKER_DIR, 'Dockerfile');
+  return buildImage({ dockerfile, context: dir, folder: dir, node: ensureNodeInstalled('24') });
 }
 
 /**
  * Starts the members of the compose file and returns them by name. Each name resolves to its own
  * loopback address.
  */
-function startMembers(image, folder) {
-  const { services } = parse(readFileSync(join(FOLDER, 'compose.yaml'), 'utf8'), { merge: true });
-  const members = Object.entries(services).filter(([, { image: of }]) =>
-    of.startsWith('rollcall:'),
+function startMembers(image, dir) {
+  const { services } = parse(readFileSync(join(DOCKER_DIR, 'compose.yaml'), 'utf8'), {
+    merge: true,
+  });
+  const members = Object.entries(services).filter(([, { image: imageName }]) =>
+    imageName.startsWith('rollcall:'),
   );
   const network = `127.${16 + Math.floor(Math.random() * 200)}.${Math.floor(Math.random() * 250)}`;
   const hosts = members.map(([name], i) => `${network}.${i + 1} ${name}\n`);
   appendFileSync(join(image.root, 'etc/hosts'), hosts.join(''));
   const start = ([name, service]) => {
-    const data = join(folder, `data-${name}`);
+    const data = join(dir, `data-${name}`);
     mkdirSync(data, { mode: 0o700 });
     chownSync(data, ...image.user.split(':').map(Number));
     return [name, new Container(image, service, data)];
@@ -45,9 +47,9 @@ function startMembers(image, folder) {
   return new Map(members.map(start));
 }
 
-async function becomesTrue(look) {
-  const deadline = performance.now() + PATIENCE_MS;
-  while (!look()) {
+async function waitUntil(condition) {
+  const deadline = performance.now() + TIMEOUT_MS;
+  while (!condition()) {
     if (performance.now() > deadline) return false;
     await sleep(500);
   }
@@ -55,33 +57,37 @@ async function becomesTrue(look) {
 }
 
 let failed = 0;
-function report(what, isSo, details = '') {
-  if (!isSo) failed++;
-  process.stdout.write(`${isSo ? 'yes' : 'NO '}  ${what}${isSo ? '' : `: ${details}`}\n`);
+function report(description, isPassed, details = '') {
+  if (!isPassed) failed++;
+  process.stdout.write(
+    `${isPassed ? 'yes' : 'NO '}  ${description}${isPassed ? '' : `: ${details}`}\n`,
+  );
 }
 
 async function check(image, members) {
-  const all = [...members.values()];
-  const [one] = all;
-  const status = () => one.exec('rollcall', 'status');
+  const containers = [...members.values()];
+  const [firstContainer] = containers;
+  const status = () => firstContainer.exec('rollcall', 'status');
   report(
-    `${all.length} containers form a cluster`,
-    await becomesTrue(() => status().code === 0),
-    status().out + all.map(({ log }) => log).join('\n'),
+    `${containers.length} containers form a cluster`,
+    await waitUntil(() => status().code === 0),
+    status().out + containers.map(({ log }) => log).join('\n'),
   );
-  const ill = all.map((each) => each.exec(...image.healthcheck)).find(({ code }) => code !== 0);
-  report('every container is healthy', ill === undefined, ill?.out);
-  const first = one.exec('cat', '/proc/1/comm').out.trim();
-  report('process 1 is tini', first === 'tini', first);
-  const user = one.exec('id', '--user').out.trim();
+  const unhealthy = containers
+    .map((container) => container.exec(...image.healthcheck))
+    .find(({ code }) => code !== 0);
+  report('every container is healthy', unhealthy === undefined, unhealthy?.out);
+  const initProcess = firstContainer.exec('cat', '/proc/1/comm').out.trim();
+  report('process 1 is tini', initProcess === 'tini', initProcess);
+  const user = firstContainer.exec('id', '--user').out.trim();
   report('the container does not run as root', user === '10001', user);
-  const { out } = one.exec('touch', '/usr/local/bin/x');
+  const { out } = firstContainer.exec('touch', '/usr/local/bin/x');
   report('only the data directory is writable', out.includes('Read-only file system'), out);
-  one.exec('sh', '-c', '(sleep 0.1 &)');
+  firstContainer.exec('sh', '-c', '(sleep 0.1 &)');
   await sleep(1_000);
-  const processes = one.exec('sh', '-c', 'cat /proc/[0-9]*/stat').out;
+  const processes = firstContainer.exec('sh', '-c', 'cat /proc/[0-9]*/stat').out;
   report('exited processes are reaped and leave no zombies', !/\) Z /.test(processes), processes);
-  const codes = await Promise.all(all.map((each) => each.stop()));
+  const codes = await Promise.all(containers.map((container) => container.stop()));
   report(
     'every container exits with code 0 on SIGTERM',
     codes.every((code) => code === 0),
@@ -89,17 +95,17 @@ async function check(image, members) {
   );
 }
 
-const folder = mkdtempSync(join(tmpdir(), 'rollcall-image-'));
+const workDir = mkdtempSync(join(tmpdir(), 'rollcall-image-'));
 let members = new Map();
 try {
-  const image = build(folder);
+  const image = build(workDir);
   const sizeOf = (path) => Number(run('du', ['--summarize', '--block-size=M', path]).split('M')[0]);
-  const base = sizeOf(join(folder, 'bookworm'));
+  const base = sizeOf(join(workDir, 'bookworm'));
   process.stdout.write(`${base} MB of Debian, ${sizeOf(image.root) - base} MB on top\n`);
-  members = startMembers(image, folder);
+  members = startMembers(image, workDir);
   await check(image, members);
 } finally {
   for (const member of members.values()) await member.stop('SIGKILL').catch(() => {});
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(workDir, { recursive: true, force: true });
 }
 process.exitCode = failed === 0 ? 0 : 1;

@@ -33,10 +33,10 @@ export class Container {
       `exec chroot ${root} setpriv --reuid=${uid} --regid=${gid} --clear-groups --no-new-privs --bounding-set=-all "$@"`,
     ];
     // The container's first process is PID 1 in a new PID namespace.
-    const apart = ['--mount', '--pid', '--fork', '--kill-child=KILL'];
-    const inside = ['/bin/sh', '-ec', steps.join('\n'), 'container', ...entrypoint, ...cmd];
+    const namespaceFlags = ['--mount', '--pid', '--fork', '--kill-child=KILL'];
+    const command = ['/bin/sh', '-ec', steps.join('\n'), 'container', ...entrypoint, ...cmd];
     const options = { env: this.#env, stdio: ['ignore', 'pipe', 'pipe'] };
-    this.#process = spawn('/usr/bin/unshare', [...apart, ...inside], options);
+    this.#process = spawn('/usr/bin/unshare', [...namespaceFlags, ...command], options);
     for (const stream of [this.#process.stdout, this.#process.stderr])
       stream.setEncoding('utf8').on('data', (text) => {
         this.log += text;
@@ -46,7 +46,7 @@ export class Container {
   /** Runs a command like `docker exec`, and returns its exit code and output. */
   exec(...command) {
     const { root, user } = this.#image;
-    const enter = ['--target', String(this.#first), '--mount', '--pid'];
+    const enter = ['--target', String(this.#initPid), '--mount', '--pid'];
     const args = [...enter, 'chroot', `--userspec=${user}`, root, ...command];
     const options = { env: this.#env, encoding: 'utf8' };
     const { status, stdout, stderr } = spawnSync('/usr/bin/nsenter', args, options);
@@ -56,18 +56,18 @@ export class Container {
   /** Stops the container like `docker stop`, but without a kill timeout. Returns the exit code. */
   async stop(signal = 'SIGTERM') {
     if (this.#process.exitCode !== null) return this.#process.exitCode;
-    const ended = once(this.#process, 'exit');
-    process.kill(this.#first, signal);
-    const [code] = await ended;
+    const exited = once(this.#process, 'exit');
+    process.kill(this.#initPid, signal);
+    const [code] = await exited;
     return code;
   }
 
   /** Host PID of the container's PID 1. */
-  get #first() {
+  get #initPid() {
     const { pid, exitCode } = this.#process;
     const children = `/proc/${pid}/task/${pid}/children`;
-    const [first] = exitCode === null ? readFileSync(children, 'utf8').split(' ') : [];
-    if (!first) throw new Error(`the container has exited:\n${this.log}`);
-    return Number(first);
+    const [childPid] = exitCode === null ? readFileSync(children, 'utf8').split(' ') : [];
+    if (!childPid) throw new Error(`the container has exited:\n${this.log}`);
+    return Number(childPid);
   }
 }

@@ -9,17 +9,19 @@ import { cpus, loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { listFiles, root } from '../../scripts/staleness.mjs';
 
-const FOLDERS = ['test/e2e', 'test/compat', 'test/robustness'];
-const ENDING = /\.test\.ts$/;
+const TEST_DIRS = ['test/e2e', 'test/compat', 'test/robustness'];
+const TEST_SUFFIX = /\.test\.ts$/;
 /** Matches test files that report measurements. Other tests have no full-length mode. */
-const REPORTS = /\bfigure\(/;
+const REPORTS_MEASUREMENT = /\bfigure\(/;
 
 /** Maps the name of each drill, such as `sdk/canary`, to its file. */
 function findDrills() {
-  const files = FOLDERS.flatMap(listFiles).filter((file) => ENDING.test(file));
-  const drills = files.filter((file) => REPORTS.test(readFileSync(join(root, file), 'utf8')));
+  const files = TEST_DIRS.flatMap(listFiles).filter((file) => TEST_SUFFIX.test(file));
+  const drills = files.filter((file) =>
+    REPORTS_MEASUREMENT.test(readFileSync(join(root, file), 'utf8')),
+  );
   return new Map(
-    drills.map((file) => [file.split('/').slice(-2).join('/').replace(ENDING, ''), file]),
+    drills.map((file) => [file.split('/').slice(-2).join('/').replace(TEST_SUFFIX, ''), file]),
   );
 }
 
@@ -31,11 +33,11 @@ function printUsage(drills) {
 }
 
 /** Runs one drill. Drills never run in parallel, because that would distort their measurements. */
-function run([drill, path], part) {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-drill-'));
-  const file = join(folder, 'figures');
+function run([drill, path], namePattern) {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-drill-'));
+  const file = join(dir, 'figures');
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
-  const filter = part === undefined ? [] : ['--testNamePattern', part];
+  const filter = namePattern === undefined ? [] : ['--testNamePattern', namePattern];
   process.stderr.write(`\n${drill}\n`);
   const { status } = spawnSync(
     process.execPath,
@@ -48,7 +50,7 @@ function run([drill, path], part) {
     },
   );
   const text = existsSync(file) ? readFileSync(file, 'utf8') : '';
-  rmSync(folder, { recursive: true });
+  rmSync(dir, { recursive: true });
   return { drill, isPassed: status === 0, figures: text.split('\n').filter(Boolean).map(parse) };
 }
 
@@ -66,13 +68,13 @@ function printTable(results) {
 }
 
 const drills = findDrills();
-const [wanted, part] = process.argv.slice(2);
-const chosen = [...drills].filter(([name]) => wanted === 'all' || name === wanted);
+const [requestedDrill, namePattern] = process.argv.slice(2);
+const chosen = [...drills].filter(([name]) => requestedDrill === 'all' || name === requestedDrill);
 if (chosen.length === 0) {
   printUsage(drills);
   process.exitCode = 2;
 } else {
-  const results = chosen.map((drill) => run(drill, part));
+  const results = chosen.map((drill) => run(drill, namePattern));
   printTable(results);
   process.exitCode = results.every(({ isPassed }) => isPassed) ? 0 : 1;
 }

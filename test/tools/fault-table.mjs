@@ -8,16 +8,16 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../../scripts/staleness.mjs';
-import { DOCS, readRows, resultOf, runTests } from './test-tables.mjs';
+import { countRowResults, DOCS, readRows, runTests } from './test-tables.mjs';
 
 const TABLE = 'faults.md';
 /** Column indexes, counted after the row's code. */
 const [FAULT, RESULT, STATUS] = [0, 4, 5];
 const WIDTH = 64;
 
-const isLater = ({ cells }) => cells[STATUS].startsWith('later');
+const isDeferred = ({ cells }) => cells[STATUS].startsWith('later');
 
-function choose(rows, codes) {
+function selectRows(rows, codes) {
   const unknown = codes.filter((code) => !rows.some((row) => row.code === code));
   if (unknown.length > 0)
     throw new Error(`no row ${unknown.join(', ')} in docs/internals/${TABLE}`);
@@ -32,33 +32,33 @@ function choose(rows, codes) {
  */
 function runOnly(rows, codes) {
   const files = [...new Set(rows.flatMap((row) => row.files))];
-  const named = files.filter(isNamedByRows);
-  const others = files.filter((file) => !named.includes(file));
+  const codedFiles = files.filter(hasRowCodesInTitles);
+  const uncodedFiles = files.filter((file) => !codedFiles.includes(file));
   const pattern = codes.length === 0 ? '' : `(^|[ ,])(${codes.join('|')})[:, ]`;
   const results = new Map();
   // Run one file at a time, because the members are real processes that share the machine.
-  const run = (some, args) => {
-    if (some.length === 0) return;
-    const found = runTests(some, { args: ['--no-file-parallelism', ...args] });
-    for (const [file, tests] of found) results.set(file, tests);
+  const run = (selectedFiles, args) => {
+    if (selectedFiles.length === 0) return;
+    const fileResults = runTests(selectedFiles, { args: ['--no-file-parallelism', ...args] });
+    for (const [file, tests] of fileResults) results.set(file, tests);
   };
-  run(named, pattern === '' ? [] : ['--testNamePattern', pattern]);
-  run(others, []);
+  run(codedFiles, pattern === '' ? [] : ['--testNamePattern', pattern]);
+  run(uncodedFiles, []);
   return results;
 }
 
 /** Whether the titles in this file begin with the codes of rows, as in "B4 the link flaps". */
-const isNamedByRows = (file) =>
+const hasRowCodesInTitles = (file) =>
   /['`][A-H]\d+(, [A-H]\d+)*:? \w/.test(readFileSync(join(root, file), 'utf8'));
 
 /**
  * Returns a predicate for the tests of a row: those with its code if the file's titles carry codes,
  * otherwise all tests of the file.
  */
-const isOf =
+const belongsToRow =
   ({ code }) =>
-  ({ codes }, all) =>
-    all.some((test) => test.codes.length > 0) ? codes.includes(code) : true;
+  ({ codes }, fileTests) =>
+    fileTests.some((test) => test.codes.length > 0) ? codes.includes(code) : true;
 
 function describe({ passed, failed, skipped }) {
   const parts = [`${passed} passed`];
@@ -67,8 +67,8 @@ function describe({ passed, failed, skipped }) {
   return parts.join(', ');
 }
 
-function statusOf(row, { passed, failed, skipped }) {
-  if (isLater(row)) return row.cells[STATUS];
+function formatStatus(row, { passed, failed, skipped }) {
+  if (isDeferred(row)) return row.cells[STATUS];
   if (failed > 0) return `open: ${failed} failed`;
   if (passed === 0) return 'open: nothing ran';
   return skipped > 0 ? 'green, but for what was skipped' : 'green';
@@ -99,7 +99,7 @@ function git(...args) {
  * Returns the date and commit, as in "2026-05-01 1a2b3c4". A trailing plus sign marks uncommitted
  * changes.
  */
-function stamp() {
+function formatRunStamp() {
   const isDirty = git('status', '--porcelain', '--', 'src', 'test') !== '';
   const date = new Date().toISOString().slice(0, 10);
   return `${date} ${git('rev-parse', '--short', 'HEAD')}${isDirty ? '+' : ''}`;
@@ -111,19 +111,20 @@ function print({ code, cells }) {
 }
 
 function count(rows) {
-  const of = (word) => rows.filter(({ cells }) => cells[STATUS].startsWith(word)).length;
-  return `${of('green')} green, ${of('later')} later, ${of('open')} open, of ${rows.length} rows`;
+  const countWithStatus = (status) =>
+    rows.filter(({ cells }) => cells[STATUS].startsWith(status)).length;
+  return `${countWithStatus('green')} green, ${countWithStatus('later')} later, ${countWithStatus('open')} open, of ${rows.length} rows`;
 }
 
 function main(codes) {
   const rows = readRows(TABLE);
-  const chosen = choose(rows, codes);
+  const chosen = selectRows(rows, codes);
   const tests = runOnly(chosen, codes);
-  const now = stamp();
+  const now = formatRunStamp();
   for (const row of chosen) {
-    const result = resultOf(row, tests, isOf(row));
+    const result = countRowResults(row, tests, belongsToRow(row));
     row.cells[RESULT] = `${now}: ${describe(result)}`;
-    row.cells[STATUS] = statusOf(row, result);
+    row.cells[STATUS] = formatStatus(row, result);
   }
   write(chosen);
   for (const row of chosen) print(row);

@@ -8,15 +8,17 @@ import { parseArgs } from 'node:util';
 import { buildPrograms, readNumber, runNode } from './programs.mjs';
 
 function main() {
-  const text = { type: 'string' };
-  const { values } = parseArgs({ options: { minutes: text, seed: text, target: text } });
+  const stringOption = { type: 'string' };
+  const { values } = parseArgs({
+    options: { minutes: stringOption, seed: stringOption, target: stringOption },
+  });
   const minutes = readNumber(values.minutes ?? '2', 'minutes');
   const seed = readNumber(values.seed ?? String(1 + (Date.now() % 1_000_000)), 'seed');
-  const built = buildPrograms('fuzz');
-  if (built === undefined) return 1;
+  const buildDir = buildPrograms('fuzz');
+  if (buildDir === undefined) return 1;
   process.stdout.write(`seed ${seed}\n`);
   const target = values.target === undefined ? [] : [values.target];
-  const program = join(built, 'test', 'support', 'programs', 'fuzz.js');
+  const program = join(buildDir, 'test', 'support', 'programs', 'fuzz.js');
   return runNode(['--enable-source-maps', program, String(minutes), String(seed), ...target]);
 }
 

@@ -7,7 +7,7 @@
 import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { root } from '../../scripts/staleness.mjs';
-import { compile, copyBuild, openFields, programOf } from './builds.mjs';
+import { compile, copyBuild, exposePrivateFields, programPath } from './builds.mjs';
 
 /** Heap size needed for the state space of the largest scenarios. */
 const HEAP_MB = 8_000;
@@ -16,8 +16,8 @@ try {
   const { values } = parseArgs({ options: { world: { type: 'string' } } });
   const compiled = compile('test/support/raft/worlds/tsconfig.json', 'rollcall-worlds');
   const build = copyBuild(compiled, 'rollcall-worlds-opened');
-  openFields(build, 'src/raft');
-  const program = programOf(build, 'worlds.js');
+  exposePrivateFields(build, 'src/raft');
+  const program = programPath(build, 'worlds.js');
   const args = [`--max-old-space-size=${HEAP_MB}`, program, JSON.stringify(values)];
   process.exitCode = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' }).status ?? 1;
 } catch (error) {

@@ -14,19 +14,28 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
 import { root } from '../../scripts/staleness.mjs';
-import { applyPatch, compile, copyBuild, discard, openFields, programOf } from './builds.mjs';
+import {
+  applyPatch,
+  compile,
+  copyBuild,
+  discard,
+  exposePrivateFields,
+  programPath,
+} from './builds.mjs';
 
 /** Time limit per seed. A seed that takes longer is considered hung. */
 const SEED_MS_MAX = 300_000;
-const DIES = 'the process crashed';
-const TABLES = join(root, 'test', 'sim', 'planted');
+const PROCESS_CRASHED = 'the process crashed';
+const PLANTED_DIR = join(root, 'test', 'sim', 'planted');
 
-function readPlants(names) {
-  const tables = readdirSync(TABLES).filter((name) => name.endsWith('.json'));
-  const plants = tables.flatMap((name) => JSON.parse(readFileSync(join(TABLES, name), 'utf8')));
-  const unknown = names.filter((name) => !plants.some((plant) => plant.name === name));
+function readPlantedBugs(names) {
+  const tables = readdirSync(PLANTED_DIR).filter((name) => name.endsWith('.json'));
+  const plantedBugs = tables.flatMap((name) =>
+    JSON.parse(readFileSync(join(PLANTED_DIR, name), 'utf8')),
+  );
+  const unknown = names.filter((name) => !plantedBugs.some((plant) => plant.name === name));
   if (unknown.length > 0) throw new Error(`unknown planted bug: ${unknown.join(', ')}`);
-  return names.length === 0 ? plants : plants.filter(({ name }) => names.includes(name));
+  return names.length === 0 ? plantedBugs : plantedBugs.filter(({ name }) => names.includes(name));
 }
 
 /**
@@ -34,29 +43,30 @@ function readPlants(names) {
  * violations, or undefined if none does.
  */
 function firstViolation(build, seeds) {
-  const program = programOf(build, 'first-violation.js');
+  const program = programPath(build, 'first-violation.js');
   const child = spawn(process.execPath, [program, JSON.stringify(seeds)], {
     stdio: ['ignore', 'pipe', 'ignore'],
   });
   return new Promise((resolve, reject) => {
-    let done = 0;
+    let completedSeeds = 0;
     let found;
-    const stuck = () => {
-      found = { seed: seeds[done], problems: ['the seed timed out'] };
+    const onTimeout = () => {
+      found = { seed: seeds[completedSeeds], problems: ['the seed timed out'] };
       child.kill('SIGKILL');
     };
-    let timer = setTimeout(stuck, SEED_MS_MAX);
+    let timer = setTimeout(onTimeout, SEED_MS_MAX);
     createInterface(child.stdout).on('line', (line) => {
       const { seed, problems } = JSON.parse(line);
       if (problems.length > 0) found = { seed, problems };
-      done++;
+      completedSeeds++;
       clearTimeout(timer);
-      timer = setTimeout(stuck, SEED_MS_MAX);
+      timer = setTimeout(onTimeout, SEED_MS_MAX);
     });
     child.on('close', (_, signal) => {
       clearTimeout(timer);
       if (found === undefined && signal !== null) reject(new Error(`killed by ${signal}`));
-      if (done < seeds.length) found ??= { seed: seeds[done], problems: [DIES] };
+      if (completedSeeds < seeds.length)
+        found ??= { seed: seeds[completedSeeds], problems: [PROCESS_CRASHED] };
       resolve(found);
     });
   });
@@ -66,10 +76,10 @@ function firstViolation(build, seeds) {
  * Runs the model checker on one Raft scenario. Resolves with the violations and the length of the
  * shortest trace, if there are any.
  */
-function searched(build, world) {
-  openFields(build, 'src/raft');
-  const wish = JSON.stringify({ world, json: true });
-  const child = spawn(process.execPath, [programOf(build, 'worlds.js'), wish], {
+function modelCheck(build, world) {
+  exposePrivateFields(build, 'src/raft');
+  const searchOptions = JSON.stringify({ world, json: true });
+  const child = spawn(process.execPath, [programPath(build, 'worlds.js'), searchOptions], {
     stdio: ['ignore', 'pipe', 'ignore'],
   });
   return new Promise((resolve) => {
@@ -92,9 +102,9 @@ async function plant({ worlds, simulator }, bug) {
     const seeds = Array.from({ length: bug.seedsMax ?? 0 }, (_, i) => 1 + i);
     const found = await (bug.world === undefined
       ? firstViolation(build, seeds)
-      : searched(build, bug.world));
+      : modelCheck(build, bug.world));
     report(bug, found);
-    return { bug, found: isMisfit(found) ? undefined : found };
+    return { bug, found: isStalePatch(found) ? undefined : found };
   } finally {
     discard(build);
   }
@@ -104,26 +114,29 @@ async function plant({ worlds, simulator }, bug) {
  * Returns true if the run failed because the patch no longer matches the surrounding code. Such a
  * failure proves nothing about the checkers.
  */
-function isMisfit(found) {
-  const problem = found?.problems[0] ?? '';
-  return problem === DIES || /\b(Reference|Syntax|Type)Error\b/.test(problem);
+function isStalePatch(found) {
+  const firstViolationText = found?.problems[0] ?? '';
+  return (
+    firstViolationText === PROCESS_CRASHED ||
+    /\b(Reference|Syntax|Type)Error\b/.test(firstViolationText)
+  );
 }
 
 function report({ rule, name, bug, seedsMax }, found) {
-  const where = found?.seed === undefined ? `${found?.steps} steps` : `${found.seed}`;
-  const seeds = found === undefined ? `not in ${seedsMax}` : where;
-  const said = found === undefined ? 'NOT FOUND' : (found.problems[0] ?? '').split('\n')[0];
-  const by = isMisfit(found) ? `THE PATCH NO LONGER FITS THE CODE: ${said}` : said;
+  const location = found?.seed === undefined ? `${found?.steps} steps` : `${found.seed}`;
+  const seeds = found === undefined ? `not in ${seedsMax}` : location;
+  const summary = found === undefined ? 'NOT FOUND' : (found.problems[0] ?? '').split('\n')[0];
+  const detail = isStalePatch(found) ? `THE PATCH NO LONGER FITS THE CODE: ${summary}` : summary;
   const columns = [rule.padEnd(12), name.padEnd(24), seeds.padStart(10)];
-  process.stdout.write(`${columns.join(' ')}  ${bug}\n${' '.repeat(50)}${by.slice(0, 150)}\n`);
+  process.stdout.write(`${columns.join(' ')}  ${bug}\n${' '.repeat(50)}${detail.slice(0, 150)}\n`);
 }
 
 async function inParallel(tasks, jobs) {
   const results = [];
-  const work = async () => {
+  const runWorker = async () => {
     for (let task = tasks.shift(); task; task = tasks.shift()) results.push(await task());
   };
-  await Promise.all(Array.from({ length: jobs }, work));
+  await Promise.all(Array.from({ length: jobs }, runWorker));
   return results;
 }
 
@@ -132,7 +145,7 @@ async function main() {
     options: { jobs: { type: 'string' } },
     allowPositionals: true,
   });
-  const bugs = readPlants(positionals);
+  const bugs = readPlantedBugs(positionals);
   const builds = {
     worlds: compile('test/support/raft/worlds/tsconfig.json', 'rollcall-worlds'),
     simulator: copyBuild(compile('test/sim/tsconfig.json', 'rollcall-sim'), 'rollcall-planted'),
@@ -143,16 +156,16 @@ async function main() {
     jobs,
   );
   const found = results.filter((result) => result.found !== undefined);
-  const needed = found.flatMap((result) => result.found.seed ?? []);
-  const seeds = [...new Set(needed)].sort((a, b) => a - b);
-  const innocent = await firstViolation(builds.simulator, seeds);
+  const detectingSeeds = found.flatMap((result) => result.found.seed ?? []);
+  const seeds = [...new Set(detectingSeeds)].sort((a, b) => a - b);
+  const baselineViolation = await firstViolation(builds.simulator, seeds);
   discard(builds.simulator);
   process.stdout.write(`${found.length} of ${bugs.length} planted bugs found\n`);
-  if (innocent !== undefined)
+  if (baselineViolation !== undefined)
     process.stdout.write(
-      `seed ${innocent.seed} violates a guarantee without any planted bug: ${innocent.problems[0]}\n`,
+      `seed ${baselineViolation.seed} violates a guarantee without any planted bug: ${baselineViolation.problems[0]}\n`,
     );
-  return found.length === bugs.length && innocent === undefined ? 0 : 1;
+  return found.length === bugs.length && baselineViolation === undefined ? 0 : 1;
 }
 
 try {

@@ -15,10 +15,11 @@ export function runNode(args) {
  * Compiles the project `test/<testDir>/tsconfig.json`. Returns the output directory, or undefined
  * if compilation fails.
  */
-export function buildPrograms(room) {
+export function buildPrograms(testDir) {
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-  if (runNode([compiler, '-p', join(root, 'test', room, 'tsconfig.json')]) !== 0) return undefined;
-  return join(root, 'node_modules', '.cache', `rollcall-${room}`);
+  if (runNode([compiler, '-p', join(root, 'test', testDir, 'tsconfig.json')]) !== 0)
+    return undefined;
+  return join(root, 'node_modules', '.cache', `rollcall-${testDir}`);
 }
 
 /** Parses a positive integer, or throws an error that names the option. */

@@ -24,13 +24,13 @@ function readNumber(text, name) {
   return number;
 }
 
-function readWish() {
+function readOptions() {
   const names = ['seed', 'seeds', 'first', 'minutes', 'jobs'];
   const options = Object.fromEntries(names.map((name) => [name, { type: 'string' }]));
   const { values } = parseArgs({ options: { ...options, help: { type: 'boolean', short: 'h' } } });
-  const { help, ...given } = values;
+  const { help, ...flagValues } = values;
   if (help) return undefined;
-  const numbers = Object.entries(given).map(([name, text]) => [name, readNumber(text, name)]);
+  const numbers = Object.entries(flagValues).map(([name, text]) => [name, readNumber(text, name)]);
   const {
     seed,
     seeds,
@@ -39,8 +39,8 @@ function readWish() {
     jobs = availableParallelism(),
   } = Object.fromEntries(numbers);
   if (seed !== undefined && minutes === undefined && seeds === undefined) return { twice: seed };
-  const from = first ?? seed ?? (Math.floor(Date.now() / 1_000) % 1_000_000) * 1_000 + 1;
-  return { first: from, seeds: seeds ?? (minutes ? SEEDS_MAX : 1_000), minutes, jobs };
+  const firstSeed = first ?? seed ?? (Math.floor(Date.now() / 1_000) % 1_000_000) * 1_000 + 1;
+  return { first: firstSeed, seeds: seeds ?? (minutes ? SEEDS_MAX : 1_000), minutes, jobs };
 }
 
 function run(args) {
@@ -48,17 +48,17 @@ function run(args) {
 }
 
 function main() {
-  const wish = readWish();
-  if (wish === undefined) {
+  const runOptions = readOptions();
+  if (runOptions === undefined) {
     process.stdout.write(USAGE);
     return 0;
   }
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-  const built = run([compiler, '-p', join(root, 'test', 'sim', 'tsconfig.json')]);
-  if (built !== 0) return built;
-  const place = join(root, 'node_modules', '.cache', 'rollcall-sim');
-  const program = join(place, 'test', 'support', 'programs', 'simulate.js');
-  return run(['--enable-source-maps', program, JSON.stringify(wish)]);
+  const compileStatus = run([compiler, '-p', join(root, 'test', 'sim', 'tsconfig.json')]);
+  if (compileStatus !== 0) return compileStatus;
+  const buildDir = join(root, 'node_modules', '.cache', 'rollcall-sim');
+  const program = join(buildDir, 'test', 'support', 'programs', 'simulate.js');
+  return run(['--enable-source-maps', program, JSON.stringify(runOptions)]);
 }
 
 try {

@@ -12,13 +12,15 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { root } from '../../scripts/staleness.mjs';
 
-const COPIED = ['dist', 'proto', 'package.json'];
+const COPIED_PATHS = ['dist', 'proto', 'package.json'];
 
 function readOptions() {
-  const text = { type: 'string' };
-  const { values } = parseArgs({ options: { minutes: text, seed: text, members: text } });
-  const drawn = String(1 + Math.floor(Math.random() * 1_000_000));
-  const { minutes = '3', seed = drawn, members = '3' } = values;
+  const stringOption = { type: 'string' };
+  const { values } = parseArgs({
+    options: { minutes: stringOption, seed: stringOption, members: stringOption },
+  });
+  const randomSeed = String(1 + Math.floor(Math.random() * 1_000_000));
+  const { minutes = '3', seed = randomSeed, members = '3' } = values;
   if (!(Number(minutes) > 0)) throw new Error('--minutes must be a number above 0');
   if (!Number.isSafeInteger(Number(seed))) throw new Error('--seed must be an integer');
   if (!['3', '5'].includes(members)) throw new Error('--members must be 3 or 5');
@@ -28,40 +30,40 @@ function readOptions() {
 function prepare() {
   const cache = join(root, 'node_modules', '.cache');
   mkdirSync(cache, { recursive: true });
-  const folder = mkdtempSync(join(cache, 'rollcall-soak-'));
-  for (const name of COPIED) cpSync(join(root, name), join(folder, name), { recursive: true });
-  cpSync(join(root, 'test', 'support', 'programs'), join(folder, 'test', 'support', 'programs'), {
+  const dir = mkdtempSync(join(cache, 'rollcall-soak-'));
+  for (const name of COPIED_PATHS) cpSync(join(root, name), join(dir, name), { recursive: true });
+  cpSync(join(root, 'test', 'support', 'programs'), join(dir, 'test', 'support', 'programs'), {
     recursive: true,
     filter: (path) => !path.endsWith('.ts'),
   });
-  return folder;
+  return dir;
 }
 
-function compile(folder) {
+function compile(dir) {
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
   const project = join(root, 'test', 'support', 'programs', 'soak.tsconfig.json');
-  const args = [compiler, '-p', project, '--outDir', folder];
+  const args = [compiler, '-p', project, '--outDir', dir];
   const { status } = spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' });
   if (status !== 0) throw new Error('the soak test does not compile');
 }
 
 async function main() {
   const options = readOptions();
-  const folder = prepare();
-  const relay = (signal) => program?.kill(signal);
+  const dir = prepare();
+  const forwardSignal = (signal) => program?.kill(signal);
   let program;
-  process.on('SIGINT', relay).on('SIGTERM', relay);
+  process.on('SIGINT', forwardSignal).on('SIGTERM', forwardSignal);
   try {
-    compile(folder);
+    compile(dir);
     const [minutes, seed, members] = options;
     process.stdout.write(`soak: ${minutes} minutes, ${members} members, seed ${seed}\n`);
-    const file = join(folder, 'test', 'support', 'programs', 'soak.js');
+    const file = join(dir, 'test', 'support', 'programs', 'soak.js');
     const args = ['--enable-source-maps', file, ...options];
     program = spawn(process.execPath, args, { cwd: root, stdio: 'inherit' });
     const [code] = await once(program, 'exit');
     return code ?? 1;
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   }
 }
 

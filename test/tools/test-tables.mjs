@@ -24,11 +24,11 @@ export function readRows(name) {
     if (!ROW.test(text)) return [];
     const cells = text.split('|').slice(1, -1);
     const [code, ...rest] = cells.map((cell) => cell.trim());
-    return [{ line, code, cells: rest, files: filesOf(text) }];
+    return [{ line, code, cells: rest, files: linkedTestFiles(text) }];
   });
 }
 
-const filesOf = (text) =>
+const linkedTestFiles = (text) =>
   [...text.matchAll(LINK)]
     .map(([, link]) => relative(root, resolve(DOCS, link)))
     .filter((path) => path.endsWith('.test.ts'));
@@ -38,8 +38,8 @@ const filesOf = (text) =>
  * codes.
  */
 export function runTests(files, { args = [] } = {}) {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-rows-'));
-  const output = join(folder, 'results.json');
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-rows-'));
+  const output = join(dir, 'results.json');
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
   const reporters = ['--reporter=default', '--reporter=json', `--outputFile=${output}`];
   // Send all vitest output to stderr, so that stdout holds only the result table.
@@ -48,21 +48,22 @@ export function runTests(files, { args = [] } = {}) {
     stdio: ['ignore', 2, 2],
   });
   const { testResults } = JSON.parse(readFileSync(output, 'utf8'));
-  rmSync(folder, { recursive: true });
-  return new Map(testResults.map((result) => [relative(root, result.name), testsOf(result)]));
+  rmSync(dir, { recursive: true });
+  return new Map(testResults.map((result) => [relative(root, result.name), toTestResults(result)]));
 }
 
-function testsOf({ status, assertionResults }) {
-  const tests = assertionResults.map((one) => ({
-    state: one.status === 'passed' || one.status === 'failed' ? one.status : 'skipped',
-    codes: codesOf([...one.ancestorTitles, one.title]),
+function toTestResults({ status, assertionResults }) {
+  const tests = assertionResults.map((assertion) => ({
+    state:
+      assertion.status === 'passed' || assertion.status === 'failed' ? assertion.status : 'skipped',
+    codes: parseRowCodes([...assertion.ancestorTitles, assertion.title]),
   }));
   // A file that fails to load reports no failed tests, so add one for it.
   const isBroken = status === 'failed' && tests.every(({ state }) => state !== 'failed');
   return isBroken ? [...tests, { state: 'failed', codes: [] }] : tests;
 }
 
-function codesOf(titles) {
+function parseRowCodes(titles) {
   return titles.flatMap((title) => CODES.exec(title)?.[0].split(', ') ?? []);
 }
 
@@ -70,12 +71,12 @@ function codesOf(titles) {
  * Counts the passed, failed and skipped tests in a row's files. `isOfRow` can exclude tests that
  * belong to other rows.
  */
-export function resultOf({ files }, results, isOfRow = () => true) {
-  const broken = [{ state: 'failed', codes: [] }];
+export function countRowResults({ files }, results, isOfRow = () => true) {
+  const missingFileResult = [{ state: 'failed', codes: [] }];
   const tests = files.flatMap((file) => {
-    const found = results.get(file) ?? broken;
-    return found.filter((test) => isOfRow(test, found));
+    const fileTests = results.get(file) ?? missingFileResult;
+    return fileTests.filter((test) => isOfRow(test, fileTests));
   });
-  const count = (wanted) => tests.filter(({ state }) => state === wanted).length;
+  const count = (expectedState) => tests.filter(({ state }) => state === expectedState).length;
   return { passed: count('passed'), failed: count('failed'), skipped: count('skipped') };
 }

@@ -13,8 +13,8 @@ import { parseArgs } from 'node:util';
 import { root } from '../../scripts/staleness.mjs';
 
 function run(env) {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-clients-'));
-  const file = join(folder, 'results');
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-clients-'));
+  const file = join(dir, 'results');
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
   const { status } = spawnSync(
     process.execPath,
@@ -27,7 +27,7 @@ function run(env) {
     },
   );
   const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter(Boolean) : [];
-  rmSync(folder, { recursive: true });
+  rmSync(dir, { recursive: true });
   return { isPassed: status === 0, results: lines.map((line) => JSON.parse(line)) };
 }
 
@@ -35,10 +35,15 @@ function printTable(results) {
   const clients = [...new Set(results.map(({ client }) => client))];
   const features = [...new Set(results.map(({ feature }) => feature))];
   const cell = (client, feature) => {
-    const found = results.find((one) => one.client === client && one.feature === feature);
-    return found === undefined ? '' : found.isOk ? '✓' : 'FAILED';
+    const result = results.find(
+      (candidate) => candidate.client === client && candidate.feature === feature,
+    );
+    return result === undefined ? '' : result.isOk ? '✓' : 'FAILED';
   };
-  const rows = features.map((feature) => [feature, ...clients.map((it) => cell(it, feature))]);
+  const rows = features.map((feature) => [
+    feature,
+    ...clients.map((clientName) => cell(clientName, feature)),
+  ]);
   for (const cells of [['Feature', ...clients], ['', ...clients].map(() => '---'), ...rows])
     process.stdout.write(`| ${cells.join(' | ')} |\n`);
 }

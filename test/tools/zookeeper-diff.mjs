@@ -21,13 +21,13 @@ const TEST = 'test/compat/zookeeper/differ.test.ts';
 const POM = join(root, 'test/support/programs/zookeeper/suites/pom.xml');
 
 function readOptions() {
-  const text = { type: 'string' };
-  const options = { requests: text, seed: text, zookeeper: { type: 'boolean' } };
+  const stringOption = { type: 'string' };
+  const options = { requests: stringOption, seed: stringOption, zookeeper: { type: 'boolean' } };
   const { values } = parseArgs({ options });
-  const drawn = String(1 + Math.floor(Math.random() * 1_000_000));
+  const randomSeed = String(1 + Math.floor(Math.random() * 1_000_000));
   return {
     requests: readNumber(values.requests ?? '100000', 'requests'),
-    seed: readNumber(values.seed ?? drawn, 'seed'),
+    seed: readNumber(values.seed ?? randomSeed, 'seed'),
     isProof: values.zookeeper === true,
   };
 }
@@ -36,8 +36,8 @@ function readOptions() {
  * Downloads ZooKeeper with Maven. Returns the directory of its jars, or undefined to use the
  * installed ones.
  */
-function fetchZooKeeper(folder) {
-  const jars = join(folder, 'jars');
+function fetchZooKeeper(dir) {
+  const jars = join(dir, 'jars');
   const args = ['-q', '-B', '-f', POM, 'dependency:copy-dependencies', `-DoutputDirectory=${jars}`];
   const { status } = spawnSync('mvn', args, { stdio: ['ignore', 2, 2] });
   if (status === 0) return jars;
@@ -65,16 +65,16 @@ function run({ requests, seed, isProof }, { file, jars }) {
 function main() {
   const options = readOptions();
   process.stdout.write(`seed ${options.seed}\n`);
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-differ-'));
-  const file = join(folder, 'figures');
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-differ-'));
+  const file = join(dir, 'figures');
   try {
-    const status = run(options, { file, jars: fetchZooKeeper(folder) });
+    const status = run(options, { file, jars: fetchZooKeeper(dir) });
     const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter(Boolean) : [];
     for (const { name, value } of lines.map((line) => JSON.parse(line)))
       process.stdout.write(`${String(value).padStart(8)}  ${name}\n`);
     return status;
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(dir, { recursive: true });
   }
 }
 

@@ -21,17 +21,17 @@ async function run({ seconds }) {
   await Promise.all(
     clients.map(async (client, i) => {
       while (performance.now() - startMs < seconds * 1_000) {
-        const beganMs = performance.now();
+        const registerStartMs = performance.now();
         const registration = await client.register('bench-churn', TARGET, { id: `host-${i}` });
-        latencies.push(performance.now() - beganMs);
+        latencies.push(performance.now() - registerStartMs);
         await registration.close();
       }
     }),
   );
-  const took = (performance.now() - startMs) / 1_000;
+  const elapsedSeconds = (performance.now() - startMs) / 1_000;
   latencies.sort((a, b) => a - b);
   return {
-    perSecond: latencies.length / took,
+    perSecond: latencies.length / elapsedSeconds,
     p50Ms: quantile(latencies, 0.5),
     p99Ms: quantile(latencies, 0.99),
     generatorCpu: cpu(),

@@ -50,10 +50,10 @@ async function run({ seconds }) {
     }
   };
   await Promise.all(writers.map(keepWriting));
-  const took = (performance.now() - startMs) / 1000;
+  const elapsedSeconds = (performance.now() - startMs) / 1000;
   latencies.sort((a, b) => a - b);
   const [p50Ms, p99Ms] = [quantile(latencies, 0.5), quantile(latencies, 0.99)];
-  const perSecond = (latencies.length - failed) / took;
+  const perSecond = (latencies.length - failed) / elapsedSeconds;
   return { perSecond, failed, p50Ms, p99Ms, generatorCpu: cpu() };
 }
 

@@ -7,7 +7,7 @@ import { monotonicMs } from '../usage.mjs';
 import { ownCpu, serveSteps } from './generator.mjs';
 
 let count = 0;
-let wanted;
+let expectedId;
 let arrivals = [];
 let wake = () => {};
 
@@ -17,12 +17,12 @@ async function open({ endpoints, clients, perClient, service }) {
   );
   count = discoveries.length;
   await Promise.all(discoveries.map((discovery) => discovery.ready({ timeoutMs: 60_000 })));
-  for (const discovery of discoveries) discovery.subscribe(note);
+  for (const discovery of discoveries) discovery.subscribe(onUpdate);
 }
 
-function note({ instances }) {
+function onUpdate({ instances }) {
   // The newest instance is last in the list.
-  if (instances.at(-1)?.id !== wanted) return;
+  if (instances.at(-1)?.id !== expectedId) return;
   arrivals.push(monotonicMs());
   if (arrivals.length >= count) wake();
 }
@@ -32,7 +32,7 @@ function note({ instances }) {
  * once every callback has seen it.
  */
 function expect({ id }) {
-  wanted = id;
+  expectedId = id;
   arrivals = [];
 }
 

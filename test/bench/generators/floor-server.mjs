@@ -2,18 +2,18 @@
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { serveSteps } from './generator.mjs';
 
-const NOTHING = Buffer.alloc(0);
-const asIs = (bytes) => bytes;
+const EMPTY_RESPONSE = Buffer.alloc(0);
+const identity = (bytes) => bytes;
 
 const definition = {
   Nothing: {
     path: '/bench.Floor/Nothing',
     requestStream: false,
     responseStream: false,
-    requestSerialize: asIs,
-    requestDeserialize: asIs,
-    responseSerialize: asIs,
-    responseDeserialize: asIs,
+    requestSerialize: identity,
+    requestDeserialize: identity,
+    responseSerialize: identity,
+    responseDeserialize: identity,
   },
 };
 
@@ -21,7 +21,9 @@ serveSteps({
   run: () =>
     new Promise((resolve, reject) => {
       const server = new Server();
-      server.addService(definition, { Nothing: (_call, answer) => answer(null, NOTHING) });
+      server.addService(definition, {
+        Nothing: (_call, callback) => callback(null, EMPTY_RESPONSE),
+      });
       server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, port) =>
         error === null ? resolve({ port }) : reject(error),
       );

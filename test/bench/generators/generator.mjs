@@ -19,16 +19,16 @@ export function startGenerator(file, { profile, namespaces } = {}) {
   });
   return {
     pid: child.pid,
-    ask: (request) => ask(child, request),
-    end: () => (profile === undefined ? end(child) : leave(child)),
+    ask: (request) => sendRequest(child, request),
+    end: () => (profile === undefined ? end(child) : disconnectGracefully(child)),
   };
 }
 
-function ask(child, request) {
+function sendRequest(child, request) {
   return new Promise((resolve, reject) => {
-    const onMessage = (answer) => {
-      if ('failure' in answer) reject(new Error(answer.failure));
-      else resolve(answer);
+    const onMessage = (response) => {
+      if ('failure' in response) reject(new Error(response.failure));
+      else resolve(response);
     };
     child.once('message', onMessage);
     child.ended.then(() => reject(new Error(`a load generator exited: ${child.errorText}`)));
@@ -38,13 +38,13 @@ function ask(child, request) {
 
 function profileFlags(profile) {
   if (profile === undefined) return [];
-  const { folder, prefix } = profile;
+  const { folder: dir, prefix } = profile;
   const file = `${prefix}-server.cpuprofile`;
-  return ['--cpu-prof', '--cpu-prof-dir', folder, '--cpu-prof-name', file];
+  return ['--cpu-prof', '--cpu-prof-dir', dir, '--cpu-prof-name', file];
 }
 
 /** Lets the generator exit normally, because a CPU profile is only written on exit. */
-async function leave(child) {
+async function disconnectGracefully(child) {
   child.disconnect();
   await child.ended;
 }

@@ -17,8 +17,8 @@ let endpoints;
 let token;
 let parent;
 
-function open(terms) {
-  ({ endpoints, token, parent } = terms);
+function open(options) {
+  ({ endpoints, token, parent } = options);
 }
 
 function dial(i) {
@@ -35,10 +35,14 @@ function dial(i) {
 function sharedConnections() {
   const shared = [];
   return (i) => {
-    const at = i % endpoints.length;
-    if (shared[at] === undefined || shared[at].destroyed || shared[at].closed)
-      shared[at] = dial(at);
-    return shared[at];
+    const memberIndex = i % endpoints.length;
+    if (
+      shared[memberIndex] === undefined ||
+      shared[memberIndex].destroyed ||
+      shared[memberIndex].closed
+    )
+      shared[memberIndex] = dial(memberIndex);
+    return shared[memberIndex];
   };
 }
 
@@ -48,39 +52,43 @@ function sharedConnections() {
  */
 async function call(connection, { path }, message, { isRead = true, endsAfter } = {}) {
   const headers = { ':method': 'POST', ':path': path, authorization: `Bearer ${token}` };
-  const kind = { 'content-type': 'application/grpc', te: 'trailers' };
+  const grpcHeaders = { 'content-type': 'application/grpc', te: 'trailers' };
   try {
-    const stream = connection.request({ ...headers, ...kind });
+    const stream = connection.request({ ...headers, ...grpcHeaders });
     stream.on('error', () => {});
-    const ended = new Promise((resolve) => stream.once('close', resolve));
+    const closed = new Promise((resolve) => stream.once('close', resolve));
     if (isRead) stream.resume();
     if (endsAfter === undefined) stream.end(message);
     else {
       stream.write(message);
       setTimeout(() => stream.close(http2.constants.NGHTTP2_CANCEL), endsAfter);
     }
-    await ended;
+    await closed;
   } catch {
     // The connection was closed, usually by the member.
     await sleep(RETRY_MS);
   }
 }
 
-function framed(name, message) {
+function encodeGrpcFrame(name, message) {
   const bytes = codec(name).encode(message);
   const prefix = Buffer.alloc(5);
   prefix.writeUInt32BE(bytes.length, 1);
   return Buffer.concat([prefix, bytes]);
 }
 
-const setOf = (path, bytes, version) =>
-  framed('SetRequest', { path: `${parent}/${path}`, data: Buffer.alloc(bytes, 'x'), version });
+const encodeSet = (path, bytes, version) =>
+  encodeGrpcFrame('SetRequest', {
+    path: `${parent}/${path}`,
+    data: Buffer.alloc(bytes, 'x'),
+    version,
+  });
 
 /** Runs `action` in `concurrency` parallel loops until the process exits. */
-function crowd(width, act) {
-  for (let i = 0; i < width; i++)
+function runConcurrently(concurrency, action) {
+  for (let i = 0; i < concurrency; i++)
     void (async () => {
-      for (;;) await act(i);
+      for (;;) await action(i);
     })();
 }
 
@@ -88,22 +96,22 @@ const { Tree, Sessions } = services;
 
 const KINDS = {
   'large values': () => {
-    const at = sharedConnections();
-    const message = setOf('large', MEGABYTE);
-    crowd(36, (i) => call(at(i), Tree.Set, message));
+    const connectionFor = sharedConnections();
+    const message = encodeSet('large', MEGABYTE);
+    runConcurrently(36, (i) => call(connectionFor(i), Tree.Set, message));
   },
   'small writes': () => {
-    const at = sharedConnections();
-    const message = setOf('small', 100);
-    crowd(900, (i) => call(at(i), Tree.Set, message));
+    const connectionFor = sharedConnections();
+    const message = encodeSet('small', 100);
+    runConcurrently(900, (i) => call(connectionFor(i), Tree.Set, message));
   },
   'refused writes': () => {
-    const at = sharedConnections();
-    const [small, large] = [100, MEGABYTE].map((bytes) => setOf('small', bytes, 2 ** 30));
-    crowd(300, (i) => call(at(i), Tree.Set, i < 12 ? large : small));
+    const connectionFor = sharedConnections();
+    const [small, large] = [100, MEGABYTE].map((bytes) => encodeSet('small', bytes, 2 ** 30));
+    runConcurrently(300, (i) => call(connectionFor(i), Tree.Set, i < 12 ? large : small));
   },
   'unread answers': () => {
-    const message = framed('GetRequest', { path: `${parent}/full` });
+    const message = encodeGrpcFrame('GetRequest', { path: `${parent}/full` });
     const connect = async (i) => {
       const connection = dial(i);
       const calls = Array.from({ length: 50 }, () =>
@@ -111,11 +119,11 @@ const KINDS = {
       );
       await Promise.all(calls);
     };
-    crowd(180, connect);
+    runConcurrently(180, connect);
   },
   connections: () => {
-    const message = framed('GetRequest', { path: `${parent}/small` });
-    crowd(1500, async (i) => {
+    const message = encodeGrpcFrame('GetRequest', { path: `${parent}/small` });
+    runConcurrently(1500, async (i) => {
       const connection = dial(i);
       await call(connection, Tree.Get, message);
       // Keep most connections open for a while.
@@ -124,29 +132,31 @@ const KINDS = {
     });
   },
   watches: () => {
-    const at = sharedConnections();
-    const message = framed('WatchRequest', { path: parent, scope: 2 });
-    crowd(4500, (i) => call(at(i), Tree.Watch, message));
-    crowd(10, (i) => call(at(i), Tree.Set, setOf('small', 100)));
+    const connectionFor = sharedConnections();
+    const message = encodeGrpcFrame('WatchRequest', { path: parent, scope: 2 });
+    runConcurrently(4500, (i) => call(connectionFor(i), Tree.Watch, message));
+    runConcurrently(10, (i) => call(connectionFor(i), Tree.Set, encodeSet('small', 100)));
   },
   sessions: () => {
-    const at = sharedConnections();
-    crowd(150, (i) => {
+    const connectionFor = sharedConnections();
+    runConcurrently(150, (i) => {
       const open = { secret: Buffer.from(`${Math.random()}`.padEnd(16, '0')), timeoutMs: 5_000 };
-      const message = framed('StreamRequest', { operations: [{ id: 1, open }] });
-      return call(at(i), Sessions.Stream, message, { endsAfter: 100 });
+      const message = encodeGrpcFrame('StreamRequest', { operations: [{ id: 1, open }] });
+      return call(connectionFor(i), Sessions.Stream, message, { endsAfter: 100 });
     });
   },
   'broken calls': () => {
-    const at = sharedConnections();
-    const half = framed('GetRequest', { path: `${parent}/small` }).subarray(0, 7);
-    crowd(600, (i) => call(at(i), Tree.Get, half, { endsAfter: i % 10 === 0 ? 5_000 : 0 }));
+    const connectionFor = sharedConnections();
+    const truncated = encodeGrpcFrame('GetRequest', { path: `${parent}/small` }).subarray(0, 7);
+    runConcurrently(600, (i) =>
+      call(connectionFor(i), Tree.Get, truncated, { endsAfter: i % 10 === 0 ? 5_000 : 0 }),
+    );
   },
 };
 
 function begin({ kind }) {
-  const begun = kind === 'everything' ? Object.values(KINDS) : [KINDS[kind]];
-  for (const take of begun) take();
+  const attacks = kind === 'everything' ? Object.values(KINDS) : [KINDS[kind]];
+  for (const startAttack of attacks) startAttack();
 }
 
 serveSteps({ open, begin });

@@ -6,8 +6,8 @@ import { connect } from '../../../dist/client/index.js';
 import { ownCpu, serveSteps, yieldToMembers } from './generator.mjs';
 
 /** Number of connections opened concurrently, limited to avoid a connection storm at startup. */
-const AT_ONCE = 50;
-const PATIENCE_MS = 60_000;
+const CONNECT_CONCURRENCY = 50;
+const TIMEOUT_MS = 60_000;
 
 yieldToMembers();
 
@@ -18,7 +18,7 @@ const sessions = [];
  */
 let away = 0;
 let moved = 0;
-let lastBackMs = 0;
+let lastReconnectMs = 0;
 
 const logger = {
   debug: () => {},
@@ -31,27 +31,27 @@ const logger = {
   info: ({ event, isReconnect }) => {
     if (event !== 'connection.ready' || !isReconnect) return;
     away--;
-    lastBackMs = performance.now();
+    lastReconnectMs = performance.now();
   },
 };
 
 /** Opens the sessions. The SDK spreads the clients across the members. */
-async function open({ endpoints, sessions: wanted, timeoutMs }) {
+async function open({ endpoints, sessions: sessionCount, timeoutMs }) {
   const cpu = ownCpu();
   const startMs = performance.now();
-  const options = { learnMembers: false, timeoutMs: PATIENCE_MS, logger };
-  let left = wanted;
-  const work = async () => {
-    while (left > 0) {
-      left--;
+  const options = { learnMembers: false, timeoutMs: TIMEOUT_MS, logger };
+  let remaining = sessionCount;
+  const openSessions = async () => {
+    while (remaining > 0) {
+      remaining--;
       sessions.push(await connect(endpoints, options).session({ timeoutMs }));
     }
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, work));
+  await Promise.all(Array.from({ length: CONNECT_CONCURRENCY }, openSessions));
   return { openedMs: performance.now() - startMs, generatorCpu: cpu() };
 }
 
-function look() {
+function countLost() {
   return { lost: sessions.filter(({ state }) => state === 'LOST').length };
 }
 
@@ -59,11 +59,11 @@ function look() {
  * Observes the clients for `forMs`. Returns how many failed over, when the last one reconnected,
  * and how many are still disconnected.
  */
-async function follow({ forMs }) {
+async function observeFailover({ forMs }) {
   const startMs = performance.now();
   moved = 0;
   await sleep(forMs);
-  return { moved, away, tookMs: Math.max(0, lastBackMs - startMs), ...look() };
+  return { moved, away, tookMs: Math.max(0, lastReconnectMs - startMs), ...countLost() };
 }
 
-serveSteps({ open, look, follow });
+serveSteps({ open, look: countLost, follow: observeFailover });

@@ -8,14 +8,14 @@ import { serveSteps } from './generator.mjs';
  * `delayMs`.
  */
 async function open({ ports, delayMs }) {
-  return { ports: await Promise.all(ports.map((port) => listenFor(port, delayMs))) };
+  return { ports: await Promise.all(ports.map((port) => startDelayProxy(port, delayMs))) };
 }
 
-async function listenFor(port, delayMs) {
-  const server = createServer({ noDelay: true }, (near) => {
-    const far = connect({ port, host: '127.0.0.1', noDelay: true });
-    carry(near, far, delayMs);
-    carry(far, near, delayMs);
+async function startDelayProxy(port, delayMs) {
+  const server = createServer({ noDelay: true }, (inbound) => {
+    const outbound = connect({ port, host: '127.0.0.1', noDelay: true });
+    forwardDelayed(inbound, outbound, delayMs);
+    forwardDelayed(outbound, inbound, delayMs);
   });
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -26,7 +26,7 @@ async function listenFor(port, delayMs) {
  * Forwards data after a delay. Order is preserved because timers of equal duration fire in the
  * order they were set.
  */
-function carry(from, to, delayMs) {
+function forwardDelayed(from, to, delayMs) {
   from.on('data', (bytes) => setTimeout(() => to.write(bytes), delayMs));
   from.on('error', () => {});
   from.on('close', () => setTimeout(() => to.destroy(), delayMs));

@@ -15,28 +15,28 @@ let clients;
 async function open({ endpoints, tokens, parent }) {
   clients = await Promise.all(
     tokens.map(async (token, i) => {
-      const near = [...endpoints.slice(i % endpoints.length), ...endpoints];
-      const client = connect([...new Set(near)], { token });
+      const rotatedEndpoints = [...endpoints.slice(i % endpoints.length), ...endpoints];
+      const client = connect([...new Set(rotatedEndpoints)], { token });
       const path = `${parent}/${i}`;
       await client.create(path, '');
-      return new Modest(client, path);
+      return new LightClient(client, path);
     }),
   );
 }
 
-class Modest {
+class LightClient {
   #client;
   #path;
   #count = 0;
   /** Resolvers for the writes that the watch has not delivered yet, keyed by the written value. */
-  #told = new Map();
+  #pendingEvents = new Map();
 
   constructor(client, path) {
     this.#client = client;
     this.#path = path;
     client.watch(path, { from: 'now' }).subscribe((event) => {
       if (event.type !== 'change') return;
-      for (const { node } of event.changes) this.#told.get(String(node.data))?.();
+      for (const { node } of event.changes) this.#pendingEvents.get(String(node.data))?.();
     });
   }
 
@@ -46,10 +46,10 @@ class Modest {
 
   async #write() {
     const text = `${this.#count++}`;
-    const told = new Promise((resolve) => this.#told.set(text, resolve));
+    const eventReceived = new Promise((resolve) => this.#pendingEvents.set(text, resolve));
     await this.#client.set(this.#path, text);
-    await told;
-    this.#told.delete(text);
+    await eventReceived;
+    this.#pendingEvents.delete(text);
   }
 
   async #register() {
@@ -62,20 +62,22 @@ class Modest {
 async function run({ seconds }) {
   const latencies = [];
   let failed = 0;
-  const timed = async (act) => {
+  const timed = async (operation) => {
     const startMs = performance.now();
-    await act().catch(() => failed++);
+    await operation().catch(() => failed++);
     latencies.push(performance.now() - startMs);
   };
   const endMs = performance.now() + seconds * 1000;
-  const repeat = async (act, delayMs) => {
+  const repeat = async (operation, delayMs) => {
     await sleep(delayMs);
-    const open = [];
-    for (; performance.now() < endMs; await sleep(EVERY_MS)) open.push(timed(act));
-    await Promise.all(open);
+    const inFlight = [];
+    for (; performance.now() < endMs; await sleep(EVERY_MS)) inFlight.push(timed(operation));
+    await Promise.all(inFlight);
   };
-  const acts = clients.flatMap((client) => client.acts());
-  await Promise.all(acts.map((act, i) => repeat(act, (i / acts.length) * EVERY_MS)));
+  const operations = clients.flatMap((client) => client.acts());
+  await Promise.all(
+    operations.map((operation, i) => repeat(operation, (i / operations.length) * EVERY_MS)),
+  );
   latencies.sort((a, b) => a - b);
   const [p50Ms, p99Ms] = [quantile(latencies, 0.5), quantile(latencies, 0.99)];
   return { count: latencies.length, failed, p50Ms, p99Ms, longestMs: latencies.at(-1) };

@@ -15,15 +15,15 @@ async function run({ endpoints, ...request }) {
 
 async function measure(client, { service, instances, picks, accounted }) {
   const discovery = await client.discover(service).ready({ min: instances });
-  const once = accounted ? () => discovery.acquire()[Symbol.dispose]() : () => discovery.pick();
-  const times = Array.from({ length: ROUNDS }, () => timeOf(once, picks / ROUNDS));
+  const pickOnce = accounted ? () => discovery.acquire()[Symbol.dispose]() : () => discovery.pick();
+  const times = Array.from({ length: ROUNDS }, () => measureNsPerCall(pickOnce, picks / ROUNDS));
   // Skip the first round, which is JIT warm-up.
   return times.slice(1).sort((a, b) => a - b)[(ROUNDS - 1) >> 1];
 }
 
-function timeOf(once, count) {
+function measureNsPerCall(pickOnce, count) {
   const startNs = process.hrtime.bigint();
-  for (let i = 0; i < count; i++) once();
+  for (let i = 0; i < count; i++) pickOnce();
   return Number(process.hrtime.bigint() - startNs) / count;
 }
 

@@ -24,51 +24,51 @@ async function open({ endpoints, id, bytes }) {
   await Promise.all(paths.map((path) => client.create(path, value)));
 }
 
-function work({ window, seconds, readsPerWrite = 0 }) {
+function runLoad({ window, seconds, readsPerWrite = 0 }) {
   const latencies = [];
-  let [open, issued, done, failed] = [0, 0, 0, 0];
+  let [inFlight, issued, done, failed] = [0, 0, 0, 0];
   const cpu = ownCpu();
   const startMs = performance.now();
   const endMs = startMs + seconds * 1000;
   return new Promise((resolve) => {
     const pump = () => {
-      while (open < window && performance.now() < endMs) issue();
-      if (open === 0) resolve(summary());
+      while (inFlight < window && performance.now() < endMs) issue();
+      if (inFlight === 0) resolve(summary());
     };
-    const answered = () => {
-      open--;
+    const onSuccess = () => {
+      inFlight--;
       done++;
       pump();
     };
-    const refused = () => {
-      open--;
+    const onFailure = () => {
+      inFlight--;
       failed++;
       pump();
     };
     const issue = () => {
-      open++;
+      inFlight++;
       const path = paths[issued % NODES];
       const isRead = issued % (readsPerWrite + 1) !== 0;
-      const answer = isRead ? client.get(path) : client.set(path, value);
-      if (issued++ % TIMED_EVERY === 0) timed(answer, latencies);
-      answer.then(answered, refused);
+      const response = isRead ? client.get(path) : client.set(path, value);
+      if (issued++ % TIMED_EVERY === 0) recordLatency(response, latencies);
+      response.then(onSuccess, onFailure);
     };
     const summary = () => {
-      const took = (performance.now() - startMs) / 1000;
+      const elapsedSeconds = (performance.now() - startMs) / 1000;
       latencies.sort((a, b) => a - b);
       const [p50Ms, p99Ms] = [quantile(latencies, 0.5), quantile(latencies, 0.99)];
-      return { perSecond: done / took, failed, p50Ms, p99Ms, generatorCpu: cpu() };
+      return { perSecond: done / elapsedSeconds, failed, p50Ms, p99Ms, generatorCpu: cpu() };
     };
     pump();
   });
 }
 
-function timed(answer, latencies) {
+function recordLatency(response, latencies) {
   const startMs = performance.now();
-  answer.then(
+  response.then(
     () => latencies.push(performance.now() - startMs),
     () => {},
   );
 }
 
-serveSteps({ open, run: work });
+serveSteps({ open, run: runLoad });

@@ -16,21 +16,24 @@ import { ownCpu, serveSteps } from './generator.mjs';
  * it is subscribed, and then with the bytes of every update.
  */
 const KINDS = {
-  subscribe: { share: 10, open: raw(openChannel, (to, path, bytes) => to.subscribe(path, bytes)) },
+  subscribe: {
+    share: 10,
+    open: raw(openChannel, (target, path, bytes) => target.subscribe(path, bytes)),
+  },
   converse: {
     share: 10,
-    open: raw(openChannel, (to, path, bytes) => sent(to.converse(path), bytes)),
+    open: raw(openChannel, (target, path, bytes) => writeRequest(target.converse(path), bytes)),
   },
-  events: { share: 1, open: raw(openSocket, (to, _, bytes) => sent(to, bytes)) },
+  events: { share: 1, open: raw(openSocket, (target, _, bytes) => writeRequest(target, bytes)) },
   sdk: { share: 1, open: openSdk },
   etcd3: { share: 1, open: openEtcd3 },
   zookeeper: { share: 1, open: openZooKeeper },
 };
 /** Number of connections opened concurrently, limited to avoid a connection storm at startup. */
-const AT_ONCE = 50;
+const CONNECT_CONCURRENCY = 50;
 
 let subscribers = 0;
-let begun = 0;
+let subscribedCount = 0;
 let marker;
 let arrivals = [];
 let wake = () => {};
@@ -43,24 +46,26 @@ async function open({ addresses, count, subscription }) {
   const share = Math.min(shareMax, Math.ceil(count / addresses.length));
   for (let i = 0; subscribers < count; i++) {
     const add = await openConnection(addresses[i % addresses.length], subscription);
-    for (let left = Math.min(share, count - subscribers); left > 0; left--) add(newSubscriber());
-    if (i % AT_ONCE === AT_ONCE - 1) await until(() => begun === subscribers);
+    for (let remaining = Math.min(share, count - subscribers); remaining > 0; remaining--)
+      add(newSubscriber());
+    if (i % CONNECT_CONCURRENCY === CONNECT_CONCURRENCY - 1)
+      await until(() => subscribedCount === subscribers);
   }
-  await until(() => begun === subscribers);
+  await until(() => subscribedCount === subscribers);
 }
 
 function newSubscriber() {
   subscribers++;
-  let hasBegun = false;
-  let held;
-  return (told) => {
-    if (!hasBegun) {
-      hasBegun = true;
-      begun++;
+  let isSubscribed = false;
+  let lastMarker;
+  return (bytesReceived) => {
+    if (!isSubscribed) {
+      isSubscribed = true;
+      subscribedCount++;
       return wake();
     }
-    if (marker === held || !told.includes(marker)) return;
-    held = marker;
+    if (marker === lastMarker || !bytesReceived.includes(marker)) return;
+    lastMarker = marker;
     arrivals.push(monotonicMs());
     if (arrivals.length >= subscribers) wake();
   };
@@ -70,7 +75,7 @@ function raw(openConnection, openStream) {
   return (address, { path, message }) => {
     const connection = openConnection(address);
     const request = Buffer.from(message, 'base64');
-    return (hear) => openStream(connection, path, request).on('data', hear).on('error', fail);
+    return (onData) => openStream(connection, path, request).on('data', onData).on('error', fail);
   };
 }
 
@@ -79,7 +84,7 @@ function openSocket(address) {
   return connect(Number(port), host);
 }
 
-function sent(stream, bytes) {
+function writeRequest(stream, bytes) {
   stream.write(bytes);
   return stream;
 }
@@ -88,9 +93,9 @@ async function openSdk(address, { service }) {
   const sdk = await import('../../../dist/client/index.js');
   const view = sdk.connect(address, { learnMembers: false }).discover(service);
   await view.ready({ timeoutMs: 60_000 });
-  return (hear) => {
-    hear();
-    view.subscribe(({ instances }) => hear(Buffer.from(instances.at(-1)?.tags.marker ?? '')));
+  return (onData) => {
+    onData();
+    view.subscribe(({ instances }) => onData(Buffer.from(instances.at(-1)?.tags.marker ?? '')));
   };
 }
 
@@ -99,9 +104,9 @@ async function openEtcd3(address, { key }) {
   // Without this option, all clients in a process share one connection.
   const grpcOptions = { 'grpc.use_local_subchannel_pool': 1 };
   const watcher = await new Etcd3({ hosts: address, grpcOptions }).watch().key(key).create();
-  return (hear) => {
-    hear();
-    watcher.on('put', ({ value }) => hear(value)).on('error', fail);
+  return (onData) => {
+    onData();
+    watcher.on('put', ({ value }) => onData(value)).on('error', fail);
   };
 }
 
@@ -111,9 +116,9 @@ async function openEtcd3(address, { key }) {
  */
 async function openZooKeeper(address, { path }) {
   const client = await openZooKeeperClient(address);
-  return (hear) => {
+  return (onData) => {
     const read = () =>
-      client.getData(path, read, (error, data) => (error ? fail(error) : hear(data)));
+      client.getData(path, read, (error, data) => (error ? fail(error) : onData(data)));
     read();
   };
 }
@@ -123,11 +128,11 @@ function fail(error) {
   wake();
 }
 
-function until(isTrue) {
+function until(condition) {
   return new Promise((resolve, reject) => {
     wake = () => {
       if (failure !== undefined) reject(failure);
-      else if (isTrue()) resolve();
+      else if (condition()) resolve();
     };
     wake();
   });

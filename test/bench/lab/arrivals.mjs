@@ -9,17 +9,17 @@
  * since `startMs`. Before `startMs` the rate ramps up linearly, so that everything is warm when
  * measurement begins.
  */
-export function arrive({ rate, startMs, signal }, ask) {
+export function generateArrivals({ rate, startMs, signal }, sendRequest) {
   return new Promise((resolve) => {
-    const dueMsOf = timesOf(rate, nowMs() - startMs);
+    const getDueMs = createSchedule(rate, nowMs() - startMs);
     let sent = 0;
     const tick = () => {
       if (signal.aborted) return resolve();
       const sinceMs = nowMs() - startMs;
       for (;;) {
-        const dueMs = dueMsOf(sent);
+        const dueMs = getDueMs(sent);
         if (dueMs > sinceMs) break;
-        ask(sent, dueMs);
+        sendRequest(sent, dueMs);
         sent++;
       }
       setTimeout(tick, 1);
@@ -32,14 +32,14 @@ export function arrive({ rate, startMs, signal }, ask) {
  * Returns a function that gives the due time of the nth request, for a schedule that starts at
  * `fromMs`.
  */
-function timesOf(rate, fromMs) {
+function createSchedule(rate, fromMs) {
   const rampMs = Math.max(0, -fromMs);
-  const inRamp = (rate * rampMs) / 2000;
+  const rampRequests = (rate * rampMs) / 2000;
   const fullMs = fromMs + rampMs;
   return (n) =>
-    n < inRamp
+    n < rampRequests
       ? fromMs + Math.sqrt((2000 * rampMs * n) / rate)
-      : fullMs + ((n - inRamp) * 1000) / rate;
+      : fullMs + ((n - rampRequests) * 1000) / rate;
 }
 
 export const nowMs = () => performance.timeOrigin + performance.now();

@@ -2,15 +2,15 @@
  * Configurable behavior of a lab server: its latency, its error rate, and whether it hangs. A new
  * server may start cold, slowed by a factor that decays to one over `fadeMs`.
  */
-export const WELL = { latencyMs: 10, factor: 1, fadeMs: 0, errorPercent: 0, isHung: false };
+export const HEALTHY = { latencyMs: 10, factor: 1, fadeMs: 0, errorPercent: 0, isHung: false };
 
 export class Behaviour {
-  #told = WELL;
+  #config = HEALTHY;
   #sinceMs = 0;
 
   /** Sets the behavior. Omitted fields take their healthy defaults. */
-  become(told) {
-    this.#told = { ...WELL, ...told };
+  become(overrides) {
+    this.#config = { ...HEALTHY, ...overrides };
     this.#sinceMs = performance.now();
   }
 
@@ -19,7 +19,7 @@ export class Behaviour {
    * never responds.
    */
   next() {
-    const { latencyMs, errorPercent, isHung } = this.#told;
+    const { latencyMs, errorPercent, isHung } = this.#config;
     if (isHung) return undefined;
     const isError = Math.random() * 100 < errorPercent;
     // Half of the latency is fixed and half exponential, which gives a mean of `latencyMs` with a
@@ -29,9 +29,9 @@ export class Behaviour {
   }
 
   #factor() {
-    const { factor, fadeMs } = this.#told;
+    const { factor, fadeMs } = this.#config;
     if (fadeMs === 0) return factor;
-    const share = Math.min(1, (performance.now() - this.#sinceMs) / fadeMs);
-    return factor + (1 - factor) * share;
+    const progress = Math.min(1, (performance.now() - this.#sinceMs) / fadeMs);
+    return factor + (1 - factor) * progress;
   }
 }

@@ -29,9 +29,9 @@ export class Caller {
   async stop() {
     const done = this.#child.hear('done');
     this.#child.tell({ type: 'stop' });
-    const seen = await done;
+    const results = await done;
     await this.#child.ended;
-    return seen;
+    return results;
   }
 
   async end() {

@@ -2,42 +2,44 @@
 import { line, lines, text } from './svg.mjs';
 
 const TICKS = [0, 0.5, 1];
-const NICE = [1, 2, 2.5, 5, 10];
+const ROUND_STEPS = [1, 2, 2.5, 5, 10];
 
 /**
  * Returns the SVG elements of a chart. `box` has left, top, width and height, and `series` has the
  * values of each server. Values above the top of the scale are clipped.
  */
 export function chart({ box, title, unit, seconds, marks }, series) {
-  const top = niceAbove(Math.max(1, ...series.map(({ values }) => highest(values))));
+  const top = roundUpToNice(Math.max(1, ...series.map(({ values }) => highest(values))));
   const x = (second) => box.left + (second / seconds) * box.width;
   const y = (value) => box.top + box.height * (1 - Math.min(1, value / top));
   const points = ({ values }) =>
     values.map((value, i) => {
       return [x(((i + 0.5) * seconds) / values.length), value === null ? null : y(value)];
     });
-  const kindOf = ({ isChosen }) => (isChosen ? 'chosen' : 'others');
-  const inFront = [...series].sort((a, b) => Number(a.isChosen) - Number(b.isChosen));
+  const getLineStyle = ({ isChosen }) => (isChosen ? 'chosen' : 'others');
+  const drawOrder = [...series].sort((a, b) => Number(a.isChosen) - Number(b.isChosen));
   return [
     text({ x: box.left, y: box.top - 8 }, `${title}, ${unit}`),
-    ...TICKS.flatMap((share) => level({ box, at: y(top * share), name: nameOf(top * share) })),
-    ...marks.flatMap(({ second, name }) => moment({ box, at: x(second), name })),
-    ...inFront.flatMap((one) => lines(points(one), kindOf(one))),
+    ...TICKS.flatMap((fraction) =>
+      gridLine({ box, at: y(top * fraction), name: formatTick(top * fraction) }),
+    ),
+    ...marks.flatMap(({ second, name }) => eventMarker({ box, at: x(second), name })),
+    ...drawOrder.flatMap((entry) => lines(points(entry), getLineStyle(entry))),
   ];
 }
 
 /** Returns the labels of the time axis below the charts, in seconds. */
 export function timeAxis({ left, top, width }, seconds) {
-  const step = niceAbove(seconds / 6);
+  const step = roundUpToNice(seconds / 6);
   const ticks = [];
   for (let second = 0; second <= seconds; second += step) {
     const x = left + (second / seconds) * width;
-    ticks.push(text({ x, y: top, anchor: 'middle' }, `${nameOf(second)} s`));
+    ticks.push(text({ x, y: top, anchor: 'middle' }, `${formatTick(second)} s`));
   }
   return ticks;
 }
 
-function level({ box, at, name }) {
+function gridLine({ box, at, name }) {
   const right = box.left + box.width;
   return [
     line({ from: [box.left, at], to: [right, at], kind: 'axis' }),
@@ -45,7 +47,7 @@ function level({ box, at, name }) {
   ];
 }
 
-function moment({ box, at, name }) {
+function eventMarker({ box, at, name }) {
   return [
     line({ from: [at, box.top], to: [at, box.top + box.height], kind: 'mark' }),
     text({ x: at + 4, y: box.top + 12 }, name),
@@ -57,13 +59,13 @@ function moment({ box, at, name }) {
  * lines.
  */
 function highest(values) {
-  const known = values.filter((value) => value !== null).sort((a, b) => a - b);
-  return known[Math.floor((known.length - 1) * 0.98)] ?? 0;
+  const sorted = values.filter((value) => value !== null).sort((a, b) => a - b);
+  return sorted[Math.floor((sorted.length - 1) * 0.98)] ?? 0;
 }
 
-function niceAbove(value) {
+function roundUpToNice(value) {
   const scale = 10 ** Math.floor(Math.log10(value));
-  return scale * NICE.find((nice) => nice * scale >= value);
+  return scale * ROUND_STEPS.find((nice) => nice * scale >= value);
 }
 
-const nameOf = (value) => String(Math.round(value * 100) / 100);
+const formatTick = (value) => String(Math.round(value * 100) / 100);

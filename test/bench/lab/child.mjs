@@ -39,15 +39,15 @@ export class Child {
 
   /** Resolves with the next message of this type. */
   async hear(type) {
-    const gone = new AbortController();
-    const early = this.ended.then(() => {
+    const abortController = new AbortController();
+    const earlyExit = this.ended.then(() => {
       throw new Error(`${this.program} ended early: ${this.#process.errorText}`);
     });
     try {
-      return await Promise.race([this.#next(type, gone.signal), early]);
+      return await Promise.race([this.#next(type, abortController.signal), earlyExit]);
     } finally {
-      gone.abort();
-      early.catch(() => undefined);
+      abortController.abort();
+      earlyExit.catch(() => undefined);
     }
   }
 

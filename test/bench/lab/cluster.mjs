@@ -1,7 +1,7 @@
 /** A real three-member cluster, one process per member. All members can be killed and restarted. */
 import { join } from 'node:path';
 import { root } from '../../../scripts/staleness.mjs';
-import { end, makeFolder, removeFolder, start, until } from '../processes.mjs';
+import { end, makeTempDir, removeTempDir, start, until } from '../processes.mjs';
 import { freePorts } from './ports.mjs';
 
 const MAIN = join(root, 'dist', 'command', 'main.js');
@@ -9,16 +9,16 @@ const NAMES = ['r1', 'r2', 'r3'];
 
 export class Cluster {
   #members;
-  #folder;
+  #dir;
 
-  constructor(members, folder) {
+  constructor(members, dir) {
     this.#members = members;
-    this.#folder = folder;
+    this.#dir = dir;
   }
 
   static async start() {
-    const folder = makeFolder();
-    const cluster = new Cluster(await planMembers(folder), folder);
+    const dir = makeTempDir();
+    const cluster = new Cluster(await planMembers(dir), dir);
     await cluster.startAll();
     return cluster;
   }
@@ -42,19 +42,19 @@ export class Cluster {
 
   async close() {
     for (const { child } of this.#members) if (child !== undefined) await end(child);
-    removeFolder(this.#folder);
+    removeTempDir(this.#dir);
   }
 }
 
-async function planMembers(folder) {
+async function planMembers(dir) {
   const ports = await freePorts(NAMES.length * 3);
-  const founders = NAMES.map((name, i) => `${name}=127.0.0.1:${ports[i * 3 + 1]}`).join();
+  const initialMembers = NAMES.map((name, i) => `${name}=127.0.0.1:${ports[i * 3 + 1]}`).join();
   return NAMES.map((name, i) => {
     const [client, peer, http] = ports.slice(i * 3, i * 3 + 3);
     const flags = {
       '--name': name,
-      '--data-dir': join(folder, name),
-      '--initial-members': founders,
+      '--data-dir': join(dir, name),
+      '--initial-members': initialMembers,
       '--client-port': client,
       '--peer-port': peer,
       '--http-port': http,
@@ -72,8 +72,8 @@ function startMember({ args }) {
 function untilReady({ name, http, child }) {
   return until(async () => {
     if (child.exitCode !== null) throw new Error(`${name} exited: ${child.errorText}`);
-    const answer = await fetch(`http://127.0.0.1:${http}/readyz`).catch(() => undefined);
-    await answer?.text();
-    return answer?.ok;
+    const response = await fetch(`http://127.0.0.1:${http}/readyz`).catch(() => undefined);
+    await response?.text();
+    return response?.ok;
   }, `${name} is ready`);
 }

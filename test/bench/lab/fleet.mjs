@@ -34,25 +34,31 @@ export class Fleet {
   }
 
   /** Starts a server, and resolves when it is registered. */
-  async start(place, behaviour = {}) {
-    const server = this.#servers[place];
+  async start(serverIndex, behaviour = {}) {
+    const server = this.#servers[serverIndex];
     const { port, grpcPort } = server;
-    const plan = { place, port, grpcPort, endpoints: this.#endpoints, behaviour };
-    server.child = new Child('./server.mjs', [JSON.stringify(plan)]);
+    const serverConfig = {
+      place: serverIndex,
+      port,
+      grpcPort,
+      endpoints: this.#endpoints,
+      behaviour,
+    };
+    server.child = new Child('./server.mjs', [JSON.stringify(serverConfig)]);
     await server.child.hear('ready');
   }
 
-  behave(place, behaviour) {
-    this.#servers[place].child.tell(behaviour);
+  behave(serverIndex, behaviour) {
+    this.#servers[serverIndex].child.tell(behaviour);
   }
 
-  signal(place, signal) {
-    this.#servers[place].child.signal(signal);
+  signal(serverIndex, signal) {
+    this.#servers[serverIndex].child.signal(signal);
   }
 
   /** Stops a server: SIGKILL simulates a crash, and SIGTERM a graceful shutdown. */
-  async end(place, signal) {
-    const server = this.#servers[place];
+  async end(serverIndex, signal) {
+    const server = this.#servers[serverIndex];
     const { child } = server;
     if (child === undefined) return;
     await child.end(signal);
@@ -62,8 +68,8 @@ export class Fleet {
   /** Restarts all stopped servers and resets all others to healthy behavior. */
   async heal() {
     for (const { place, child } of this.#servers) if (child !== undefined) this.behave(place, {});
-    const dead = this.#servers.filter(({ child }) => child === undefined);
-    await Promise.all(dead.map(({ place }) => this.start(place)));
+    const stopped = this.#servers.filter(({ child }) => child === undefined);
+    await Promise.all(stopped.map(({ place }) => this.start(place)));
   }
 
   async close() {

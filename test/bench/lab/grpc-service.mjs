@@ -2,7 +2,7 @@
  * Definition of the lab's only gRPC method. Messages are plain text, because their content does not
  * matter.
  */
-const text = {
+const textCodec = {
   requestSerialize: (value) => Buffer.from(value),
   requestDeserialize: (bytes) => bytes.toString(),
   responseSerialize: (value) => Buffer.from(value),
@@ -10,5 +10,5 @@ const text = {
 };
 
 export const LAB = {
-  ask: { path: '/lab.Lab/Ask', requestStream: false, responseStream: false, ...text },
+  ask: { path: '/lab.Lab/Ask', requestStream: false, responseStream: false, ...textCodec },
 };

@@ -8,38 +8,38 @@ import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { end, makeFolder, removeFolder, start, until } from '../processes.mjs';
+import { end, makeTempDir, removeTempDir, start, until } from '../processes.mjs';
 import { nowMs } from './arrivals.mjs';
 import { freePorts } from './ports.mjs';
 
 const POLL_MS = 50;
 /** Columns of `show stat`: the server's name and its total number of requests. */
-const [NAME, GIVEN] = [1, 30];
+const [NAME, REQUEST_TOTAL] = [1, 30];
 
 export const isInstalled = () => spawnSync('haproxy', ['-v']).status === 0;
 
-export class Hop {
-  #folder;
+export class Haproxy {
+  #dir;
   #child;
   #attempts = [];
-  #given = new Map();
+  #requestTotals = new Map();
   #timer;
 
-  constructor(folder, port) {
-    this.#folder = folder;
+  constructor(dir, port) {
+    this.#dir = dir;
     this.port = port;
   }
 
   static async start(places) {
-    const [folder, [port]] = [makeFolder(), await freePorts(1)];
-    const hop = new Hop(folder, port);
-    writeFileSync(hop.#file('cfg'), configuration({ port, places, socket: hop.#file('sock') }));
+    const [dir, [port]] = [makeTempDir(), await freePorts(1)];
+    const hop = new Haproxy(dir, port);
+    writeFileSync(hop.#file('cfg'), renderConfig({ port, places, socket: hop.#file('sock') }));
     await hop.begin();
     return hop;
   }
 
   async begin() {
-    this.#given.clear();
+    this.#requestTotals.clear();
     this.#child = start('haproxy', ['-db', '-f', this.#file('cfg')]);
     const child = this.#child;
     await until(async () => {
@@ -56,7 +56,7 @@ export class Hop {
 
   async close() {
     await this.kill();
-    removeFolder(this.#folder);
+    removeTempDir(this.#dir);
   }
 
   /** Returns the attempts since `startMs`, in the format that a load process reports. */
@@ -66,8 +66,8 @@ export class Hop {
     return { atMs, place: Int8Array.from(attempts, ({ place }) => place) };
   }
 
-  #file(ending) {
-    return join(this.#folder, `haproxy.${ending}`);
+  #file(extension) {
+    return join(this.#dir, `haproxy.${extension}`);
   }
 
   /** Reads HAProxy's statistics. Returns true if it responded. */
@@ -76,20 +76,20 @@ export class Hop {
     const lines = await text(socket).catch(() => '');
     for (const line of lines.split('\n')) {
       const cells = line.split(',');
-      if (/^s\d+$/.test(cells[NAME] ?? '')) this.#count(cells[NAME], Number(cells[GIVEN]));
+      if (/^s\d+$/.test(cells[NAME] ?? '')) this.#count(cells[NAME], Number(cells[REQUEST_TOTAL]));
     }
     return lines !== '';
   }
 
-  #count(name, given) {
-    const before = this.#given.get(name) ?? 0;
+  #count(name, total) {
+    const previousTotal = this.#requestTotals.get(name) ?? 0;
     const attempt = { atMs: nowMs(), place: Number(name.slice(1)) };
-    for (let i = before; i < given; i++) this.#attempts.push(attempt);
-    this.#given.set(name, given);
+    for (let i = previousTotal; i < total; i++) this.#attempts.push(attempt);
+    this.#requestTotals.set(name, total);
   }
 }
 
-function configuration({ port, places, socket }) {
+function renderConfig({ port, places, socket }) {
   const servers = places.map(({ place, port }) => `  server s${place} 127.0.0.1:${port} check`);
   return `global
   stats socket ${socket} level user

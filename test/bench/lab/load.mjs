@@ -4,20 +4,20 @@
  * returns all records once the last request has finished.
  */
 import { once } from 'node:events';
-import { arrive, nowMs } from './arrivals.mjs';
+import { generateArrivals, nowMs } from './arrivals.mjs';
 import { open } from './contenders/index.mjs';
 import { Records } from './records.mjs';
 
 process.once('disconnect', () => process.exit(1));
 
-async function hear(type) {
+async function waitForMessage(type) {
   for (;;) {
     const [message] = await once(process, 'message');
     if (message.type === type) return message;
   }
 }
 
-const { config } = await hear('open');
+const { config } = await waitForMessage('open');
 const { rate } = config;
 /** Wall-clock start time, shared by all load processes of a run. */
 let { startMs = nowMs() } = config;
@@ -32,9 +32,9 @@ const contender = await open(config, {
   },
   note: (text) => notes.push({ atMs: sinceStart(), text }),
 });
-const underWay = new Set();
+const inFlight = new Set();
 
-async function ask(n, dueMs) {
+async function sendRequest(n, dueMs) {
   const lagMs = sinceStart() - dueMs;
   const row = { atMs: dueMs, lagMs };
   try {
@@ -45,17 +45,20 @@ async function ask(n, dueMs) {
   records.request({ ...row, latencyMs: sinceStart() - dueMs });
 }
 
-function begin(n, dueMs) {
-  const asked = ask(n, dueMs).finally(() => underWay.delete(asked));
-  underWay.add(asked);
+function startRequest(n, dueMs) {
+  const pending = sendRequest(n, dueMs).finally(() => inFlight.delete(pending));
+  inFlight.add(pending);
 }
 
 process.send({ type: 'ready' });
-({ startMs } = await hear('go'));
-const over = new AbortController();
-const arrived = arrive({ rate, startMs, signal: over.signal }, begin);
-await hear('stop');
-over.abort();
-await arrived;
-await Promise.all(underWay);
+({ startMs } = await waitForMessage('go'));
+const stopController = new AbortController();
+const arrivalsDone = generateArrivals(
+  { rate, startMs, signal: stopController.signal },
+  startRequest,
+);
+await waitForMessage('stop');
+stopController.abort();
+await arrivalsDone;
+await Promise.all(inFlight);
 process.send({ type: 'done', ...records.all, notes }, () => process.exit(0));

@@ -10,13 +10,13 @@ import { buildIsCurrent } from '../../../scripts/staleness.mjs';
 import { endEverything, endOnSignals } from '../processes.mjs';
 import { parseOptions, USAGE } from './options.mjs';
 
-const say = (text) => process.stderr.write(`${text}\n`);
+const logProgress = (text) => process.stderr.write(`${text}\n`);
 const print = (text) => process.stdout.write(`${text}\n`);
 
 async function lab(options) {
   if (!options['no-build'] && !buildIsCurrent()) await build();
   const { runScenarios } = await import('./rounds.mjs');
-  const results = await runScenarios(options, { say, print });
+  const results = await runScenarios(options, { say: logProgress, print });
   if (options.json !== undefined) writeFileSync(options.json, toJson(options, results));
 }
 
@@ -32,10 +32,10 @@ function toJson({ rate, seconds, servers }, results) {
     servers,
   };
   // JSON has no Infinity, so times of events that never happened become null.
-  return `${JSON.stringify({ about, results }, rounded, 1)}\n`;
+  return `${JSON.stringify({ about, results }, roundNumbers, 1)}\n`;
 }
 
-const rounded = (_, value) =>
+const roundNumbers = (_, value) =>
   typeof value === 'number' && Number.isFinite(value) ? Math.round(value * 1000) / 1000 : value;
 
 endOnSignals();
@@ -44,7 +44,7 @@ try {
   if (options.help) print(USAGE);
   else await lab(options);
 } catch (error) {
-  say(`lab: ${error.message}`);
+  logProgress(`lab: ${error.message}`);
   process.exitCode = 1;
 } finally {
   await endEverything();

@@ -5,21 +5,21 @@
  */
 import { createHistogram } from 'node:perf_hooks';
 import { WARM_SHARE } from './run.mjs';
-import { windowOf } from './scenarios.mjs';
-import { timelineOf } from './timeline.mjs';
+import { getFaultWindow } from './scenarios.mjs';
+import { buildTimeline } from './timeline.mjs';
 
 const BUCKET_MS = 100;
 /** Number of consecutive buckets per window. Fewer are too noisy at a low request rate. */
 const BUCKETS = 5;
-const LEFT_SHARE = 0.1;
-const BACK_SHARE = 0.5;
+const AVOIDED_SHARE = 0.1;
+const RECOVERED_SHARE = 0.5;
 /** Scheduling lag above which the latencies measure the load process rather than the servers. */
 const LAG_MS_MAX = 10;
 
 export function measure({ seen, marks, places }, { scenario, contender, seconds }) {
-  const requests = joined(seen.map(({ requests }) => requests));
-  const attempts = joined(seen.map(({ attempts }) => attempts));
-  const window = windowOf(scenario, seconds);
+  const requests = concatColumns(seen.map(({ requests }) => requests));
+  const attempts = concatColumns(seen.map(({ attempts }) => attempts));
+  const window = getFaultWindow(scenario, seconds);
   const warmMs = WARM_SHARE * seconds * 1000;
   const fault = { fromMs: Math.max(window.fromMs, warmMs), toMs: window.toMs };
   const isSteady = scenario.acts.length === 0;
@@ -29,37 +29,37 @@ export function measure({ seen, marks, places }, { scenario, contender, seconds 
   });
   const during = latencies(requests, fault);
   const lag = percentiles(requests.lagMs);
-  const well = places.filter((place) => place !== scenario.sick);
+  const healthyServers = places.filter((place) => place !== scenario.sick);
   return {
     scenario: scenario.name,
     contender,
-    ...outcome(requests, warmMs),
+    ...successRate(requests, warmMs),
     ...during,
     p99Before: before.p99,
     p99Times: during.p99 / before.p99,
-    spread: spreadOf(attempts, fault, well),
+    spread: loadImbalance(attempts, fault, healthyServers),
     attemptsEach: attempts.atMs.length / requests.atMs.length,
-    ...stays({ attempts, marks, scenario, seconds, places }),
+    ...reactionTimes({ attempts, marks, scenario, seconds, places }),
     lagP99: lag.p99,
     isCallerBusy: lag.p99 > LAG_MS_MAX,
-    reasons: sumOf(seen.flatMap(({ reasons }) => Object.entries(reasons ?? {}))),
+    reasons: sumByName(seen.flatMap(({ reasons }) => Object.entries(reasons ?? {}))),
     notes: seen.flatMap(({ notes }) => notes ?? []).slice(0, 100),
     marks,
-    timeline: timelineOf({ requests, attempts, seconds }),
+    timeline: buildTimeline({ requests, attempts, seconds }),
   };
 }
 
 /** Concatenates the columns of several tables. */
-function joined(tables) {
-  const there = tables.filter((table) => table !== undefined);
-  const names = Object.keys(there[0] ?? {});
+function concatColumns(tables) {
+  const present = tables.filter((table) => table !== undefined);
+  const names = Object.keys(present[0] ?? {});
   return Object.fromEntries(
-    names.map((name) => [name, there.flatMap((table) => Array.from(table[name]))]),
+    names.map((name) => [name, present.flatMap((table) => Array.from(table[name]))]),
   );
 }
 
 /** Returns the request count, failure count and success rate, excluding the warm-up. */
-function outcome({ atMs, isOk }, warmMs) {
+function successRate({ atMs, isOk }, warmMs) {
   const counted = isOk.filter((_, i) => atMs[i] >= warmMs);
   const failed = counted.filter((ok) => ok === 0).length;
   const successPercent = 100 * (1 - failed / counted.length);
@@ -79,63 +79,64 @@ function latencies({ atMs, latencyMs, isOk }, { fromMs, toMs }) {
 function percentiles(valuesMs) {
   const histogram = createHistogram();
   for (const ms of valuesMs) histogram.record(Math.max(1, Math.round(ms * 1000)));
-  const at = (percent) =>
+  const percentileMs = (percent) =>
     valuesMs.length === 0 ? Number.NaN : histogram.percentile(percent) / 1000;
-  return { p50: at(50), p99: at(99), p999: at(99.9) };
+  return { p50: percentileMs(50), p99: percentileMs(99), p999: percentileMs(99.9) };
 }
 
 /**
  * Returns the attempts of the busiest server divided by the mean. A value of 1 means perfectly even
  * load.
  */
-function spreadOf({ atMs, place }, { fromMs, toMs }, places) {
-  const counts = new Map(places.map((each) => [each, 0]));
-  for (const [i, each] of place.entries()) {
-    const isIn = atMs[i] >= fromMs && atMs[i] < toMs && counts.has(each);
-    if (isIn) counts.set(each, counts.get(each) + 1);
+function loadImbalance({ atMs, place }, { fromMs, toMs }, places) {
+  const counts = new Map(places.map((serverIndex) => [serverIndex, 0]));
+  for (const [i, serverIndex] of place.entries()) {
+    const isInWindow = atMs[i] >= fromMs && atMs[i] < toMs && counts.has(serverIndex);
+    if (isInWindow) counts.set(serverIndex, counts.get(serverIndex) + 1);
   }
-  const all = [...counts.values()];
-  const sum = all.reduce((a, b) => a + b, 0);
-  return sum === 0 ? Number.NaN : (Math.max(...all) * all.length) / sum;
+  const attemptCounts = [...counts.values()];
+  const sum = attemptCounts.reduce((a, b) => a + b, 0);
+  return sum === 0 ? Number.NaN : (Math.max(...attemptCounts) * attemptCounts.length) / sum;
 }
 
 /**
  * Returns how long traffic took to leave the affected server and to return to it. A time is
  * Infinity if it did not happen within the run, and undefined if the scenario affects no server.
  */
-function stays({ attempts, marks, scenario, seconds, places }) {
+function reactionTimes({ attempts, marks, scenario, seconds, places }) {
   const { sick, newcomer } = scenario;
   const place = newcomer ? places.length : sick;
   if (place === undefined) return {};
   const counts = new Array(Math.ceil((seconds * 1000) / BUCKET_MS)).fill(0);
   const all = [...counts];
-  for (const [i, each] of attempts.place.entries()) {
+  for (const [i, serverIndex] of attempts.place.entries()) {
     const bucket = Math.floor(attempts.atMs[i] / BUCKET_MS);
     if (bucket >= counts.length) continue;
     all[bucket]++;
-    if (each === place) counts[bucket]++;
+    if (serverIndex === place) counts[bucket]++;
   }
   const servers = places.length + (newcomer ? 1 : 0);
-  const find = (fromMs, isFit) => firstMs({ counts, all, servers, fromMs, isFit });
-  const returnMs = find(marks.ended, (share) => share >= BACK_SHARE);
+  const find = (fromMs, matches) =>
+    timeUntilShare({ counts, all, servers, fromMs, isFit: matches });
+  const returnMs = find(marks.ended, (share) => share >= RECOVERED_SHARE);
   if (newcomer) return { returnMs };
-  return { leaveMs: find(marks.began, (share) => share < LEFT_SHARE), returnMs };
+  return { leaveMs: find(marks.began, (share) => share < AVOIDED_SHARE), returnMs };
 }
 
 /**
  * Returns the time from `fromMs` until the first window in which the server's load, relative to its
  * fair share, satisfies `matches`.
  */
-function firstMs({ counts, all, servers, fromMs, isFit }) {
+function timeUntilShare({ counts, all, servers, fromMs, isFit: matches }) {
   const sum = (values, from) => values.slice(from, from + BUCKETS).reduce((a, b) => a + b, 0);
   for (let i = Math.ceil(fromMs / BUCKET_MS); i + BUCKETS <= counts.length; i++) {
     const total = sum(all, i);
-    if (total > 0 && isFit((sum(counts, i) * servers) / total)) return i * BUCKET_MS - fromMs;
+    if (total > 0 && matches((sum(counts, i) * servers) / total)) return i * BUCKET_MS - fromMs;
   }
   return Number.POSITIVE_INFINITY;
 }
 
-function sumOf(entries) {
+function sumByName(entries) {
   const sums = {};
   for (const [name, count] of entries) sums[name] = (sums[name] ?? 0) + count;
   return sums;

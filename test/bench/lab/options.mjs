@@ -22,13 +22,13 @@ Compares load balancers in each scenario, with real servers, a real cluster and 
   --no-build          use dist/ as it is
 `;
 
-const text = (value) => ({ type: 'string', default: value });
+const stringOption = (value) => ({ type: 'string', default: value });
 const OPTIONS = {
-  policies: text(NAMES.join()),
-  scenarios: text(names.join()),
-  rate: text('2000'),
-  seconds: text('20'),
-  servers: text('10'),
+  policies: stringOption(NAMES.join()),
+  scenarios: stringOption(names.join()),
+  rate: stringOption('2000'),
+  seconds: stringOption('20'),
+  servers: stringOption('10'),
   json: { type: 'string' },
   'no-build': { type: 'boolean', default: false },
   help: { type: 'boolean', short: 'h', default: false },
@@ -37,7 +37,7 @@ const OPTIONS = {
  * Minimum values. Below them there is nothing to balance over, or the measurement windows are too
  * short.
  */
-const LEAST = { rate: 10, seconds: 4, servers: 3 };
+const MINIMUMS = { rate: 10, seconds: 4, servers: 3 };
 const SERVERS_MAX = 100;
 
 /** Parses the arguments. Throws an error that describes any invalid option. */
@@ -46,27 +46,27 @@ export function parseOptions(args) {
   const { rate, seconds, servers } = values;
   const numbers = Object.entries({ rate, seconds, servers }).map(([name, value]) => [
     name,
-    numberFrom(name, value),
+    parseInteger(name, value),
   ]);
   const options = { ...values, ...Object.fromEntries(numbers) };
   if (options.servers > SERVERS_MAX) throw new Error(`--servers: at most ${SERVERS_MAX}`);
-  const scenarios = chosen('scenarios', values.scenarios, names);
+  const scenarios = parseChoices('scenarios', values.scenarios, names);
   return {
     ...options,
-    policies: chosen('policies', values.policies, NAMES),
+    policies: parseChoices('policies', values.policies, NAMES),
     scenarios: SCENARIOS.filter(({ name }) => scenarios.includes(name)),
   };
 }
 
-function numberFrom(name, value) {
+function parseInteger(name, value) {
   const number = Number(value);
-  if (Number.isInteger(number) && number >= LEAST[name]) return number;
-  throw new Error(`--${name} must be a whole number from ${LEAST[name]}`);
+  if (Number.isInteger(number) && number >= MINIMUMS[name]) return number;
+  throw new Error(`--${name} must be a whole number from ${MINIMUMS[name]}`);
 }
 
-function chosen(option, list, all) {
-  const wanted = list.split(',');
-  const unknown = wanted.filter((name) => !all.includes(name));
-  if (unknown.length === 0) return wanted;
-  throw new Error(`--${option}: ${unknown.join()} is none of ${all.join(', ')}`);
+function parseChoices(option, list, validNames) {
+  const requested = list.split(',');
+  const unknown = requested.filter((name) => !validNames.includes(name));
+  if (unknown.length === 0) return requested;
+  throw new Error(`--${option}: ${unknown.join()} is none of ${validNames.join(', ')}`);
 }

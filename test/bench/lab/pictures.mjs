@@ -27,7 +27,7 @@ const [WIDTH, HEIGHT] = [760, 430];
 const LOAD = { left: 60, top: 70, width: 680, height: 130 };
 const LATENCY = { ...LOAD, top: 245 };
 /** Chart labels for the start and end of the fault, by scenario. */
-const WORDS = {
+const MARKER_LABELS = {
   slow: ['slow', 'recovered'],
   failing: ['fails', 'recovered'],
   hanging: ['hangs', 'recovered'],
@@ -39,53 +39,54 @@ const WORDS = {
 
 function draw(result, seconds) {
   const { scenario: name, contender } = result;
-  const scenario = SCENARIOS.find((each) => each.name === name);
-  const chosen = scenario.newcomer ? lastPlace(result) : scenario.sick;
-  const terms = { seconds, marks: marksOf(result) };
+  const scenario = SCENARIOS.find((candidate) => candidate.name === name);
+  const chosen = scenario.newcomer ? lastServerIndex(result) : scenario.sick;
+  const chartOptions = { seconds, marks: toMarkers(result) };
   const label = `${contender}: ${scenario.about}`;
-  const key = 'red: the affected server; gray: the others';
+  const legend = 'red: the affected server; gray: the others';
   return picture({ width: WIDTH, height: HEIGHT, label }, [
     text({ x: LOAD.left, y: 24, kind: 'title' }, label),
-    text({ x: LOAD.left, y: 42 }, key),
+    text({ x: LOAD.left, y: 42 }, legend),
     ...chart(
-      { ...terms, box: LOAD, title: 'load', unit: 'requests per second' },
-      seriesOf(result, { chosen, value: 'perSecond' }),
+      { ...chartOptions, box: LOAD, title: 'load', unit: 'requests per second' },
+      toSeries(result, { chosen, value: 'perSecond' }),
     ),
     ...chart(
-      { ...terms, box: LATENCY, title: 'median latency', unit: 'ms' },
-      seriesOf(result, { chosen, value: 'latencyMs' }),
+      { ...chartOptions, box: LATENCY, title: 'median latency', unit: 'ms' },
+      toSeries(result, { chosen, value: 'latencyMs' }),
     ),
     ...timeAxis({ ...LATENCY, top: LATENCY.top + LATENCY.height + 20 }, seconds),
   ]);
 }
 
-const lastPlace = ({ timeline }) => Math.max(...timeline.servers.map(({ place }) => place));
+const lastServerIndex = ({ timeline }) => Math.max(...timeline.servers.map(({ place }) => place));
 
-function seriesOf({ timeline }, { chosen, value }) {
+function toSeries({ timeline }, { chosen, value }) {
   return timeline.servers.map((server) => {
     return { values: server[value], isChosen: server.place === chosen };
   });
 }
 
-function marksOf({ scenario, marks }) {
-  const [began, ended] = WORDS[scenario];
-  const all = [
+function toMarkers({ scenario, marks }) {
+  const [began, ended] = MARKER_LABELS[scenario];
+  const markers = [
     { second: marks.began / 1000, name: began },
     { second: marks.ended / 1000, name: ended },
   ];
-  return all.filter(({ second }) => Number.isFinite(second));
+  return markers.filter(({ second }) => Number.isFinite(second));
 }
 
 function main({ values, positionals }) {
   const [file] = positionals;
   if (values.help || file === undefined) return process.stdout.write(USAGE);
   const { about, results } = JSON.parse(readFileSync(file, 'utf8'));
-  const own = results.filter(
-    ({ contender, scenario }) => contender === values.contender && scenario in WORDS,
+  const contenderResults = results.filter(
+    ({ contender, scenario }) => contender === values.contender && scenario in MARKER_LABELS,
   );
-  if (own.length === 0) throw new Error(`${file} has no fault scenario for contender ${values.contender}`);
+  if (contenderResults.length === 0)
+    throw new Error(`${file} has no fault scenario for contender ${values.contender}`);
   mkdirSync(values.out, { recursive: true });
-  for (const result of own) {
+  for (const result of contenderResults) {
     const path = join(values.out, `${result.scenario}.svg`);
     writeFileSync(path, draw(result, about.seconds));
     process.stdout.write(`${path}\n`);

@@ -5,14 +5,14 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 
-const FROM = 12_000;
-const COUNT = 18_000;
+const FIRST_PORT = 12_000;
+const PORT_COUNT = 18_000;
 
 /** Returns `count` free ports. All are bound at the same time, so that they are distinct. */
 export async function freePorts(count) {
   const servers = [];
   while (servers.length < count) {
-    const port = FROM + Math.floor(Math.random() * COUNT);
+    const port = FIRST_PORT + Math.floor(Math.random() * PORT_COUNT);
     const server = createServer().listen(port, '127.0.0.1');
     if (await isListening(server)) servers.push(server);
   }

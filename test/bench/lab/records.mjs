@@ -3,8 +3,8 @@
  * fit in one IPC message. Warm-up requests from before the start are dropped.
  */
 
-const NOWHERE = -1;
-const FIRST = 1024;
+const NO_SERVER = -1;
+const INITIAL_CAPACITY = 1024;
 const REASONS_MAX = 20;
 
 class Column {
@@ -12,7 +12,7 @@ class Column {
   length = 0;
 
   constructor(Type) {
-    this.#values = new Type(FIRST);
+    this.#values = new Type(INITIAL_CAPACITY);
   }
 
   push(value) {
@@ -41,7 +41,7 @@ export class Records {
   #reasons = new Map();
 
   /** Records a finished request. `error` is undefined if it succeeded. */
-  request({ atMs, latencyMs, lagMs, place = NOWHERE, error }) {
+  request({ atMs, latencyMs, lagMs, place = NO_SERVER, error }) {
     if (atMs < 0) return;
     const request = this.#request;
     request.atMs.push(atMs);
@@ -49,25 +49,25 @@ export class Records {
     request.lagMs.push(lagMs);
     request.place.push(place);
     request.isOk.push(error === undefined ? 1 : 0);
-    if (error !== undefined) this.#fail(error);
+    if (error !== undefined) this.#countFailure(error);
   }
 
-  attempt(atMs, place) {
+  attempt(atMs, serverIndex) {
     if (atMs < 0) return;
     this.#attempt.atMs.push(atMs);
-    this.#attempt.place.push(place);
+    this.#attempt.place.push(serverIndex);
   }
 
   get all() {
-    const requests = valuesOf(this.#request);
+    const requests = columnValues(this.#request);
     return {
       requests,
-      attempts: valuesOf(this.#attempt),
+      attempts: columnValues(this.#attempt),
       reasons: Object.fromEntries(this.#reasons),
     };
   }
 
-  #fail(error) {
+  #countFailure(error) {
     // Strip times and addresses, so that errors of the same kind are counted together.
     const text = String(error?.message ?? error).replace(/ after .*|\d+\.\d+\.\d+\.\d+:\d+/g, '');
     const reason = [error?.code, text].filter(Boolean).join(' ');
@@ -76,5 +76,5 @@ export class Records {
   }
 }
 
-const valuesOf = (columns) =>
+const columnValues = (columns) =>
   Object.fromEntries(Object.entries(columns).map(([name, column]) => [name, column.values]));

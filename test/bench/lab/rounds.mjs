@@ -2,7 +2,7 @@
  * Runs all scenarios against one shared cluster and server fleet. Runs are grouped by scenario, so
  * that all contenders face each one under the same machine conditions.
  */
-import { makeFolder, removeFolder } from '../processes.mjs';
+import { makeTempDir, removeTempDir } from '../processes.mjs';
 import { Cluster } from './cluster.mjs';
 import { HOP, POLICIES } from './contenders/names.mjs';
 import { Fleet } from './fleet.mjs';
@@ -14,10 +14,10 @@ import { describeScenario, LEGEND } from './table.mjs';
 
 /** Duration of the warm-up run, before anything is measured. */
 const WARM_UP_SECONDS = 4;
-const ON_THE_ROLL = [...POLICIES, 'dispatcher', 'grpc-rollcall'];
+const DISCOVERY_CONTENDERS = [...POLICIES, 'dispatcher', 'grpc-rollcall'];
 
 export async function runScenarios(options, { say, print }) {
-  const plan = planOf(options, say);
+  const plan = planRuns(options, say);
   const runs = plan.flatMap(({ contenders }) => contenders).length;
   say(`${runs} runs of ${options.seconds} s; starting the cluster and ${options.servers} servers`);
   const world = await openWorld(options);
@@ -25,9 +25,9 @@ export async function runScenarios(options, { say, print }) {
   try {
     await warmUp(world, plan[0].contenders[0], options);
     for (const { scenario, contenders } of plan) {
-      const found = await runAll(world, { scenario, contenders, options, say });
-      results.push(...found);
-      print(`${describeScenario(scenario, found)}\n`);
+      const scenarioResults = await runAll(world, { scenario, contenders, options, say });
+      results.push(...scenarioResults);
+      print(`${describeScenario(scenario, scenarioResults)}\n`);
     }
     print(LEGEND);
     return results;
@@ -49,44 +49,45 @@ async function warmUp(world, contender, { rate }) {
  * Pairs each scenario with the contenders it applies to. Proxy failures only apply to the proxy,
  * and cluster failures only to contenders that use service discovery.
  */
-function planOf({ scenarios, policies }, say) {
-  const isThere = !policies.includes(HOP) || isInstalled();
-  if (!isThere) say('haproxy IS NOT INSTALLED AND IS SKIPPED (Debian: apt-get install haproxy)');
-  const usable = policies.filter((name) => name !== HOP || isThere);
-  const fits =
+function planRuns({ scenarios, policies }, say) {
+  const isHaproxyAvailable = !policies.includes(HOP) || isInstalled();
+  if (!isHaproxyAvailable)
+    say('haproxy IS NOT INSTALLED AND IS SKIPPED (Debian: apt-get install haproxy)');
+  const usable = policies.filter((name) => name !== HOP || isHaproxyAvailable);
+  const appliesTo =
     ({ onlyRoll, onlyHop }) =>
     (name) => {
-      if (onlyRoll) return ON_THE_ROLL.includes(name);
+      if (onlyRoll) return DISCOVERY_CONTENDERS.includes(name);
       return !onlyHop || name === HOP;
     };
   const plan = scenarios.map((scenario) => {
-    return { scenario, contenders: usable.filter(fits(scenario)) };
+    return { scenario, contenders: usable.filter(appliesTo(scenario)) };
   });
   return plan.filter(({ contenders }) => contenders.length > 0);
 }
 
 async function openWorld({ servers }) {
-  const folder = makeFolder();
+  const dir = makeTempDir();
   const cluster = await Cluster.start();
   const fleet = await Fleet.start(servers, cluster.endpoints);
-  return { folder, cluster, fleet };
+  return { folder: dir, cluster, fleet };
 }
 
 async function closeWorld({ folder, cluster, fleet }) {
   await fleet.close();
   await cluster.close();
-  removeFolder(folder);
+  removeTempDir(folder);
 }
 
 async function runAll(world, { scenario, contenders, options, say }) {
   const { rate, seconds } = options;
   const results = [];
   for (const contender of contenders) {
-    const terms = { scenario, contender, rate, seconds };
+    const runOptions = { scenario, contender, rate, seconds };
     try {
-      const result = measure(await runOnce(world, terms), terms);
+      const result = measure(await runOnce(world, runOptions), runOptions);
       results.push(result);
-      say(`${scenario.name}, ${contender}: ${inShort(result)}`);
+      say(`${scenario.name}, ${contender}: ${summarizeResult(result)}`);
     } catch (error) {
       // One failing contender must not prevent the others from running.
       say(`${scenario.name}, ${contender}: NO RESULT: ${error.message}`);
@@ -97,5 +98,5 @@ async function runAll(world, { scenario, contenders, options, say }) {
   return results;
 }
 
-const inShort = ({ failed, requests, p99 }) =>
+const summarizeResult = ({ failed, requests, p99 }) =>
   `${failed} of ${requests} failed, p99 ${p99.toFixed(1)} ms`;

@@ -7,13 +7,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { nowMs } from './arrivals.mjs';
 import { Caller } from './caller.mjs';
 import { HOP } from './contenders/names.mjs';
-import { Hop } from './haproxy.mjs';
+import { Haproxy } from './haproxy.mjs';
 
 /**
  * Time before the start in which the load ramps up to its full rate, while the JIT warms up and
  * connections open.
  */
-const RISE_MS = 2_000;
+const RAMP_UP_MS = 2_000;
 /**
  * Fraction of the run that is excluded from the statistics, while the balancers' moving averages
  * settle.
@@ -28,10 +28,10 @@ export async function runOnce(world, { scenario, contender, rate, seconds }) {
   const { fleet } = world;
   await scenario.prepare?.({ fleet });
   const fixed = fleet.places.filter(({ place }) => fleet.living.includes(place));
-  const hop = contender === HOP ? await Hop.start(fixed) : undefined;
+  const hop = contender === HOP ? await Haproxy.start(fixed) : undefined;
   const run = new Run({ ...world, hop, seconds }, scenario);
   try {
-    const config = configOf(world, { scenario, contender, rate, seconds, fixed, hop });
+    const config = buildLoadConfig(world, { scenario, contender, rate, seconds, fixed, hop });
     return await run.go(config);
   } finally {
     await run.close();
@@ -40,7 +40,7 @@ export async function runOnce(world, { scenario, contender, rate, seconds }) {
   }
 }
 
-function configOf({ cluster, fleet, folder }, { scenario, seconds, hop, fixed, ...rest }) {
+function buildLoadConfig({ cluster, fleet, folder }, { scenario, seconds, hop, fixed, ...rest }) {
   const { contender, rate } = rest;
   return {
     contender,
@@ -61,7 +61,7 @@ class Run {
   #config;
   #caller;
   #startMs;
-  #seen = [];
+  #records = [];
   #marks = {};
 
   constructor(world, scenario) {
@@ -73,25 +73,29 @@ class Run {
     this.#config = config;
     const caller = await Caller.open(config);
     this.#caller = caller;
-    this.#startMs = nowMs() + RISE_MS;
+    this.#startMs = nowMs() + RAMP_UP_MS;
     this.#config = { ...config, startMs: this.#startMs };
     caller.go(this.#startMs);
-    await this.#play();
-    await this.#until(1);
-    this.#seen.push(await this.#caller.stop());
+    await this.#runActions();
+    await this.#sleepUntilFraction(1);
+    this.#records.push(await this.#caller.stop());
     const { hop } = this.#world;
-    if (hop !== undefined) this.#seen.push({ attempts: hop.attemptsSince(this.#startMs) });
-    return { seen: this.#seen, marks: this.#marks, places: config.fixed.map(({ place }) => place) };
+    if (hop !== undefined) this.#records.push({ attempts: hop.attemptsSince(this.#startMs) });
+    return {
+      seen: this.#records,
+      marks: this.#marks,
+      places: config.fixed.map(({ place }) => place),
+    };
   }
 
   async close() {
     await this.#caller?.end();
   }
 
-  async #play() {
+  async #runActions() {
     const world = { ...this.#world, restartCaller: () => this.#restartCaller() };
     for (const { at, mark, act } of this.#scenario.acts) {
-      await this.#until(at);
+      await this.#sleepUntilFraction(at);
       // Mark a fault when its action starts, and the recovery when its action has completed.
       if (mark === 'began') this.#mark(mark);
       await act(world);
@@ -110,14 +114,14 @@ class Run {
    */
   async #restartCaller() {
     const next = await Caller.open(this.#config);
-    const before = this.#caller;
+    const previous = this.#caller;
     this.#caller = next;
     next.go(this.#startMs);
-    this.#seen.push(await before.stop());
+    this.#records.push(await previous.stop());
   }
 
-  async #until(share) {
-    const dueMs = this.#startMs + share * this.#world.seconds * 1000;
+  async #sleepUntilFraction(fraction) {
+    const dueMs = this.#startMs + fraction * this.#world.seconds * 1000;
     await sleep(Math.max(0, dueMs - nowMs()));
   }
 }

@@ -4,36 +4,36 @@
  * the run. The mark `began` is the start of the fault, and `ended` is when the scenario has undone
  * it.
  */
-const SICK = 0;
-const [BEGINS, MIDDLE, ENDS] = [0.3, 0.5, 0.65];
+const FAULTY_SERVER = 0;
+const [FAULT_START, MIDDLE, FAULT_END] = [0.3, 0.5, 0.65];
 
-const whenSick = (name, about, { begin, end }) => ({
+const faultScenario = (name, about, { begin, end }) => ({
   name,
   about,
-  sick: SICK,
+  sick: FAULTY_SERVER,
   acts: [
-    { at: BEGINS, mark: 'began', act: ({ fleet }) => begin(fleet) },
-    { at: ENDS, mark: 'ended', act: ({ fleet }) => end(fleet) },
+    { at: FAULT_START, mark: 'began', act: ({ fleet }) => begin(fleet) },
+    { at: FAULT_END, mark: 'ended', act: ({ fleet }) => end(fleet) },
   ],
 });
 
-const isWell = (fleet) => fleet.behave(SICK, {});
-const last = (fleet) => fleet.places.length - 1;
+const restoreHealth = (fleet) => fleet.behave(FAULTY_SERVER, {});
+const lastServerIndex = (fleet) => fleet.places.length - 1;
 /** Fraction of the run that a newly started server takes to warm up. */
 const FADE_SHARE = 0.1;
 
-const joining = (name, about, balancingFor) => ({
+const joinScenario = (name, about, balancingFor) => ({
   name,
   about,
   balancingFor,
   newcomer: true,
-  prepare: ({ fleet }) => fleet.end(last(fleet), 'SIGTERM'),
+  prepare: ({ fleet }) => fleet.end(lastServerIndex(fleet), 'SIGTERM'),
   acts: [
     {
-      at: BEGINS,
+      at: FAULT_START,
       mark: 'began',
       act: ({ fleet, seconds }) =>
-        fleet.start(last(fleet), { factor: 10, fadeMs: seconds * FADE_SHARE * 1000 }),
+        fleet.start(lastServerIndex(fleet), { factor: 10, fadeMs: seconds * FADE_SHARE * 1000 }),
     },
   ],
 });
@@ -47,34 +47,34 @@ async function restartEach({ fleet }) {
 
 export const SCENARIOS = [
   { name: 'steady', about: 'no faults', acts: [] },
-  whenSick('slow', 'one server takes ten times as long', {
-    begin: (fleet) => fleet.behave(SICK, { factor: 10 }),
-    end: isWell,
+  faultScenario('slow', 'one server takes ten times as long', {
+    begin: (fleet) => fleet.behave(FAULTY_SERVER, { factor: 10 }),
+    end: restoreHealth,
   }),
-  whenSick('failing', 'one server immediately fails half of its requests', {
-    begin: (fleet) => fleet.behave(SICK, { errorPercent: 50 }),
-    end: isWell,
+  faultScenario('failing', 'one server immediately fails half of its requests', {
+    begin: (fleet) => fleet.behave(FAULTY_SERVER, { errorPercent: 50 }),
+    end: restoreHealth,
   }),
-  whenSick('hanging', 'one server accepts requests but never responds', {
-    begin: (fleet) => fleet.behave(SICK, { isHung: true }),
-    end: isWell,
+  faultScenario('hanging', 'one server accepts requests but never responds', {
+    begin: (fleet) => fleet.behave(FAULTY_SERVER, { isHung: true }),
+    end: restoreHealth,
   }),
-  whenSick('frozen', 'one process is paused (SIGSTOP)', {
-    begin: (fleet) => fleet.signal(SICK, 'SIGSTOP'),
-    end: (fleet) => fleet.signal(SICK, 'SIGCONT'),
+  faultScenario('frozen', 'one process is paused (SIGSTOP)', {
+    begin: (fleet) => fleet.signal(FAULTY_SERVER, 'SIGSTOP'),
+    end: (fleet) => fleet.signal(FAULTY_SERVER, 'SIGCONT'),
   }),
-  whenSick('killed', 'one server is killed (SIGKILL) and started again', {
-    begin: (fleet) => fleet.end(SICK, 'SIGKILL'),
-    end: (fleet) => fleet.start(SICK),
+  faultScenario('killed', 'one server is killed (SIGKILL) and started again', {
+    begin: (fleet) => fleet.end(FAULTY_SERVER, 'SIGKILL'),
+    end: (fleet) => fleet.start(FAULTY_SERVER),
   }),
-  joining('joins', 'a cold server joins, ten times as slow at first', () => ({})),
-  joining('joins-slowly', 'a cold server joins, with slow start enabled', (seconds) => ({
+  joinScenario('joins', 'a cold server joins, ten times as slow at first', () => ({})),
+  joinScenario('joins-slowly', 'a cold server joins, with slow start enabled', (seconds) => ({
     slowStartMs: Math.round(seconds * FADE_SHARE * 2 * 1000),
   })),
   {
     name: 'rolling',
     about: 'every server is restarted in turn (SIGTERM)',
-    acts: [{ at: BEGINS, act: restartEach }],
+    acts: [{ at: FAULT_START, act: restartEach }],
   },
   {
     name: 'cluster-down',
@@ -82,9 +82,9 @@ export const SCENARIOS = [
       'every member of the cluster is killed; the caller is restarted meanwhile; the members come back',
     onlyRoll: true,
     acts: [
-      { at: BEGINS, act: ({ cluster }) => cluster.killAll() },
+      { at: FAULT_START, act: ({ cluster }) => cluster.killAll() },
       { at: MIDDLE, act: ({ restartCaller }) => restartCaller() },
-      { at: ENDS, act: ({ cluster }) => cluster.startAll() },
+      { at: FAULT_END, act: ({ cluster }) => cluster.startAll() },
     ],
   },
   {
@@ -92,14 +92,14 @@ export const SCENARIOS = [
     about: 'the proxy is killed and restarted; client-side balancers have no proxy to lose',
     onlyHop: true,
     acts: [
-      { at: BEGINS, act: ({ hop }) => hop.kill() },
-      { at: ENDS, act: ({ hop }) => hop.begin() },
+      { at: FAULT_START, act: ({ hop }) => hop.kill() },
+      { at: FAULT_END, act: ({ hop }) => hop.begin() },
     ],
   },
 ];
 
 /** Returns the time window of the fault, or the whole run for a scenario without one. */
-export const windowOf = ({ acts, name }, seconds) =>
+export const getFaultWindow = ({ acts, name }, seconds) =>
   acts.length === 0
     ? { name, fromMs: 0, toMs: seconds * 1000 }
-    : { name, fromMs: BEGINS * seconds * 1000, toMs: ENDS * seconds * 1000 };
+    : { name, fromMs: FAULT_START * seconds * 1000, toMs: FAULT_END * seconds * 1000 };

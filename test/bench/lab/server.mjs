@@ -10,12 +10,18 @@ import { serve } from '../../../dist/integrations/servers/index.js';
 import { Behaviour } from './behaviour.mjs';
 import { LAB } from './grpc-service.mjs';
 
-const { place, port, grpcPort, endpoints, behaviour: first } = JSON.parse(process.argv[2]);
+const {
+  place,
+  port,
+  grpcPort,
+  endpoints,
+  behaviour: initialBehaviour,
+} = JSON.parse(process.argv[2]);
 const behaviour = new Behaviour();
-behaviour.become(first);
+behaviour.become(initialBehaviour);
 const text = String(place);
 
-function answerHttp(_, response) {
+function handleHttp(_, response) {
   const next = behaviour.next();
   if (next === undefined) return;
   const { isError, workMs } = next;
@@ -23,7 +29,7 @@ function answerHttp(_, response) {
   setTimeout(end, workMs);
 }
 
-function answerGrpc(_, done) {
+function handleGrpc(_, done) {
   const next = behaviour.next();
   if (next === undefined) return;
   const error = next.isError ? { code: status.UNAVAILABLE, details: 'as programmed' } : null;
@@ -31,17 +37,17 @@ function answerGrpc(_, done) {
 }
 
 const grpc = new Server();
-grpc.addService(LAB, { ask: answerGrpc });
-const http = createServer({ keepAliveTimeout: 60_000 }, answerHttp);
-const roll = connect(endpoints);
-const all = { host: '127.0.0.1', id: `s${place}`, takeover: true, deadlineMs: 3_000 };
+grpc.addService(LAB, { ask: handleGrpc });
+const http = createServer({ keepAliveTimeout: 60_000 }, handleHttp);
+const client = connect(endpoints);
+const serveOptions = { host: '127.0.0.1', id: `s${place}`, takeover: true, deadlineMs: 3_000 };
 
-process.on('message', (told) => behaviour.become(told));
+process.on('message', (overrides) => behaviour.become(overrides));
 process.once('disconnect', () => process.exit(1));
-const served = await Promise.all([
-  serve(roll, 'lab', http, { ...all, port }),
-  serve(roll, 'lab-grpc', grpc, { ...all, port: grpcPort }),
+const runningServers = await Promise.all([
+  serve(client, 'lab', http, { ...serveOptions, port }),
+  serve(client, 'lab-grpc', grpc, { ...serveOptions, port: grpcPort }),
 ]);
-await Promise.all(served.map(({ registered }) => registered));
+await Promise.all(runningServers.map(({ registered }) => registered));
 process.send({ type: 'ready' });
 process.channel.unref();

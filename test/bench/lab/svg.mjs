@@ -22,32 +22,34 @@ text { font: 12px system-ui, sans-serif; fill: #57606a; }
 `;
 
 const ENTITIES = { '&': '&amp;', '<': '&lt;', '>': '&gt;' };
-const escaped = (text) => text.replace(/[&<>]/g, (letter) => ENTITIES[letter]);
-const short = (value) => String(Math.round(value * 10) / 10);
+const escapeXml = (text) => text.replace(/[&<>]/g, (letter) => ENTITIES[letter]);
+const formatCoordinate = (value) => String(Math.round(value * 10) / 10);
 
 export function picture({ width, height, label }, parts) {
   const size = `viewBox="0 0 ${width} ${height}" width="${width}" height="${height}"`;
-  const head = `<svg xmlns="http://www.w3.org/2000/svg" ${size} role="img" aria-label="${escaped(label)}">`;
+  const head = `<svg xmlns="http://www.w3.org/2000/svg" ${size} role="img" aria-label="${escapeXml(label)}">`;
   return `${[head, `<style>${STYLE}</style>`, ...parts].join('\n')}\n</svg>\n`;
 }
 
 export function text({ x, y, anchor = 'start', kind = '' }, content) {
-  const place = `x="${short(x)}" y="${short(y)}" text-anchor="${anchor}"`;
-  return `<text class="${kind}" ${place}>${escaped(content)}</text>`;
+  const position = `x="${formatCoordinate(x)}" y="${formatCoordinate(y)}" text-anchor="${anchor}"`;
+  return `<text class="${kind}" ${position}>${escapeXml(content)}</text>`;
 }
 
 export function line({ from, to, kind }) {
-  const [[x1, y1], [x2, y2]] = [from.map(short), to.map(short)];
+  const [[x1, y1], [x2, y2]] = [from.map(formatCoordinate), to.map(formatCoordinate)];
   return `<line class="${kind}" x1="${x1}" y1="${y1}" x2="${x2}" y2="${y2}"/>`;
 }
 
 /** Returns the polylines of a series. A null value leaves a gap in the line. */
 export function lines(points, kind) {
-  const pieces = [[]];
+  const segments = [[]];
   for (const point of points) {
-    if (point[1] === null) pieces.push([]);
-    else pieces.at(-1).push(point.map(short).join());
+    if (point[1] === null) segments.push([]);
+    else segments.at(-1).push(point.map(formatCoordinate).join());
   }
-  const drawn = pieces.filter((piece) => piece.length > 1);
-  return drawn.map((piece) => `<polyline class="line ${kind}" points="${piece.join(' ')}"/>`);
+  const visibleSegments = segments.filter((segment) => segment.length > 1);
+  return visibleSegments.map(
+    (segment) => `<polyline class="line ${kind}" points="${segment.join(' ')}"/>`,
+  );
 }

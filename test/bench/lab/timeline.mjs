@@ -3,27 +3,27 @@
 /** Number of points per line, regardless of the length of the run. */
 const POINTS = 60;
 
-export function timelineOf({ requests, attempts, seconds }) {
+export function buildTimeline({ requests, attempts, seconds }) {
   const bucketMs = (seconds * 1000) / POINTS;
   const places = [...new Set(attempts.place)].filter((place) => place >= 0).sort((a, b) => a - b);
-  const rows = (table, keep) => cut(table, { places, bucketMs, keep });
+  const rows = (table, keep) => bucketRows(table, { places, bucketMs, keep });
   const sent = rows(attempts, () => true);
-  const answered = rows(requests, (i) => requests.isOk[i] === 1);
+  const succeeded = rows(requests, (i) => requests.isOk[i] === 1);
   const server = (place) => ({
     place,
     perSecond: sent.get(place).map((rows) => (rows.length * 1000) / bucketMs),
-    latencyMs: answered.get(place).map((rows) => median(rows.map((i) => requests.latencyMs[i]))),
+    latencyMs: succeeded.get(place).map((rows) => median(rows.map((i) => requests.latencyMs[i]))),
   });
   return { bucketMs, servers: places.map(server) };
 }
 
 /** Returns, for each server index, the row numbers that fall into each time bucket. */
-function cut({ atMs, place }, { places, bucketMs, keep }) {
+function bucketRows({ atMs, place }, { places, bucketMs, keep }) {
   const empty = () => Array.from({ length: POINTS }, () => []);
-  const cells = new Map(places.map((each) => [each, empty()]));
-  for (const [i, each] of place.entries()) {
+  const cells = new Map(places.map((serverIndex) => [serverIndex, empty()]));
+  for (const [i, serverIndex] of place.entries()) {
     const bucket = Math.floor(atMs[i] / bucketMs);
-    if (bucket < POINTS && keep(i)) cells.get(each)?.[bucket]?.push(i);
+    if (bucket < POINTS && keep(i)) cells.get(serverIndex)?.[bucket]?.push(i);
   }
   return cells;
 }

@@ -12,7 +12,7 @@ const RECONNECT = {
   'grpc.use_local_subchannel_pool': 1,
 };
 
-const asIs = (bytes) => bytes;
+const identity = (bytes) => bytes;
 
 export function openChannel(address) {
   const client = new Client(address, credentials.createInsecure(), RECONNECT);
@@ -20,13 +20,13 @@ export function openChannel(address) {
     call: (path, message, timeoutMs = 5_000) =>
       new Promise((resolve, reject) => {
         const deadline = Date.now() + timeoutMs;
-        const done = (error, answer) => (error === null ? resolve(answer) : reject(error));
-        client.makeUnaryRequest(path, asIs, asIs, message, { deadline }, done);
+        const done = (error, response) => (error === null ? resolve(response) : reject(error));
+        client.makeUnaryRequest(path, identity, identity, message, { deadline }, done);
       }),
     /** Opens a server-streaming call. */
-    subscribe: (path, message) => client.makeServerStreamRequest(path, asIs, asIs, message),
+    subscribe: (path, message) => client.makeServerStreamRequest(path, identity, identity, message),
     /** Opens a bidirectional stream. */
-    converse: (path) => client.makeBidiStreamRequest(path, asIs, asIs),
+    converse: (path) => client.makeBidiStreamRequest(path, identity, identity),
     close: () => client.close(),
   };
 }

@@ -6,11 +6,11 @@ import { execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import protobuf from 'protobufjs';
-import { end, freePorts, removeFolder, start, until } from '../processes.mjs';
+import { end, freePorts, removeTempDir, start, until } from '../processes.mjs';
 import { VALUE } from '../settings.mjs';
 import { openChannel } from './channel.mjs';
-import { startedOrStopped, startKilledOnce } from './lifetime.mjs';
-import { ATTEMPT_MS_MAX, steadyWriter } from './writer.mjs';
+import { startOrCleanUp, startWithCrashDuringJoin } from './lifetime.mjs';
+import { ATTEMPT_MS_MAX, createFailoverWriter } from './writer.mjs';
 
 const QUOTA_BYTES = 8_000_000_000;
 const CHANGE_MS_MAX = 60_000;
@@ -47,8 +47,12 @@ function encode(type, message) {
 }
 
 function decode(type, bytes) {
-  const found = root.lookupType(type);
-  return found.toObject(found.decode(bytes), { longs: String, arrays: true, defaults: true });
+  const messageType = root.lookupType(type);
+  return messageType.toObject(messageType.decode(bytes), {
+    longs: String,
+    arrays: true,
+    defaults: true,
+  });
 }
 
 /** Returns the version printed as "etcd Version: 3.4.23". Throws if etcd is not installed. */
@@ -60,16 +64,16 @@ export function etcdVersion() {
   }
 }
 
-export async function startEtcd({ folder, reached }) {
-  const system = new Etcd(folder, await planMembers(folder, reached));
-  return startedOrStopped(system);
+export async function startEtcd({ folder: dir, reached: mapPeerPorts }) {
+  const system = new Etcd(dir, await planMembers(dir, mapPeerPorts));
+  return startOrCleanUp(system);
 }
 
-async function planMembers(folder, reached) {
+async function planMembers(dir, mapPeerPorts) {
   const ports = await freePorts(6);
-  const outer = await reached([ports[1], ports[3], ports[5]]);
+  const advertisedPorts = await mapPeerPorts([ports[1], ports[3], ports[5]]);
   return ['n1', 'n2', 'n3'].map((name, i) =>
-    planMember(folder, name, [...ports.slice(i * 2, i * 2 + 2), outer[i]]),
+    planMember(dir, name, [...ports.slice(i * 2, i * 2 + 2), advertisedPorts[i]]),
   );
 }
 
@@ -77,19 +81,24 @@ async function planMembers(folder, reached) {
  * Builds a member's configuration. `advertisedPort` is the peer port at which the other members
  * reach it.
  */
-function planMember(folder, name, [client, peer, outer = peer]) {
+function planMember(dir, name, [client, peer, advertisedPort = peer]) {
   const url = (port) => `http://127.0.0.1:${port}`;
   const flags = {
     '--name': name,
-    '--data-dir': join(folder, name),
+    '--data-dir': join(dir, name),
     '--listen-client-urls': url(client),
     '--advertise-client-urls': url(client),
     '--listen-peer-urls': url(peer),
-    '--initial-advertise-peer-urls': url(outer),
+    '--initial-advertise-peer-urls': url(advertisedPort),
     '--quota-backend-bytes': QUOTA_BYTES,
   };
   const address = `127.0.0.1:${client}`;
-  return { name, address, peerUrl: url(outer), args: Object.entries(flags).flat().map(String) };
+  return {
+    name,
+    address,
+    peerUrl: url(advertisedPort),
+    args: Object.entries(flags).flat().map(String),
+  };
 }
 
 class Etcd {
@@ -98,11 +107,11 @@ class Etcd {
     set: { path: PUT, message: encode('PutRequest', { key: KEY, value: VALUE }) },
     get: { path: RANGE, message: encode('RangeRequest', { key: KEY }) },
   };
-  #folder;
+  #dir;
   #members;
 
-  constructor(folder, plans) {
-    this.#folder = folder;
+  constructor(dir, plans) {
+    this.#dir = dir;
     this.#members = plans.map(withChannel);
   }
 
@@ -127,8 +136,9 @@ class Etcd {
   }
 
   #leaderIn(statuses) {
-    const leads = (found) => found !== undefined && found.leader === found.header.memberId;
-    return this.members.find((_, i) => leads(statuses[i]));
+    const isLeader = (memberStatus) =>
+      memberStatus !== undefined && memberStatus.leader === memberStatus.header.memberId;
+    return this.members.find((_, i) => isLeader(statuses[i]));
   }
 
   signal({ name }, signal) {
@@ -144,7 +154,7 @@ class Etcd {
 
   /** Adds a member, and resolves when it is a voter. */
   async add(name) {
-    const member = withChannel(planMember(this.#folder, name, await freePorts(2)));
+    const member = withChannel(planMember(this.#dir, name, await freePorts(2)));
     this.#members.push(member);
     await this.#join(member);
   }
@@ -153,46 +163,52 @@ class Etcd {
   async replace({ name }) {
     const member = this.#find(name);
     await end(member.child);
-    rmSync(join(this.#folder, name), { recursive: true });
-    await this.#change(REMOVE, 'MemberRequest', { id: await this.#idOf(member) });
+    rmSync(join(this.#dir, name), { recursive: true });
+    await this.#changeMembership(REMOVE, 'MemberRequest', { id: await this.#findMemberId(member) });
     await this.#join(member);
   }
 
   async remove({ name }) {
     const member = this.#find(name);
-    await this.#change(REMOVE, 'MemberRequest', { id: await this.#idOf(member) });
-    this.#members = this.#members.filter((one) => one !== member);
+    await this.#changeMembership(REMOVE, 'MemberRequest', { id: await this.#findMemberId(member) });
+    this.#members = this.#members.filter((candidate) => candidate !== member);
     await end(member.child);
     member.channel.close();
   }
 
   async #join(member) {
-    const wish = { peerUrls: [member.peerUrl], isLearner: true };
-    const added = decode('AddResponse', await this.#change(ADD, 'AddRequest', wish));
-    await startKilledOnce(member, (one) => this.#start(one, 'existing'));
-    await this.#change(PROMOTE, 'MemberRequest', { id: added.member.id });
+    const addRequest = { peerUrls: [member.peerUrl], isLearner: true };
+    const added = decode(
+      'AddResponse',
+      await this.#changeMembership(ADD, 'AddRequest', addRequest),
+    );
+    await startWithCrashDuringJoin(member, (candidate) => this.#start(candidate, 'existing'));
+    await this.#changeMembership(PROMOTE, 'MemberRequest', { id: added.member.id });
   }
 
   /**
    * Sends a membership request to the leader and retries it. etcd rejects changes while a member
    * was recently down or is lagging.
    */
-  #change(path, type, message) {
-    let refusal;
-    const ask = async () => {
+  #changeMembership(path, type, message) {
+    let lastError;
+    const tryChange = async () => {
       const statuses = await Promise.all(this.#members.map(status));
       const call = this.#leaderIn(statuses)?.channel.call(path, encode(type, message));
       return call?.catch((error) => {
-        refusal = error;
+        lastError = error;
       });
     };
-    return until(ask, `etcd: ${path}`, CHANGE_MS_MAX).catch((error) => {
-      throw new Error(error.message, { cause: refusal });
+    return until(tryChange, `etcd: ${path}`, CHANGE_MS_MAX).catch((error) => {
+      throw new Error(error.message, { cause: lastError });
     });
   }
 
-  async #idOf({ peerUrl }) {
-    const { members } = decode('MembersResponse', await this.#change(MEMBERS, 'StatusRequest', {}));
+  async #findMemberId({ peerUrl }) {
+    const { members } = decode(
+      'MembersResponse',
+      await this.#changeMembership(MEMBERS, 'StatusRequest', {}),
+    );
     return members.find(({ peerUrls }) => peerUrls.includes(peerUrl)).id;
   }
 
@@ -201,14 +217,17 @@ class Etcd {
   }
 
   async writes() {
-    const answer = await this.#members[0].channel.call(RANGE, this.unary.get.message);
-    return Number(decode('RangeResponse', answer).kvs[0].version);
+    const response = await this.#members[0].channel.call(RANGE, this.unary.get.message);
+    return Number(decode('RangeResponse', response).kvs[0].version);
   }
 
   async openWriter() {
     const channels = this.#members.map(({ address }) => openChannel(address));
     const attempt = (i) => channels[i].call(PUT, this.unary.set.message, ATTEMPT_MS_MAX);
-    return { write: steadyWriter(channels.length, attempt), close: () => closeAll(channels) };
+    return {
+      write: createFailoverWriter(channels.length, attempt),
+      close: () => closeAll(channels),
+    };
   }
 
   /** Creates a key for subscribers to watch, and returns a function that changes it. */
@@ -229,7 +248,7 @@ class Etcd {
   async stop() {
     closeAll(this.#members.map(({ channel }) => channel));
     await Promise.all(this.#members.map(({ child }) => end(child)));
-    removeFolder(this.#folder);
+    removeTempDir(this.#dir);
   }
 
   #find(name) {
@@ -238,8 +257,14 @@ class Etcd {
 
   #start(member, state = 'new') {
     const env = { ...process.env, ETCD_UNSUPPORTED_ARCH: process.arch };
-    const known = this.#members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
-    const args = [...member.args, '--initial-cluster', known, '--initial-cluster-state', state];
+    const initialCluster = this.#members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
+    const args = [
+      ...member.args,
+      '--initial-cluster',
+      initialCluster,
+      '--initial-cluster-state',
+      state,
+    ];
     member.child = start('etcd', args, { env, detached: true });
   }
 }

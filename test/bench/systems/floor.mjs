@@ -3,12 +3,12 @@
  */
 import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';
-import { removeFolder } from '../processes.mjs';
+import { removeTempDir } from '../processes.mjs';
 import { VALUE } from '../settings.mjs';
 
 const SERVER = fileURLToPath(new URL('../generators/floor-server.mjs', import.meta.url));
 
-export async function startFloor({ folder, profile }) {
+export async function startFloor({ folder: dir, profile }) {
   const server = startGenerator(SERVER, { profile });
   const { port } = await server.ask({});
   const member = { name: 'server', address: `127.0.0.1:${port}`, pid: server.pid };
@@ -19,7 +19,7 @@ export async function startFloor({ folder, profile }) {
     leader: async () => member,
     stop: async () => {
       await server.end();
-      removeFolder(folder);
+      removeTempDir(dir);
     },
   };
 }

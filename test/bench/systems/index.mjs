@@ -1,13 +1,13 @@
 /** The systems that can be benchmarked, by name. Each is started fresh in its own directory. */
 import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';
-import { makeFolder } from '../processes.mjs';
+import { makeTempDir } from '../processes.mjs';
 import { etcdVersion, startEtcd } from './etcd.mjs';
 import { startFloor } from './floor.mjs';
 import { startRollcall } from './rollcall.mjs';
 import { startZooKeeper, zooKeeperVersion } from './zookeeper.mjs';
 
-const STARTS = {
+const STARTERS = {
   rollcall: startRollcall,
   etcd: startEtcd,
   zookeeper: startZooKeeper,
@@ -28,25 +28,30 @@ export const versionOf = (peer) => VERSIONS[peer]();
  * Systems that support `--apart`. ZooKeeper does not, because its members listen on the same ports
  * that they advertise.
  */
-const CAN_STAND_APART = ['rollcall', 'etcd'];
-const LINKS = fileURLToPath(new URL('../generators/links.mjs', import.meta.url));
-let links;
+const SUPPORTS_LATENCY = ['rollcall', 'etcd'];
+const DELAY_PROXY_PROGRAM = fileURLToPath(new URL('../generators/links.mjs', import.meta.url));
+let delayProxies;
 
 /** Starts a system. `apart` adds that many milliseconds of one-way latency between members. */
 export function startSystem(name, { dir, profile, marks, apart }) {
-  if (apart !== undefined && !CAN_STAND_APART.includes(name))
+  if (apart !== undefined && !SUPPORTS_LATENCY.includes(name))
     throw new Error(`--apart is not supported for ${name}`);
-  return STARTS[name]({ folder: makeFolder(dir), profile, marks, reached: wayTo(apart) });
+  return STARTERS[name]({
+    folder: makeTempDir(dir),
+    profile,
+    marks,
+    reached: createPortMapper(apart),
+  });
 }
 
 /**
  * Returns a function that maps the members' peer ports to the ports to advertise: those of delay
  * proxies if `delayMs` is set.
  */
-function wayTo(delayMs) {
+function createPortMapper(delayMs) {
   if (delayMs === undefined) return async (ports) => ports;
   return async (ports) => {
-    links ??= startGenerator(LINKS);
-    return (await links.ask({ step: 'open', ports, delayMs })).ports;
+    delayProxies ??= startGenerator(DELAY_PROXY_PROGRAM);
+    return (await delayProxies.ask({ step: 'open', ports, delayMs })).ports;
   };
 }

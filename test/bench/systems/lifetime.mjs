@@ -7,7 +7,7 @@ const JOINING_MS = 1_000;
 /**
  * Starts a system. If that fails, stops it so that nothing keeps running alongside the next one.
  */
-export async function startedOrStopped(system) {
+export async function startOrCleanUp(system) {
   try {
     await system.startAll();
     return system;
@@ -20,7 +20,7 @@ export async function startedOrStopped(system) {
 /**
  * Starts a joining member, kills it during the join, and restarts it with the data it has so far.
  */
-export async function startKilledOnce(member, start) {
+export async function startWithCrashDuringJoin(member, start) {
   start(member);
   await sleep(JOINING_MS);
   await end(member.child);

@@ -10,13 +10,13 @@ import { connect } from '../../../dist/client/index.js';
 import { codec, services } from '../../../dist/rpc/definitions.js';
 import { root } from '../../../scripts/staleness.mjs';
 import { age } from '../aging.mjs';
-import { end, freePorts, removeFolder, start, until } from '../processes.mjs';
+import { end, freePorts, removeTempDir, start, until } from '../processes.mjs';
 import { VALUE } from '../settings.mjs';
-import { startedOrStopped, startKilledOnce } from './lifetime.mjs';
+import { startOrCleanUp, startWithCrashDuringJoin } from './lifetime.mjs';
 
 const MAIN = join(root, 'dist', 'command', 'main.js');
 /** The unbundled entry point, whose CPU profiles name the individual source files. */
-const MAIN_IN_FILES = join(root, 'dist', 'cli', 'main.js');
+const UNBUNDLED_MAIN = join(root, 'dist', 'cli', 'main.js');
 const MARKS = new URL('../stage-marks.mjs', import.meta.url).href;
 const NODE = '/bench-unary';
 const SERVICE = 'bench-fanout';
@@ -27,25 +27,27 @@ const SERVICE = 'bench-fanout';
 const LONGEST_LAG = /^rollcall_nodejs_eventloop_lag_max_seconds (\S+)$/m;
 const LAG_RESOLUTION_MS = 10;
 /** Startup timeout of a standalone member, sized for a million nodes on a busy machine. */
-const ALONE_MS_MAX = 120_000;
+const STANDALONE_START_MS_MAX = 120_000;
 
 /**
  * Starts the cluster. With `profile` (a directory and a file prefix), members write CPU profiles on
  * exit. With `marks` (a directory), they write the end time of each processing stage there.
  */
-export async function startRollcall({ folder, profile, marks, reached }) {
-  const plans = await planMembers(folder, reached);
+export async function startRollcall({ folder, profile, marks, reached: mapPeerPorts }) {
+  const plans = await planMembers(folder, mapPeerPorts);
   const system = new Rollcall({ folder, plans, profile, marks });
-  return startedOrStopped(system);
+  return startOrCleanUp(system);
 }
 
-async function planMembers(folder, reached) {
+async function planMembers(dir, mapPeerPorts) {
   const ports = await freePorts(12);
-  const outer = await reached([ports[1], ports[5], ports[9]]);
+  const advertisedPorts = await mapPeerPorts([ports[1], ports[5], ports[9]]);
   const names = ['r1', 'r2', 'r3'];
-  const founders = names.map((name, i) => `${name}=127.0.0.1:${outer[i]}`).join(',');
-  const way = ['--initial-members', founders];
-  return names.map((name, i) => planMember({ folder, name, ports: ports.slice(i * 4), way }));
+  const initialMembers = names
+    .map((name, i) => `${name}=127.0.0.1:${advertisedPorts[i]}`)
+    .join(',');
+  const way = ['--initial-members', initialMembers];
+  return names.map((name, i) => planMember({ folder: dir, name, ports: ports.slice(i * 4), way }));
 }
 
 /**
@@ -74,14 +76,14 @@ class Rollcall {
     set: unaryCall(services.Tree.Set.path, 'SetRequest', { path: NODE, data: VALUE }),
     get: unaryCall(services.Tree.Get.path, 'GetRequest', { path: NODE }),
   };
-  #folder;
+  #dir;
   #profile;
   #marks;
   #members;
   #client;
 
   constructor({ folder, plans, profile, marks }) {
-    this.#folder = folder;
+    this.#dir = folder;
     this.#profile = profile;
     this.#marks = marks;
     this.#members = plans.map((plan) => ({ ...plan, child: undefined }));
@@ -142,31 +144,31 @@ class Rollcall {
   /** Adds a member, and resolves when it is a voter. */
   async add(name) {
     const ports = await freePorts(4);
-    const member = { ...planMember({ folder: this.#folder, name, ports }), child: undefined };
+    const member = { ...planMember({ folder: this.#dir, name, ports }), child: undefined };
     this.#members.push(member);
     await this.#join(member);
-    await until(() => this.#promoted(member), `${name} votes`);
+    await until(() => this.#tryPromote(member), `${name} votes`);
   }
 
   /** Simulates the loss of a member's disk, and replaces it with a new member. */
   async replace({ name }) {
     const member = this.#find(name);
     await end(member.child);
-    rmSync(join(this.#folder, name), { recursive: true });
+    rmSync(join(this.#dir, name), { recursive: true });
     await this.#join(member);
   }
 
   async remove({ name }) {
     const member = this.#find(name);
     await this.client.admin.changeMember('remove', name);
-    this.#members = this.#members.filter((one) => one !== member);
+    this.#members = this.#members.filter((candidate) => candidate !== member);
     await member.child.ended;
   }
 
   async #join(member) {
-    const others = this.#members.filter((one) => one !== member);
+    const others = this.#members.filter((candidate) => candidate !== member);
     member.way = ['--join', others.map(({ peerAddress }) => peerAddress).join(',')];
-    await startKilledOnce(member, (one) => this.#start(one));
+    await startWithCrashDuringJoin(member, (candidate) => this.#start(candidate));
     await this.#untilReady(member);
   }
 
@@ -174,7 +176,7 @@ class Rollcall {
    * Returns true if the member is a voter, and otherwise requests its promotion. A third member is
    * promoted automatically.
    */
-  async #promoted({ name }) {
+  async #tryPromote({ name }) {
     const members = await this.client.members();
     if (members.some((member) => member.name === name && member.voter)) return true;
     await this.client.admin.changeMember('promote', name).catch(() => {});
@@ -190,12 +192,12 @@ class Rollcall {
   }
 
   /** Starts a separate single-member cluster, with its data directory at `dir/name`. */
-  async startAlone(name, folder) {
+  async startAlone(name, dir) {
     const ports = await freePorts(4);
     const way = ['--initial-members', `${name}=127.0.0.1:${ports[1]}`];
-    const member = { ...planMember({ folder, name, ports, way }), child: undefined };
+    const member = { ...planMember({ folder: dir, name, ports, way }), child: undefined };
     this.#start(member);
-    return { child: member.child, serving: this.#untilReady(member, ALONE_MS_MAX) };
+    return { child: member.child, serving: this.#untilReady(member, STANDALONE_START_MS_MAX) };
   }
 
   async prepareUnary() {
@@ -249,12 +251,12 @@ class Rollcall {
 
   async stop() {
     await this.#client?.close();
-    const isToWrite = this.#profile !== undefined || this.#marks !== undefined;
-    const signal = isToWrite ? 'SIGTERM' : 'SIGKILL';
+    const writesOnExit = this.#profile !== undefined || this.#marks !== undefined;
+    const signal = writesOnExit ? 'SIGTERM' : 'SIGKILL';
     // Resume stopped members, so that they can handle the signal.
     for (const { child } of this.#members) child.kill('SIGCONT');
     await Promise.all(this.#members.map(({ child }) => end(child, signal)));
-    removeFolder(this.#folder);
+    removeTempDir(this.#dir);
   }
 
   #find(name) {
@@ -262,8 +264,8 @@ class Rollcall {
   }
 
   #start(member) {
-    const isInFiles = this.#profile !== undefined || this.#marks !== undefined;
-    const main = isInFiles ? MAIN_IN_FILES : MAIN;
+    const needsUnbundled = this.#profile !== undefined || this.#marks !== undefined;
+    const main = needsUnbundled ? UNBUNDLED_MAIN : MAIN;
     const flags = ['--inspect-port=0', ...this.#profileFlags(member), ...this.#marksFlags];
     const args = [...flags, main, 'serve', ...member.args, ...member.way];
     const env = { ...MEMBER_ENVIRONMENT, ...process.env, STAGE_MARKS: this.#marks };
@@ -289,9 +291,9 @@ class Rollcall {
         if (child.exitCode !== null || child.signalCode !== null) {
           throw new Error(`${name} exited: ${child.errorText}`);
         }
-        const answer = await fetch(`http://${http}/readyz`).catch(() => undefined);
-        await answer?.text();
-        return answer?.ok;
+        const response = await fetch(`http://${http}/readyz`).catch(() => undefined);
+        await response?.text();
+        return response?.ok;
       },
       `${name} serves`,
       timeoutMs,
@@ -305,8 +307,8 @@ class Rollcall {
  */
 export async function takeLongestPauseMs({ http }) {
   const signal = AbortSignal.timeout(1_000);
-  const answer = await fetch(`http://${http}/metrics`, { signal }).catch(() => undefined);
-  const seconds = LONGEST_LAG.exec((await answer?.text()) ?? '')?.[1];
+  const response = await fetch(`http://${http}/metrics`, { signal }).catch(() => undefined);
+  const seconds = LONGEST_LAG.exec((await response?.text()) ?? '')?.[1];
   return seconds && Math.max(0, Number(seconds) * 1000 - LAG_RESOLUTION_MS);
 }
 

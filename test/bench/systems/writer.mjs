@@ -15,15 +15,15 @@ const WRITE_MS_MAX = 5_000;
 const RETRY_MS = 5;
 
 /** Returns a write function. `attempt(i)` sends the write to member `i` of `count`. */
-export function steadyWriter(count, attempt) {
-  let at = 0;
+export function createFailoverWriter(count, attempt) {
+  let memberIndex = 0;
   return async () => {
     const deadline = performance.now() + WRITE_MS_MAX;
     for (;;) {
       try {
-        return await attempt(at);
+        return await attempt(memberIndex);
       } catch (error) {
-        at = (at + 1) % count;
+        memberIndex = (memberIndex + 1) % count;
         if (performance.now() > deadline) throw error;
         await sleep(RETRY_MS);
       }

@@ -20,14 +20,16 @@ export async function openZooKeeperClient(address) {
  * Creates the watched node. The writer connects to the leader, as in the other fan-out variants.
  */
 export async function prepareZooKeeperFanout(system) {
-  const addressOf = ({ zooKeeperPort }) => `127.0.0.1:${zooKeeperPort}`;
-  const client = await openZooKeeperClient(addressOf(await system.leader()));
-  const [make, set] = [client.mkdirp, client.setData].map((call) => promisify(call.bind(client)));
-  await make(NODE);
+  const zooKeeperAddress = ({ zooKeeperPort }) => `127.0.0.1:${zooKeeperPort}`;
+  const client = await openZooKeeperClient(zooKeeperAddress(await system.leader()));
+  const [createNode, set] = [client.mkdirp, client.setData].map((call) =>
+    promisify(call.bind(client)),
+  );
+  await createNode(NODE);
   await set(NODE, Buffer.from('before'));
   return {
     change: (marker) => set(NODE, Buffer.from(marker)),
-    zookeeper: { kind: 'zookeeper', addresses: system.members.map(addressOf), path: NODE },
+    zookeeper: { kind: 'zookeeper', addresses: system.members.map(zooKeeperAddress), path: NODE },
     close: () => client.close(),
   };
 }

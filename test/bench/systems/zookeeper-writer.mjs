@@ -6,13 +6,13 @@
  */
 import { connect } from 'node:net';
 import { VALUE } from '../settings.mjs';
-import { ATTEMPT_MS_MAX, steadyWriter } from './writer.mjs';
+import { ATTEMPT_MS_MAX, createFailoverWriter } from './writer.mjs';
 
 const NODE = '/bench-writer';
 const SESSION_MS = 10_000;
 const [CREATE, SET] = [1, 5];
 const NODE_EXISTS = -110;
-const [TIMEOUT_AT, ERROR_AT] = [8, 16];
+const [TIMEOUT_OFFSET, ERROR_OFFSET] = [8, 16];
 const ALL_PERMISSIONS = 31;
 const ANY_VERSION = -1;
 
@@ -21,41 +21,43 @@ const int = (value) => {
   bytes.writeInt32BE(value);
   return bytes;
 };
-const sized = (value) => Buffer.concat([int(Buffer.byteLength(value)), Buffer.from(value)]);
-const frame = (...parts) => sized(Buffer.concat(parts));
-const request = (operation, ...parts) => frame(int(1), int(operation), sized(NODE), ...parts);
+const lengthPrefixed = (value) =>
+  Buffer.concat([int(Buffer.byteLength(value)), Buffer.from(value)]);
+const frame = (...parts) => lengthPrefixed(Buffer.concat(parts));
+const request = (operation, ...parts) =>
+  frame(int(1), int(operation), lengthPrefixed(NODE), ...parts);
 
 /**
  * Connect request: protocol version 0, last zxid 0, the session timeout, no session ID, an empty
  * password, and not read-only.
  */
-const GREETING = frame(
+const CONNECT_REQUEST = frame(
   Buffer.alloc(12),
   int(SESSION_MS),
   Buffer.alloc(8),
-  sized(Buffer.alloc(16)),
+  lengthPrefixed(Buffer.alloc(16)),
   Buffer.alloc(1),
 );
-const ACCESS = [int(1), int(ALL_PERMISSIONS), sized('world'), sized('anyone')];
-const CREATION = request(CREATE, sized(VALUE), ...ACCESS, int(0));
-const WRITE = request(SET, sized(VALUE), int(ANY_VERSION));
+const OPEN_ACL = [int(1), int(ALL_PERMISSIONS), lengthPrefixed('world'), lengthPrefixed('anyone')];
+const CREATE_REQUEST = request(CREATE, lengthPrefixed(VALUE), ...OPEN_ACL, int(0));
+const SET_REQUEST = request(SET, lengthPrefixed(VALUE), int(ANY_VERSION));
 
 export async function openZooKeeperWriter(ports) {
   const links = new Map();
-  const attempt = async (i, message, allowed = 0) => {
+  const attempt = async (i, message, toleratedError = 0) => {
     try {
       if (!links.has(i)) links.set(i, await openLink(ports[i]));
-      const error = (await links.get(i).exchange(message)).readInt32BE(ERROR_AT);
-      if (error !== 0 && error !== allowed) throw new Error(`ZooKeeper error code ${error}`);
+      const error = (await links.get(i).exchange(message)).readInt32BE(ERROR_OFFSET);
+      if (error !== 0 && error !== toleratedError) throw new Error(`ZooKeeper error code ${error}`);
     } catch (error) {
       links.get(i)?.close();
       links.delete(i);
       throw error;
     }
   };
-  await steadyWriter(ports.length, (i) => attempt(i, CREATION, NODE_EXISTS))();
+  await createFailoverWriter(ports.length, (i) => attempt(i, CREATE_REQUEST, NODE_EXISTS))();
   return {
-    write: steadyWriter(ports.length, (i) => attempt(i, WRITE)),
+    write: createFailoverWriter(ports.length, (i) => attempt(i, SET_REQUEST)),
     close: () => {
       for (const link of links.values()) link.close();
     },
@@ -71,8 +73,9 @@ async function openLink(port) {
   };
   socket.on('error', () => {});
   try {
-    const answer = await link.exchange(GREETING);
-    if (answer.readInt32BE(TIMEOUT_AT) <= 0) throw new Error('the member rejected the session');
+    const response = await link.exchange(CONNECT_REQUEST);
+    if (response.readInt32BE(TIMEOUT_OFFSET) <= 0)
+      throw new Error('the member rejected the session');
     return link;
   } catch (error) {
     link.close();
@@ -83,20 +86,24 @@ async function openLink(port) {
 /** Sends one frame and resolves with the response frame. */
 function exchange(socket, message) {
   return new Promise((resolve, reject) => {
-    let held = Buffer.alloc(0);
+    let received = Buffer.alloc(0);
     const settle = (finish, result) => {
       clearTimeout(timer);
-      socket.off('data', take).off('close', lose);
+      socket.off('data', onData).off('close', onClose);
       finish(result);
     };
-    const take = (part) => {
-      held = Buffer.concat([held, part]);
-      if (held.length >= 4 && held.length >= 4 + held.readInt32BE()) settle(resolve, held);
+    const onData = (chunk) => {
+      received = Buffer.concat([received, chunk]);
+      if (received.length >= 4 && received.length >= 4 + received.readInt32BE())
+        settle(resolve, received);
     };
-    const lose = () => settle(reject, new Error('a member closed the connection'));
-    const timer = setTimeout(() => settle(reject, new Error('the request timed out')), ATTEMPT_MS_MAX);
-    socket.on('data', take).on('close', lose);
-    if (socket.destroyed) lose();
+    const onClose = () => settle(reject, new Error('a member closed the connection'));
+    const timer = setTimeout(
+      () => settle(reject, new Error('the request timed out')),
+      ATTEMPT_MS_MAX,
+    );
+    socket.on('data', onData).on('close', onClose);
+    if (socket.destroyed) onClose();
     else socket.write(message);
   });
 }

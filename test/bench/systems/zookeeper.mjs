@@ -7,18 +7,18 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { end, freePorts, removeFolder, start, until } from '../processes.mjs';
-import { startedOrStopped } from './lifetime.mjs';
+import { end, freePorts, removeTempDir, start, until } from '../processes.mjs';
+import { startOrCleanUp } from './lifetime.mjs';
 
 const { ZOOKEEPER_JARS: release } = process.env;
 const JARS = release ?? '/usr/share/java';
 /** Debian's jars list their dependencies in their manifests. slf4j-nop disables logging. */
-const DEBIAN = ['zookeeper', 'slf4j-nop'].map((name) => join(JARS, `${name}.jar`));
-const CLASS_PATH = release === undefined ? DEBIAN.join(':') : join(release, '*');
+const DEBIAN_JARS = ['zookeeper', 'slf4j-nop'].map((name) => join(JARS, `${name}.jar`));
+const CLASS_PATH = release === undefined ? DEBIAN_JARS.join(':') : join(release, '*');
 const MAIN = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
 /** The heap size that ZooKeeper's own start script uses. */
 const HEAP = '-Xmx1000m';
-const ANSWER_MS_MAX = 1_000;
+const STATUS_TIMEOUT_MS = 1_000;
 
 /** Returns the installed ZooKeeper version. Throws an error that names what is missing. */
 export function zooKeeperVersion() {
@@ -27,20 +27,20 @@ export function zooKeeperVersion() {
   } catch {
     throw new Error('java cannot be run (Debian: default-jre-headless)');
   }
-  const missing = release === undefined ? DEBIAN.find((file) => !existsSync(file)) : undefined;
+  const missing = release === undefined ? DEBIAN_JARS.find((file) => !existsSync(file)) : undefined;
   if (missing !== undefined) throw new Error(`${missing} does not exist (Debian: zookeeper)`);
   const versions = readdirSync(JARS).map((name) => /^zookeeper-(\d+\.\d+\.\d+)\.jar$/.exec(name));
-  const version = versions.find((found) => found !== null)?.[1];
+  const version = versions.find((match) => match !== null)?.[1];
   if (version === undefined) throw new Error(`there is no zookeeper-VERSION.jar in ${JARS}`);
   return version;
 }
 
-export async function startZooKeeper({ folder }) {
-  const system = new ZooKeeper(folder, await planMembers(folder));
-  return startedOrStopped(system);
+export async function startZooKeeper({ folder: dir }) {
+  const system = new ZooKeeper(dir, await planMembers(dir));
+  return startOrCleanUp(system);
 }
 
-async function planMembers(folder) {
+async function planMembers(dir) {
   const ports = await freePorts(9);
   const ids = [1, 2, 3];
   const peers = ids.map(
@@ -48,7 +48,7 @@ async function planMembers(folder) {
   );
   return ids.map((id, i) => {
     const port = ports[i * 3];
-    const config = writeConfig({ folder: join(folder, `z${id}`), id, port, peers });
+    const config = writeConfig({ folder: join(dir, `z${id}`), id, port, peers });
     return { name: `z${id}`, zooKeeperPort: port, config };
   });
 }
@@ -56,9 +56,9 @@ async function planMembers(folder) {
 /**
  * Writes a member's configuration, with the timing values from ZooKeeper's sample configuration.
  */
-function writeConfig({ folder, id, port, peers }) {
-  mkdirSync(folder);
-  writeFileSync(join(folder, 'myid'), String(id));
+function writeConfig({ folder: dir, id, port, peers }) {
+  mkdirSync(dir);
+  writeFileSync(join(dir, 'myid'), String(id));
   const lines = [
     'tickTime=2000',
     'initLimit=10',
@@ -66,23 +66,23 @@ function writeConfig({ folder, id, port, peers }) {
     'maxClientCnxns=0',
     'admin.enableServer=false',
     '4lw.commands.whitelist=srvr',
-    `dataDir=${folder}`,
+    `dataDir=${dir}`,
     `clientPort=${port}`,
     'clientPortAddress=127.0.0.1',
     ...peers,
   ];
-  const file = join(folder, 'zoo.cfg');
+  const file = join(dir, 'zoo.cfg');
   writeFileSync(file, `${lines.join('\n')}\n`);
   return file;
 }
 
 class ZooKeeper {
   name = 'zookeeper';
-  #folder;
+  #dir;
   #members;
 
-  constructor(folder, plans) {
-    this.#folder = folder;
+  constructor(dir, plans) {
+    this.#dir = dir;
     this.#members = plans.map((plan) => ({ ...plan, child: undefined }));
   }
 
@@ -98,7 +98,7 @@ class ZooKeeper {
   /** Resolves with the leader once all members are serving. */
   async leader() {
     return until(async () => {
-      const modes = await Promise.all(this.#members.map(modeOf));
+      const modes = await Promise.all(this.#members.map(getMode));
       return modes.every(Boolean) && this.members[modes.indexOf('leader')];
     }, 'ZooKeeper has a leader');
   }
@@ -116,7 +116,7 @@ class ZooKeeper {
 
   async stop() {
     await Promise.all(this.#members.map(({ child }) => end(child)));
-    removeFolder(this.#folder);
+    removeTempDir(this.#dir);
   }
 
   #find(name) {
@@ -135,19 +135,19 @@ class ZooKeeper {
  * Returns the member's role from a line like "Mode: follower", or undefined while it is not
  * serving.
  */
-async function modeOf({ zooKeeperPort, child }) {
+async function getMode({ zooKeeperPort, child }) {
   if (child.exitCode !== null) throw new Error(`a ZooKeeper member exited: ${child.errorText}`);
-  return /^Mode: (\w+)/m.exec(await askStatus(zooKeeperPort))?.[1];
+  return /^Mode: (\w+)/m.exec(await querySrvr(zooKeeperPort))?.[1];
 }
 
-function askStatus(port) {
+function querySrvr(port) {
   return new Promise((resolve) => {
     let text = '';
     const socket = connect(port, '127.0.0.1', () => socket.write('srvr'));
-    socket.setEncoding('utf8').on('data', (part) => {
-      text += part;
+    socket.setEncoding('utf8').on('data', (chunk) => {
+      text += chunk;
     });
-    socket.setTimeout(ANSWER_MS_MAX, () => socket.destroy());
+    socket.setTimeout(STATUS_TIMEOUT_MS, () => socket.destroy());
     socket.on('error', () => {});
     socket.on('close', () => resolve(text));
   });

@@ -6,11 +6,11 @@ import { rmSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { end, makeFolder, removeFolder } from '../processes.mjs';
+import { end, makeTempDir, removeTempDir } from '../processes.mjs';
 import { VALUE } from '../settings.mjs';
 import { load } from './memory.mjs';
 
-const WRITES_A_SECOND = 1000;
+const WRITES_PER_SECOND = 1000;
 const TICK_MS = 5;
 const SETTLE_MS = 3_000;
 /** Number of consecutive backups of the same state. */
@@ -47,31 +47,31 @@ export const backup = {
 async function save({ system, settings, metered, progress, count }) {
   await load({ system, progress, count });
   await sleep(SETTLE_MS);
-  const folder = makeFolder();
-  const writes = await startPaced(system.client);
-  const quiet = async () => {
+  const dir = makeTempDir();
+  const writes = await startPacedWrites(system.client);
+  const measureBaselineP99 = async () => {
     writes.takeP99();
     await sleep(settings.seconds * 1000);
     return writes.takeP99();
   };
   try {
     return await metered(async () => {
-      const turns = [];
-      let before = await quiet();
-      while (turns.length < SAVES) {
-        const { tookMs, bytes } = await saveTo(join(folder, 'saved'), system);
+      const samples = [];
+      let before = await measureBaselineP99();
+      while (samples.length < SAVES) {
+        const { tookMs, bytes } = await saveTo(join(dir, 'saved'), system);
         const duringMs = writes.takeP99();
-        const after = await quiet();
-        turns.push({ tookMs, sizeMb: bytes / MB, leaderlessMs: (before + after) / 2, duringMs });
+        const after = await measureBaselineP99();
+        samples.push({ tookMs, sizeMb: bytes / MB, leaderlessMs: (before + after) / 2, duringMs });
         before = after;
       }
-      const values = turns.map(({ duringMs, leaderlessMs }) => duringMs / leaderlessMs);
-      const [middle] = turns.sort((a, b) => a.tookMs - b.tookMs).slice(SAVES >> 1);
-      return { values, details: middle };
+      const values = samples.map(({ duringMs, leaderlessMs }) => duringMs / leaderlessMs);
+      const [medianSample] = samples.sort((a, b) => a.tookMs - b.tookMs).slice(SAVES >> 1);
+      return { values, details: medianSample };
     });
   } finally {
     await writes.stop();
-    removeFolder(folder);
+    removeTempDir(dir);
   }
 }
 
@@ -81,15 +81,15 @@ async function save({ system, settings, metered, progress, count }) {
  */
 async function restore({ system, metered, progress, count }) {
   await load({ system, progress, count });
-  const folder = makeFolder();
-  const file = join(folder, 'saved');
+  const dir = makeTempDir();
+  const file = join(dir, 'saved');
   try {
     await saveTo(file, system);
     for (const member of system.members) system.signal(member, 'SIGSTOP');
     const startMs = performance.now();
-    await system.run('backup', 'restore', file, '--to', join(folder, 'r1'));
+    await system.run('backup', 'restore', file, '--to', join(dir, 'r1'));
     const restoreMs = performance.now() - startMs;
-    const { child, serving } = await system.startAlone('r1', folder);
+    const { child, serving } = await system.startAlone('r1', dir);
     await serving;
     const value = performance.now() - startMs;
     await end(child);
@@ -100,7 +100,7 @@ async function restore({ system, metered, progress, count }) {
     }));
   } finally {
     for (const member of system.members) system.signal(member, 'SIGCONT');
-    removeFolder(folder);
+    removeTempDir(dir);
   }
 }
 
@@ -112,22 +112,22 @@ async function saveTo(file, system) {
 }
 
 /** Starts open-loop writes: each is sent on schedule, even if earlier ones are still pending. */
-async function startPaced(client) {
+async function startPacedWrites(client) {
   await client.create(NODE, VALUE).catch(() => {});
-  const open = new Set();
+  const inFlight = new Set();
   let latencies = [];
   const startMs = performance.now();
-  let begun = 0;
+  let startedCount = 0;
   const write = () => {
-    const dueMs = startMs + (begun++ * 1000) / WRITES_A_SECOND;
-    const written = client
+    const dueMs = startMs + (startedCount++ * 1000) / WRITES_PER_SECOND;
+    const pendingWrite = client
       .set(NODE, VALUE)
       .then(() => latencies.push(performance.now() - dueMs))
-      .finally(() => open.delete(written));
-    open.add(written);
+      .finally(() => inFlight.delete(pendingWrite));
+    inFlight.add(pendingWrite);
   };
   const timer = setInterval(() => {
-    while (begun < ((performance.now() - startMs) * WRITES_A_SECOND) / 1000) write();
+    while (startedCount < ((performance.now() - startMs) * WRITES_PER_SECOND) / 1000) write();
   }, TICK_MS);
   return {
     takeP99: () => {
@@ -137,7 +137,7 @@ async function startPaced(client) {
     },
     stop: async () => {
       clearInterval(timer);
-      await Promise.all(open);
+      await Promise.all(inFlight);
     },
   };
 }

@@ -41,15 +41,18 @@ async function run({ system, settings, metered, caseId, absence }) {
     // The writer runs until its process is stopped, and its results are not used.
     writer.ask({ window: WINDOW, seconds: WRITE_SECONDS }).catch(() => {});
     await sleep(settings.warmUpSeconds * 1_000);
-    const { appliedIndex } = await statusOf(system, victim);
+    const { appliedIndex } = await getStatus(system, victim);
     system.signal(victim, 'SIGKILL');
-    if (absence.isByState) await untilForgotten(system, leader, appliedIndex);
+    if (absence.isByState) await untilLogTrimmed(system, leader, appliedIndex);
     else await sleep(1_000);
     return await metered(async () => {
       const value = await system.restart(victim);
-      const [theirs, ours] = [await statusOf(system, leader), await statusOf(system, victim)];
-      const behind = theirs.appliedIndex - ours.appliedIndex;
-      const missed = theirs.appliedIndex - appliedIndex;
+      const [leaderStatus, victimStatus] = [
+        await getStatus(system, leader),
+        await getStatus(system, victim),
+      ];
+      const behind = leaderStatus.appliedIndex - victimStatus.appliedIndex;
+      const missed = leaderStatus.appliedIndex - appliedIndex;
       const notes = [`${missed} entries missed, ${Math.max(0, behind)} behind when ready`];
       return { value, details: {}, notes };
     });
@@ -58,15 +61,15 @@ async function run({ system, settings, metered, caseId, absence }) {
   }
 }
 
-const statusOf = ({ client }, { address }) => client.status({ endpoint: address });
+const getStatus = ({ client }, { address }) => client.status({ endpoint: address });
 
 /** Waits for two more checkpoints, after which the log before the first of them is trimmed. */
-async function untilForgotten(system, leader, index) {
+async function untilLogTrimmed(system, leader, index) {
   let checkpoints = 0;
   let latest = index;
   await until(
     async () => {
-      const { checkpointIndex } = await statusOf(system, leader);
+      const { checkpointIndex } = await getStatus(system, leader);
       if (checkpointIndex > latest) {
         checkpoints++;
         latest = checkpointIndex;

@@ -25,8 +25,8 @@ async function run({ system, settings, metered }) {
     await generator.ask({ step: 'open', endpoints: system.endpoints, count: CLIENTS });
     await generator.ask({ seconds: settings.warmUpSeconds });
     return await metered(async () => {
-      const answer = await generator.ask({ seconds: settings.seconds });
-      const { perSecond: value, generatorCpu, ...details } = answer;
+      const result = await generator.ask({ seconds: settings.seconds });
+      const { perSecond: value, generatorCpu, ...details } = result;
       return { value, generatorCpu, details };
     });
   } finally {

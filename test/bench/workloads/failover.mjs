@@ -11,10 +11,10 @@ import { startWrites } from '../writes.mjs';
 
 const PACE_MS = 5;
 /** Delay before each fault, so that all members have caught up. */
-const REST_MS = 2_000;
+const SETTLE_MS = 2_000;
 const AFTERMATH_MS = 2_000;
 
-const BLOWS = [
+const FAULTS = [
   { label: 'leader killed -9', signal: 'SIGKILL', goal: 'median ≤ 150 ms' },
   { label: 'leader hung', signal: 'SIGSTOP', goal: 'median ≤ 900 ms' },
 ];
@@ -33,7 +33,7 @@ export const failover = {
   systems: ['rollcall', 'etcd', 'zookeeper'],
   cases: () =>
     WRITERS.flatMap(({ suffix, systems, open }) =>
-      BLOWS.map((fault) => ({
+      FAULTS.map((fault) => ({
         label: `${fault.label}${suffix}`,
         unit: 'ms',
         better: 'lower',
@@ -48,20 +48,20 @@ async function run({ system, settings, metered, progress, fault, open }) {
   const load = startWrites([await open(system)], PACE_MS);
   const gaps = [];
   try {
-    const found = await metered(async () => {
+    const usage = await metered(async () => {
       for (let i = 0; i < settings.kills; i++) {
-        gaps.push(await strike({ system, load, fault }));
+        gaps.push(await injectFault({ system, load, fault }));
         progress(`${system.name}, ${fault.label}: ${gaps.at(-1).toFixed(0)} ms`);
       }
     });
-    return { ...found, values: gaps, details: {} };
+    return { ...usage, values: gaps, details: {} };
   } finally {
     await load.stop();
   }
 }
 
-async function strike({ system, load, fault }) {
-  await sleep(REST_MS);
+async function injectFault({ system, load, fault }) {
+  await sleep(SETTLE_MS);
   const leader = await system.leader();
   const startMs = performance.now();
   system.signal(leader, fault.signal);

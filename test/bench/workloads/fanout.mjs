@@ -17,7 +17,7 @@ const SUBSCRIBERS_PER_PROCESS = 1000;
 const REST_MS = 1_000;
 const HOURS = 7;
 const HUNDREDTH = 100;
-const PROBES = new Map([[1000, { goal: 'p50 ≤ 25 ms' }]]);
+const GOALS = new Map([[1000, { goal: 'p50 ≤ 25 ms' }]]);
 /**
  * Number of HTTP event streams. Their goal is relative to the same number of gRPC subscribers in
  * the same round.
@@ -25,7 +25,7 @@ const PROBES = new Map([[1000, { goal: 'p50 ≤ 25 ms' }]]);
 const EVENT_STREAMS = 1000;
 
 /** The ways to subscribe, and the systems that support each. */
-const WAYS = [
+const SUBSCRIBER_KINDS = [
   { way: 'subscription', who: 'subscribers', systems: ['rollcall', 'etcd'] },
   { way: 'library', who: 'callbacks of a library', systems: ['rollcall', 'etcd'] },
   {
@@ -41,12 +41,12 @@ export const fanout = {
   isCold: true,
   systems: ['rollcall', 'etcd', 'zookeeper'],
   cases: ({ watchers }) => [
-    ...WAYS.flatMap(({ way, who, systems }) =>
+    ...SUBSCRIBER_KINDS.flatMap(({ way, who, systems }) =>
       watchers.map((count) => ({
         ...IN_MS,
         label: `${count} ${who}, delivered to all`,
         systems,
-        goal: way === 'subscription' ? PROBES.get(count)?.goal : undefined,
+        goal: way === 'subscription' ? GOALS.get(count)?.goal : undefined,
         run: (context) => run({ ...context, count, measure, way }),
       })),
     ),
@@ -59,13 +59,13 @@ export const fanout = {
         goal: `≤ 1.5 × ${count} subscribers`,
         run: (context) => run({ ...context, count, measure, way: 'events' }),
       })),
-    ...WAYS.map(({ way, who, systems }) => ({
+    ...SUBSCRIBER_KINDS.map(({ way, who, systems }) => ({
       ...IN_MS,
       label: `${watchers[0]} ${who}, the first change after an idle minute`,
       systems,
       run: (context) => run({ ...context, count: watchers[0], measure: measureAfterMinute, way }),
     })),
-    ...WAYS.map(({ way, who }) => ({
+    ...SUBSCRIBER_KINDS.map(({ way, who }) => ({
       ...IN_MS,
       label: `${watchers[0]} ${who}, the first change after an idle hour of the members`,
       systems: canAge ? ['rollcall'] : [],
@@ -78,45 +78,52 @@ export const fanout = {
 async function run({ system, settings, metered, count, measure, way }) {
   const processes = Math.max(PROCESSES_MIN, Math.ceil(count / SUBSCRIBERS_PER_PROCESS));
   const generators = Array.from({ length: processes }, () => startGenerator(SUBSCRIBERS));
-  const all = (request) => Promise.all(generators.map((one, i) => one.ask(request(i))));
+  const all = (request) => Promise.all(generators.map((generator, i) => generator.ask(request(i))));
   const fixture = await (way === 'zookeeper'
     ? prepareZooKeeperFanout(system)
     : system.prepareFanout());
-  const { addresses = system.endpoints, ...asked } = fixture[way];
-  const subscription = { ...asked, message: toText(asked.message ?? '') };
+  const { addresses = system.endpoints, ...subscriptionFields } = fixture[way];
+  const subscription = {
+    ...subscriptionFields,
+    message: toBase64(subscriptionFields.message ?? ''),
+  };
   try {
-    const shareOf = (i) => Math.floor((count + i) / processes);
-    const emptyMb = heldMb(system);
-    await all((i) => ({ step: 'open', addresses, count: shareOf(i), subscription }));
-    const perSubscriberKb = ((heldMb(system) - emptyMb) * 1000) / count;
-    const found = await metered(() => measure({ ...settings, system, all, fixture, count }));
-    return { ...found, details: { ...found.details, perSubscriberKb } };
+    const subscribersForProcess = (i) => Math.floor((count + i) / processes);
+    const emptyMb = totalResidentMb(system);
+    await all((i) => ({ step: 'open', addresses, count: subscribersForProcess(i), subscription }));
+    const perSubscriberKb = ((totalResidentMb(system) - emptyMb) * 1000) / count;
+    const result = await metered(() => measure({ ...settings, system, all, fixture, count }));
+    return { ...result, details: { ...result.details, perSubscriberKb } };
   } finally {
-    await Promise.all(generators.map((one) => one.end()));
+    await Promise.all(generators.map((generator) => generator.end()));
     await fixture.close();
   }
 }
 
-const toText = (bytes) => Buffer.from(bytes).toString('base64');
+const toBase64 = (bytes) => Buffer.from(bytes).toString('base64');
 
 /** Returns the total resident memory of all members. */
-const heldMb = ({ members }) => members.reduce((sum, { pid }) => sum + residentMb(pid), 0);
+const totalResidentMb = ({ members }) => members.reduce((sum, { pid }) => sum + residentMb(pid), 0);
 
 async function measure({ all, fixture, count, changes }) {
-  const [lasts, middles, shares] = [[], [], []];
+  const [lastArrivals, medianArrivals, generatorCpus] = [[], [], []];
   for (let i = 0; i < changes; i++) {
     await sleep(REST_MS);
-    const found = await changeOnce({ all, fixture, marker: `change-${i}-` });
-    if (found.times.length !== count) throw new Error(`${found.times.length} of ${count} subscribers received the change`);
-    lasts.push(found.times.at(-1));
-    middles.push(quantile(found.times, 0.5));
-    shares.push(found.generatorCpu);
+    const result = await changeOnce({ all, fixture, marker: `change-${i}-` });
+    if (result.times.length !== count)
+      throw new Error(`${result.times.length} of ${count} subscribers received the change`);
+    lastArrivals.push(result.times.at(-1));
+    medianArrivals.push(quantile(result.times, 0.5));
+    generatorCpus.push(result.generatorCpu);
   }
-  for (const values of [lasts, middles, shares]) values.sort((a, b) => a - b);
+  for (const values of [lastArrivals, medianArrivals, generatorCpus]) values.sort((a, b) => a - b);
   return {
-    value: quantile(lasts, 0.5),
-    details: { p99Ms: quantile(lasts, 0.99), middleSubscriberMs: quantile(middles, 0.5) },
-    generatorCpu: quantile(shares, 0.5),
+    value: quantile(lastArrivals, 0.5),
+    details: {
+      p99Ms: quantile(lastArrivals, 0.99),
+      middleSubscriberMs: quantile(medianArrivals, 0.5),
+    },
+    generatorCpu: quantile(generatorCpus, 0.5),
   };
 }
 
@@ -132,31 +139,31 @@ async function measureAfterMinute({ all, fixture, minuteSeconds }) {
  * hundredth, each after the same short pause, so that only the idle hour differs.
  */
 async function measureAfterHours({ system, all, fixture }) {
-  const lastOf = async (marker, restMs) => {
+  const timeToLastArrival = async (marker, restMs) => {
     await sleep(restMs);
     return (await changeOnce({ all, fixture, marker })).times.at(-1);
   };
-  const [firsts, laters] = [[], []];
-  for (let i = 0; i < HUNDREDTH - HOURS; i++) await lastOf(`early-${i}-`, 0);
-  for (let i = 0; i < HOURS; i++) laters.push(await lastOf(`later-${i}-`, REST_MS));
+  const [afterIdleMs, warmMs] = [[], []];
+  for (let i = 0; i < HUNDREDTH - HOURS; i++) await timeToLastArrival(`early-${i}-`, 0);
+  for (let i = 0; i < HOURS; i++) warmMs.push(await timeToLastArrival(`later-${i}-`, REST_MS));
   for (let hour = 0; hour < HOURS; hour++) {
     await system.rest();
-    firsts.push(await lastOf(`hour-${hour}-`, REST_MS));
+    afterIdleMs.push(await timeToLastArrival(`hour-${hour}-`, REST_MS));
   }
-  for (const values of [firsts, laters]) values.sort((a, b) => a - b);
-  const details = { longestMs: firsts.at(-1), hundredthMs: quantile(laters, 0.5) };
-  return { value: quantile(firsts, 0.5), details, generatorCpu: 0 };
+  for (const values of [afterIdleMs, warmMs]) values.sort((a, b) => a - b);
+  const details = { longestMs: afterIdleMs.at(-1), hundredthMs: quantile(warmMs, 0.5) };
+  return { value: quantile(afterIdleMs, 0.5), details, generatorCpu: 0 };
 }
 
 async function changeOnce({ all, fixture, marker }) {
   await all(() => ({ step: 'expect', marker }));
-  const held = all(() => ({ step: 'collect' }));
+  const delivered = all(() => ({ step: 'collect' }));
   const startMs = monotonicMs();
-  const [answers] = await Promise.all([held, fixture.change(marker)]);
+  const [results] = await Promise.all([delivered, fixture.change(marker)]);
   return {
-    times: answers
-      .flatMap(({ arrivals }) => arrivals.map((at) => at - startMs))
+    times: results
+      .flatMap(({ arrivals }) => arrivals.map((atMs) => atMs - startMs))
       .sort((a, b) => a - b),
-    generatorCpu: Math.max(...answers.map((answer) => answer.generatorCpu)),
+    generatorCpu: Math.max(...results.map((generatorResult) => generatorResult.generatorCpu)),
   };
 }

@@ -6,15 +6,15 @@ import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';
 
 const FOLLOWER = fileURLToPath(new URL('../generators/follower.mjs', import.meta.url));
-const INSTANCES_EACH = 10;
-const AT_ONCE = 100;
+const INSTANCES_PER_SERVICE = 10;
+const REGISTER_CONCURRENCY = 100;
 
 export const follow = {
   name: 'follow',
   systems: ['rollcall'],
   cases: ({ followed }) => [
     {
-      label: `client with views of ${followed} services of ${INSTANCES_EACH} instances`,
+      label: `client with views of ${followed} services of ${INSTANCES_PER_SERVICE} instances`,
       unit: 'MB',
       better: 'lower',
       run: (context) => run({ ...context, followed }),
@@ -39,10 +39,11 @@ async function run({ system, metered, followed }) {
 }
 
 async function registerAll(client, services) {
-  const wanted = services.flatMap((service) =>
-    Array.from({ length: INSTANCES_EACH }, (_, i) => ({ service, i })),
+  const pending = services.flatMap((service) =>
+    Array.from({ length: INSTANCES_PER_SERVICE }, (_, i) => ({ service, i })),
   );
   const register = ({ service, i }) =>
     client.register(service, { port: i + 1 }, { id: `i${i}`, static: true });
-  while (wanted.length > 0) await Promise.all(wanted.splice(0, AT_ONCE).map(register));
+  while (pending.length > 0)
+    await Promise.all(pending.splice(0, REGISTER_CONCURRENCY).map(register));
 }

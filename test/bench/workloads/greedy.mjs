@@ -12,8 +12,8 @@ import { startSystem } from '../systems/index.mjs';
 const GREEDY = fileURLToPath(new URL('../generators/greedy.mjs', import.meta.url));
 const MODEST = fileURLToPath(new URL('../generators/modest.mjs', import.meta.url));
 const PARENT = '/bench-greedy';
-const OTHERS = 20;
-const FULL = Buffer.alloc(1024 * 1024 - 1024, 'x');
+const LIGHT_CLIENT_COUNT = 20;
+const LARGE_VALUE = Buffer.alloc(1024 * 1024 - 1024, 'x');
 const KINDS = [
   'everything',
   'large values',
@@ -32,7 +32,7 @@ const KINDS = [
 const SETTLE_MS = 2_000;
 
 /** The tokens created for each system under test. */
-const tokensOf = new WeakMap();
+const tokensBySystem = new WeakMap();
 
 export const greedy = {
   name: 'greedy',
@@ -40,11 +40,19 @@ export const greedy = {
   prepare: async (system) => {
     const { client } = system;
     await client.create(PARENT, '');
-    for (const [name, value] of Object.entries({ large: '', small: '', full: FULL, modest: '' }))
+    for (const [name, value] of Object.entries({
+      large: '',
+      small: '',
+      full: LARGE_VALUE,
+      modest: '',
+    }))
       await client.create(`${PARENT}/${name}`, value);
     const create = (name) => client.admin.access.createToken(name, { roles: ['service'] });
-    const others = Array.from({ length: OTHERS }, (_, i) => create(`modest-${i}`));
-    tokensOf.set(system, { greedy: await create('greedy'), others: await Promise.all(others) });
+    const others = Array.from({ length: LIGHT_CLIENT_COUNT }, (_, i) => create(`modest-${i}`));
+    tokensBySystem.set(system, {
+      greedy: await create('greedy'),
+      others: await Promise.all(others),
+    });
   },
   cases: () =>
     KINDS.map((kind) => ({
@@ -59,39 +67,46 @@ export const greedy = {
 async function run({ system, settings, metered, kind, caseId }) {
   const { endpoints } = system;
   const { seconds, warmUpSeconds } = settings;
-  const others = startGenerator(MODEST);
-  const ask = () => others.ask({ seconds });
+  const lightClients = startGenerator(MODEST);
+  const measureLatency = () => lightClients.ask({ seconds });
   try {
     const parent = `${PARENT}/modest/${caseId}`;
     await system.client.create(parent, '');
-    await others.ask({ step: 'open', endpoints, tokens: tokensOf.get(system).others, parent });
-    await others.ask({ seconds: warmUpSeconds });
-    const alone = await ask();
-    const beside = await besideAnother(settings, (another) => whileTaking(another, kind, ask));
-    const busy = await whileTaking(system, kind, () => metered(ask));
-    const { p50Ms, p99Ms, longestMs, failed, count } = busy;
+    await lightClients.ask({
+      step: 'open',
+      endpoints,
+      tokens: tokensBySystem.get(system).others,
+      parent,
+    });
+    await lightClients.ask({ seconds: warmUpSeconds });
+    const alone = await measureLatency();
+    const baseline = await withSecondCluster(settings, (secondCluster) =>
+      duringAttack(secondCluster, kind, measureLatency),
+    );
+    const underAttack = await duringAttack(system, kind, () => metered(measureLatency));
+    const { p50Ms, p99Ms, longestMs, failed, count } = underAttack;
     const notes = failed > 0 ? [`${failed} of ${count} requests of the other clients failed`] : [];
-    const besides = { besideP50Ms: beside.p50Ms, besideP99Ms: beside.p99Ms };
+    const baselineDetails = { besideP50Ms: baseline.p50Ms, besideP99Ms: baseline.p99Ms };
     const details = {
       p50Ms,
       p99Ms,
       longestMs,
-      ...besides,
+      ...baselineDetails,
       aloneP50Ms: alone.p50Ms,
       aloneP99Ms: alone.p99Ms,
     };
-    return { ...busy, value: p99Ms / beside.p99Ms, details, notes };
+    return { ...underAttack, value: p99Ms / baseline.p99Ms, details, notes };
   } finally {
-    await others.end();
+    await lightClients.end();
   }
 }
 
 /** Runs `work` while the attacker loads the given cluster. */
-async function whileTaking(system, kind, work) {
+async function duringAttack(system, kind, work) {
   const attacker = startGenerator(GREEDY);
   try {
     const { endpoints } = system;
-    const token = tokensOf.get(system).greedy;
+    const token = tokensBySystem.get(system).greedy;
     await attacker.ask({ step: 'open', endpoints, token, parent: PARENT });
     await attacker.ask({ step: 'begin', kind });
     await sleep(SETTLE_MS);
@@ -102,12 +117,12 @@ async function whileTaking(system, kind, work) {
   }
 }
 
-async function besideAnother({ dir }, work) {
-  const another = await startSystem('rollcall', { dir });
+async function withSecondCluster({ dir }, work) {
+  const secondCluster = await startSystem('rollcall', { dir });
   try {
-    await greedy.prepare(another);
-    return await work(another);
+    await greedy.prepare(secondCluster);
+    return await work(secondCluster);
   } finally {
-    await another.stop();
+    await secondCluster.stop();
   }
 }

@@ -11,7 +11,7 @@ const CREATES_PER_TRANSACTION = 500;
 /** Time for the garbage collector to free what loading left behind. */
 const SETTLE_MS = 3_000;
 
-const loaded = new WeakMap();
+const loadedCounts = new WeakMap();
 
 export const memory = {
   name: 'memory',
@@ -31,15 +31,15 @@ export const restart = {
   systems: ['rollcall'],
   cases: ({ nodes }) =>
     nodes.flatMap((count) => [
-      restartCase({ count, label: 'one member', goal: goalOf(count), restart: restartOne }),
+      restartCase({ count, label: 'one member', goal: restartGoal(count), restart: restartOne }),
       restartCase({ count, label: 'one member, its disk emptied', restart: replaceOne }),
       restartCase({ count, label: 'all members', restart: ({ system }) => system.restartAll() }),
     ]),
 };
 
-const goalOf = (count) => (count === 1_000_000 ? '≤ 6000 ms' : undefined);
+const restartGoal = (count) => (count === 1_000_000 ? '≤ 6000 ms' : undefined);
 
-function restartCase({ count, label, goal, restart: again }) {
+function restartCase({ count, label, goal, restart: restartMembers }) {
   return {
     label: `${count} nodes, ${label}`,
     unit: 'ms',
@@ -48,13 +48,13 @@ function restartCase({ count, label, goal, restart: again }) {
     run: async (context) => {
       await load({ ...context, count });
       await sleep(SETTLE_MS);
-      return context.metered(async () => ({ value: await again(context), details: {} }));
+      return context.metered(async () => ({ value: await restartMembers(context), details: {} }));
     },
   };
 }
 
 async function restartOne({ system }) {
-  return system.restart(await followerOf(system));
+  return system.restart(await findFollower(system));
 }
 
 /**
@@ -62,13 +62,13 @@ async function restartOne({ system }) {
  * to see whether the old member responds.
  */
 async function replaceOne({ system }) {
-  const follower = await followerOf(system);
+  const follower = await findFollower(system);
   const startMs = performance.now();
   await system.replace(follower);
   return performance.now() - startMs;
 }
 
-async function followerOf(system) {
+async function findFollower(system) {
   const leader = await system.leader();
   return system.members.find(({ name }) => name !== leader.name);
 }
@@ -84,11 +84,11 @@ async function measureMemory({ system, metered, progress, count }) {
 
 /** Creates nodes until the system has `count` of them. Existing nodes are kept. */
 export async function load({ system, progress, count }) {
-  for (let i = loaded.get(system) ?? 0; i < count; i += CHILDREN_PER_PARENT) {
+  for (let i = loadedCounts.get(system) ?? 0; i < count; i += CHILDREN_PER_PARENT) {
     await fillParent(system.client, i, Math.min(CHILDREN_PER_PARENT, count - i));
     if (i % 100_000 === 0 && i > 0) progress(`${i} nodes written`);
   }
-  loaded.set(system, Math.max(count, loaded.get(system) ?? 0));
+  loadedCounts.set(system, Math.max(count, loadedCounts.get(system) ?? 0));
 }
 
 async function fillParent(client, from, size) {

@@ -8,10 +8,11 @@ const SIZES = [10, 1000];
 export const pick = {
   name: 'pick',
   systems: ['rollcall'],
-  cases: () => SIZES.flatMap((instances) => [caseOf(instances, false), caseOf(instances, true)]),
+  cases: () =>
+    SIZES.flatMap((instances) => [createCase(instances, false), createCase(instances, true)]),
 };
 
-function caseOf(instances, accounted) {
+function createCase(instances, accounted) {
   const call = accounted ? 'acquire and dispose' : 'pick';
   return {
     label: `p2c ${call}, ${instances} instances`,
@@ -46,7 +47,7 @@ async function registerAll(client, service, count) {
       { id: `i${i}`, static: true },
     );
   for (let i = 0; i < count; i += 100) {
-    const some = Array.from({ length: Math.min(100, count - i) }, (_, j) => register(i + j));
-    await Promise.all(some);
+    const batch = Array.from({ length: Math.min(100, count - i) }, (_, j) => register(i + j));
+    await Promise.all(batch);
   }
 }

@@ -10,17 +10,17 @@ import { startWrites } from '../writes.mjs';
 
 const WRITERS = 10;
 const PACE_MS = 10;
-const REST_MS = 1_000;
-const NEWCOMERS = ['new1', 'new2'];
+const PAUSE_MS = 1_000;
+const JOINING_MEMBERS = ['new1', 'new2'];
 
-const isNew = ({ name }) => NEWCOMERS.includes(name);
+const isJoiningMember = ({ name }) => JOINING_MEMBERS.includes(name);
 
 /** The membership changes, in order. Each starts from the cluster that the previous one left. */
 const CHANGES = [
   {
     label: 'a member joins, 3 to 5',
     goal: 'median ≤ 100 ms',
-    steps: async (system) => NEWCOMERS.map((name) => () => system.add(name)),
+    steps: async (system) => JOINING_MEMBERS.map((name) => () => system.add(name)),
   },
   {
     label: 'a disk is replaced',
@@ -39,7 +39,8 @@ const CHANGES = [
   {
     label: 'a member is removed, 5 to 3',
     goal: 'median ≤ 100 ms',
-    steps: async (system) => system.members.filter(isNew).map((one) => () => system.remove(one)),
+    steps: async (system) =>
+      system.members.filter(isJoiningMember).map((member) => () => system.remove(member)),
   },
 ];
 
@@ -61,20 +62,20 @@ async function run({ system, metered, progress, label, steps }) {
   const load = startWrites(writers, PACE_MS);
   const gaps = [];
   try {
-    await sleep(REST_MS);
-    const found = await metered(async () => {
+    await sleep(PAUSE_MS);
+    const result = await metered(async () => {
       for (const step of await steps(system)) {
         const startMs = performance.now();
         await step();
-        const tookMs = performance.now() - startMs;
-        await sleep(REST_MS);
+        const durationMs = performance.now() - startMs;
+        await sleep(PAUSE_MS);
         gaps.push(load.longestGapMs(startMs));
         progress(
-          `${system.name}, ${label}: ${gaps.at(-1).toFixed(0)} ms, in ${tookMs.toFixed(0)} ms`,
+          `${system.name}, ${label}: ${gaps.at(-1).toFixed(0)} ms, in ${durationMs.toFixed(0)} ms`,
         );
       }
     });
-    return { ...found, values: gaps, details: {} };
+    return { ...result, values: gaps, details: {} };
   } finally {
     await load.stop();
   }

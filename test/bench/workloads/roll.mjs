@@ -13,9 +13,9 @@ const REGISTRARS = fileURLToPath(new URL('../generators/registrars.mjs', import.
 const DISCOVERERS = fileURLToPath(new URL('../generators/discoverers.mjs', import.meta.url));
 const SESSIONS = 100;
 const PROCESSES = 2;
-const PER_CLIENT = 10;
+const SUBSCRIBERS_PER_CLIENT = 10;
 const SETTLE_MS = 3_000;
-const REST_MS = 50;
+const PAUSE_MS = 50;
 
 export const roll = {
   name: 'roll',
@@ -26,13 +26,13 @@ export const roll = {
       unit: 'ms',
       better: 'lower',
       run: (context) =>
-        withRoll({ ...context, services }, async ({ tookMs }) => ({ value: tookMs })),
+        withCatalog({ ...context, services }, async ({ tookMs }) => ({ value: tookMs })),
     },
     {
       label: `${services * SESSIONS} instances, largest member`,
       unit: 'MB',
       better: 'lower',
-      run: (context) => withRoll({ ...context, services }, () => weigh(context)),
+      run: (context) => withCatalog({ ...context, services }, () => measureMemory(context)),
     },
     {
       label: `one join, ${subscribers} subscribers' callbacks`,
@@ -40,7 +40,9 @@ export const roll = {
       better: 'lower',
       goal: subscribers === 1000 ? 'p50 ≤ 25 ms' : undefined,
       run: (context) =>
-        withRoll({ ...context, services }, () => joins({ ...context, subscribers })),
+        withCatalog({ ...context, services }, () =>
+          measureJoinLatency({ ...context, subscribers }),
+        ),
     },
   ],
 };
@@ -48,7 +50,7 @@ export const roll = {
 const serviceNames = (count) => Array.from({ length: count }, (_, i) => `service-${i}`);
 
 /** Registers the instances, runs `measure`, and then deregisters them. */
-async function withRoll({ system, services, metered }, measure) {
+async function withCatalog({ system, services, metered }, measure) {
   const registrars = startGenerator(REGISTRARS);
   try {
     const { endpoints } = system;
@@ -69,38 +71,44 @@ async function withRoll({ system, services, metered }, measure) {
   }
 }
 
-async function weigh({ system }) {
+async function measureMemory({ system }) {
   await sleep(SETTLE_MS);
   const sizes = system.members.map(({ pid }) => residentMb(pid)).sort((a, b) => a - b);
   return { value: sizes.at(-1), details: { middleMemberMb: sizes[1] } };
 }
 
-async function joins({ system, settings, subscribers }) {
+async function measureJoinLatency({ system, settings, subscribers }) {
   const generators = Array.from({ length: PROCESSES }, () => startGenerator(DISCOVERERS));
-  const all = (request) => Promise.all(generators.map((one) => one.ask(request)));
-  const clients = Math.ceil(subscribers / PROCESSES / PER_CLIENT);
+  const broadcast = (request) => Promise.all(generators.map((generator) => generator.ask(request)));
+  const clients = Math.ceil(subscribers / PROCESSES / SUBSCRIBERS_PER_CLIENT);
   const { address } = await system.leader();
   const client = connect(address, { learnMembers: false });
   try {
     const [service] = serviceNames(1);
     const { endpoints } = system;
-    await all({ step: 'open', endpoints, clients, perClient: PER_CLIENT, service });
+    await broadcast({
+      step: 'open',
+      endpoints,
+      clients,
+      perClient: SUBSCRIBERS_PER_CLIENT,
+      service,
+    });
     const times = [];
-    const shares = [];
+    const cpuShares = [];
     for (let i = 0; i < settings.changes; i++) {
-      await sleep(REST_MS);
-      const joined = await joinOnce({ all, client, service, id: `late-${i}` });
+      await sleep(PAUSE_MS);
+      const joined = await joinOnce({ all: broadcast, client, service, id: `late-${i}` });
       times.push(...joined.times);
-      shares.push(joined.generatorCpu);
+      cpuShares.push(joined.generatorCpu);
     }
     times.sort((a, b) => a - b);
     return {
       value: quantile(times, 0.5),
       details: { p99Ms: quantile(times, 0.99) },
-      generatorCpu: Math.max(...shares),
+      generatorCpu: Math.max(...cpuShares),
     };
   } finally {
-    await Promise.all(generators.map((one) => one.end()));
+    await Promise.all(generators.map((generator) => generator.end()));
     await client.close();
   }
 }
@@ -109,15 +117,15 @@ async function joins({ system, settings, subscribers }) {
  * Registers one instance and measures the time until each subscriber sees it. Timing starts before
  * the register call, so it includes the commit.
  */
-async function joinOnce({ all, client, service, id }) {
-  await all({ step: 'expect', id });
-  const held = all({ step: 'collect' });
+async function joinOnce({ all: broadcast, client, service, id }) {
+  await broadcast({ step: 'expect', id });
+  const pendingArrivals = broadcast({ step: 'collect' });
   const startMs = monotonicMs();
   const registration = await client.register(service, { address: '127.0.0.1', port: 9000 }, { id });
-  const answers = await held;
+  const responses = await pendingArrivals;
   await registration.close();
   return {
-    times: answers.flatMap(({ arrivals }) => arrivals.map((at) => at - startMs)),
-    generatorCpu: Math.max(...answers.map((answer) => answer.generatorCpu)),
+    times: responses.flatMap(({ arrivals }) => arrivals.map((arrivalMs) => arrivalMs - startMs)),
+    generatorCpu: Math.max(...responses.map((response) => response.generatorCpu)),
   };
 }

@@ -5,18 +5,18 @@
  */
 import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';
-import { together } from '../generators/together.mjs';
+import { combineResults } from '../generators/together.mjs';
 
-const CLIENTS = fileURLToPath(new URL('../generators/clients.mjs', import.meta.url));
+const CLIENTS_SCRIPT = fileURLToPath(new URL('../generators/clients.mjs', import.meta.url));
 const PROCESSES = 4;
-const CLIENTS_EACH = 25;
+const CLIENTS_PER_PROCESS = 25;
 
 export const sdkClients = {
   name: 'sdk-clients',
   systems: ['rollcall', 'etcd'],
   cases: () => [
     {
-      label: `${PROCESSES * CLIENTS_EACH} clients, one write each`,
+      label: `${PROCESSES * CLIENTS_PER_PROCESS} clients, one write each`,
       unit: '/s',
       better: 'higher',
       goal: '≥ 1.2 × etcd',
@@ -26,15 +26,22 @@ export const sdkClients = {
 };
 
 async function run({ system, settings, metered }) {
-  const generators = Array.from({ length: PROCESSES }, () => startGenerator(CLIENTS));
-  const all = (request) => Promise.all(generators.map((one, i) => one.ask(request(i))));
+  const generators = Array.from({ length: PROCESSES }, () => startGenerator(CLIENTS_SCRIPT));
+  const broadcast = (request) =>
+    Promise.all(generators.map((generator, i) => generator.ask(request(i))));
   const { name, endpoints } = system;
   try {
-    await all((i) => ({ step: 'open', system: name, endpoints, count: CLIENTS_EACH, id: i }));
-    const load = (seconds) => all(() => ({ seconds }));
+    await broadcast((i) => ({
+      step: 'open',
+      system: name,
+      endpoints,
+      count: CLIENTS_PER_PROCESS,
+      id: i,
+    }));
+    const load = (seconds) => broadcast(() => ({ seconds }));
     await load(settings.warmUpSeconds);
-    return await metered(async () => together(await load(settings.seconds)));
+    return await metered(async () => combineResults(await load(settings.seconds)));
   } finally {
-    await Promise.all(generators.map((one) => one.end()));
+    await Promise.all(generators.map((generator) => generator.end()));
   }
 }

@@ -7,12 +7,12 @@ import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';
 import { idleCases, lostNotes } from './idle.mjs';
 
-const IDLERS = fileURLToPath(new URL('../generators/idlers.mjs', import.meta.url));
+const IDLE_SESSIONS_SCRIPT = fileURLToPath(new URL('../generators/idlers.mjs', import.meta.url));
 const TIMEOUT_MS = 10_000;
 /**
  * How long to wait for the failover. A client that is disconnected for longer has lost its session.
  */
-const FOLLOW_MS = TIMEOUT_MS + 2_000;
+const FAILOVER_WAIT_MS = TIMEOUT_MS + 2_000;
 const SESSIONS_PER_PROCESS = 2_500;
 /** Time for the garbage from opening the sessions to be collected. */
 const SETTLE_MS = 3_000;
@@ -21,62 +21,68 @@ export const sdkIdle = {
   name: 'sdk-idle',
   systems: ['rollcall'],
   cases: ({ sessions }) => [
-    ...idleCases(sessions, hold),
+    ...idleCases(sessions, measureIdle),
     {
       label: `${sessions} sessions, a member dies: time until all reconnect`,
       unit: 'ms',
       better: 'lower',
-      run: moveHouse,
+      run: measureFailover,
     },
   ],
 };
 
-async function hold({ system, settings, metered }) {
-  return withIdlers({ system, settings }, async ({ all, opened }) => {
+async function measureIdle({ system, settings, metered }) {
+  return withIdleSessions({ system, settings }, async ({ all: broadcast, opened }) => {
     await sleep(SETTLE_MS);
-    const found = await metered(async () => {
+    const result = await metered(async () => {
       await sleep(settings.idleSeconds * 1_000);
       return { details: {} };
     });
-    const lost = sumOf(await all({ step: 'look' }), 'lost');
-    const openedMs = Math.max(...opened.map((one) => one.openedMs));
-    return { ...found, openedMs, notes: lostNotes(lost, settings.sessions) };
+    const lost = sumField(await broadcast({ step: 'look' }), 'lost');
+    const openedMs = Math.max(...opened.map((response) => response.openedMs));
+    return { ...result, openedMs, notes: lostNotes(lost, settings.sessions) };
   });
 }
 
-async function moveHouse({ system, settings, metered }) {
-  return withIdlers({ system, settings }, async ({ all }) => {
+async function measureFailover({ system, settings, metered }) {
+  return withIdleSessions({ system, settings }, async ({ all: broadcast }) => {
     await sleep(SETTLE_MS);
     const leader = await system.leader();
     const victim = system.members.find(({ name }) => name !== leader.name);
-    const found = await metered(async () => {
-      const followed = all({ step: 'follow', forMs: FOLLOW_MS });
+    const result = await metered(async () => {
+      const pendingFailover = broadcast({ step: 'follow', forMs: FAILOVER_WAIT_MS });
       system.signal(victim, 'SIGKILL');
-      const answers = await followed;
-      const value = Math.max(...answers.map(({ tookMs }) => tookMs));
-      return { value, details: {}, answers };
+      const responses = await pendingFailover;
+      const value = Math.max(...responses.map(({ tookMs }) => tookMs));
+      return { value, details: {}, answers: responses };
     });
     await system.restart(victim);
-    const { answers, ...rest } = found;
-    const notes = [`${sumOf(answers, 'moved')} sessions had to reconnect`];
-    if (sumOf(answers, 'away') > 0) notes.push(`${sumOf(answers, 'away')} never reconnected`);
-    return { ...rest, notes: [...notes, ...lostNotes(sumOf(answers, 'lost'), settings.sessions)] };
+    const { answers: responses, ...rest } = result;
+    const notes = [`${sumField(responses, 'moved')} sessions had to reconnect`];
+    if (sumField(responses, 'away') > 0)
+      notes.push(`${sumField(responses, 'away')} never reconnected`);
+    return {
+      ...rest,
+      notes: [...notes, ...lostNotes(sumField(responses, 'lost'), settings.sessions)],
+    };
   });
 }
 
-async function withIdlers({ system, settings }, use) {
+async function withIdleSessions({ system, settings }, use) {
   const { namespaces } = settings;
   const count = Math.ceil(settings.sessions / SESSIONS_PER_PROCESS);
-  const generators = Array.from({ length: count }, () => startGenerator(IDLERS, { namespaces }));
-  const all = (request) => Promise.all(generators.map((one) => one.ask(request)));
+  const generators = Array.from({ length: count }, () =>
+    startGenerator(IDLE_SESSIONS_SCRIPT, { namespaces }),
+  );
+  const broadcast = (request) => Promise.all(generators.map((generator) => generator.ask(request)));
   try {
     const sessions = Math.ceil(settings.sessions / count);
     const { endpoints } = system;
-    const opened = await all({ step: 'open', endpoints, sessions, timeoutMs: TIMEOUT_MS });
-    return await use({ all, opened });
+    const opened = await broadcast({ step: 'open', endpoints, sessions, timeoutMs: TIMEOUT_MS });
+    return await use({ all: broadcast, opened });
   } finally {
-    await Promise.all(generators.map((one) => one.end()));
+    await Promise.all(generators.map((generator) => generator.end()));
   }
 }
 
-const sumOf = (answers, name) => answers.reduce((sum, answer) => sum + answer[name], 0);
+const sumField = (responses, name) => responses.reduce((sum, response) => sum + response[name], 0);

@@ -3,14 +3,14 @@
  */
 import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';
-import { together } from '../generators/together.mjs';
+import { combineResults } from '../generators/together.mjs';
 
-const WRITER = fileURLToPath(new URL('../generators/sdk-writer.mjs', import.meta.url));
+const WRITER_SCRIPT = fileURLToPath(new URL('../generators/sdk-writer.mjs', import.meta.url));
 const BYTES = 100;
 
 const [KIB, READS_PER_WRITE] = [1024, 9];
 
-const SHAPES = [
+const SCENARIOS = [
   { label: 'window 100', clients: 1, window: 100 },
   { label: 'window 1000', clients: 1, window: 1000, goal: '≥ 60 k/s' },
   { label: 'window 1000, at a follower', clients: 1, window: 1000, atFollower: true },
@@ -24,27 +24,27 @@ export const sdkSet = {
   name: 'sdk-set',
   systems: ['rollcall'],
   cases: () =>
-    SHAPES.map((shape) => ({
-      label: shape.label,
+    SCENARIOS.map((scenario) => ({
+      label: scenario.label,
       unit: '/s',
       better: 'higher',
-      goal: shape.goal,
-      run: (context) => run({ ...context, shape }),
+      goal: scenario.goal,
+      run: (context) => run({ ...context, shape: scenario }),
     })),
 };
 
-async function run({ system, settings, metered, shape, caseId }) {
+async function run({ system, settings, metered, shape: scenario, caseId }) {
   const leader = await system.leader();
   const follower = system.members.find(({ name }) => name !== leader.name);
-  const { address } = shape.atFollower ? follower : leader;
-  const writers = Array.from({ length: shape.clients }, () => startGenerator(WRITER));
-  const { bytes = BYTES, reads = 0, window } = shape;
-  const all = (request) => Promise.all(writers.map((writer, i) => writer.ask(request(i))));
+  const { address } = scenario.atFollower ? follower : leader;
+  const writers = Array.from({ length: scenario.clients }, () => startGenerator(WRITER_SCRIPT));
+  const { bytes = BYTES, reads = 0, window } = scenario;
+  const broadcast = (request) => Promise.all(writers.map((writer, i) => writer.ask(request(i))));
   try {
-    await all((i) => ({ step: 'open', endpoints: [address], id: `${caseId}-${i}`, bytes }));
-    const load = (seconds) => all(() => ({ window, seconds, readsPerWrite: reads }));
+    await broadcast((i) => ({ step: 'open', endpoints: [address], id: `${caseId}-${i}`, bytes }));
+    const load = (seconds) => broadcast(() => ({ window, seconds, readsPerWrite: reads }));
     await load(settings.warmUpSeconds);
-    return await metered(async () => together(await load(settings.seconds)));
+    return await metered(async () => combineResults(await load(settings.seconds)));
   } finally {
     await Promise.all(writers.map((writer) => writer.end()));
   }

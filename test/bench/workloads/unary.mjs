@@ -4,7 +4,7 @@
  * as a baseline.
  */
 import { h2load } from '../h2load.mjs';
-import { makeFolder, removeFolder } from '../processes.mjs';
+import { makeTempDir, removeTempDir } from '../processes.mjs';
 import { openChannel } from '../systems/channel.mjs';
 import { untilSteady } from '../warm-up.mjs';
 
@@ -12,7 +12,7 @@ const SHAPES = [
   { connections: 100, depth: 1 },
   { connections: 100, depth: 10 },
 ];
-const FIRST_REQUESTS = 1000;
+const INITIAL_REQUEST_COUNT = 1000;
 const FRAME_HEAD_BYTES = 5;
 /** Tolerance for the total response size. Responses vary by a byte or two as revisions grow. */
 const REPLY_BYTES_SHARE_MIN = 0.95;
@@ -27,42 +27,43 @@ export const unarySet = {
   name: 'unary-set',
   systems: ['rollcall', 'etcd'],
   prepare: (system) => system.prepareUnary(),
-  cases: () => casesOf('set', checkedByWrites),
+  cases: () => buildCases('set', verifyWriteCount),
 };
 
 export const unaryGet = {
   name: 'unary-get',
   systems: ['rollcall', 'etcd'],
   prepare: (system) => system.prepareUnary(),
-  cases: () => casesOf('get', checkedByBytes),
+  cases: () => buildCases('get', verifyReplyBytes),
 };
 
 export const unaryFloor = {
   name: 'unary-floor',
   systems: ['grpc-js'],
-  cases: () => casesOf('floor', (_, load) => load()),
+  cases: () => buildCases('floor', (_, load) => load()),
 };
 
-function casesOf(kind, checked) {
+function buildCases(kind, verify) {
   return SHAPES.map((shape, i) => ({
     label: `${shape.connections}x${shape.depth}`,
     unit: '/s',
     better: 'higher',
     goal: GOALS[kind][i],
-    run: (context) => run({ ...context, shape, kind, checked }),
+    run: (context) => run({ ...context, shape, kind, checked: verify }),
   }));
 }
 
-async function run({ system, settings, metered, shape, kind, checked }) {
+async function run({ system, settings, metered, shape, kind, checked: verify }) {
   const { address } = await system.leader();
-  const folder = makeFolder(settings.dir);
-  const load = (count) => h2load({ folder, address, call: system.unary[kind], ...shape, count });
+  const dir = makeTempDir(settings.dir);
+  const load = (count) =>
+    h2load({ folder: dir, address, call: system.unary[kind], ...shape, count });
   try {
-    const count = countFor(settings.seconds, await warmUp(load, settings), shape);
-    const found = await checked({ system, kind, address, count }, () => metered(() => load(count)));
-    return { ...found, value: found.perSecond, details: { meanMs: found.meanMs } };
+    const count = requestCountFor(settings.seconds, await warmUp(load, settings), shape);
+    const result = await verify({ system, kind, address, count }, () => metered(() => load(count)));
+    return { ...result, value: result.perSecond, details: { meanMs: result.meanMs } };
   } finally {
-    removeFolder(folder);
+    removeTempDir(dir);
   }
 }
 
@@ -72,7 +73,7 @@ async function run({ system, settings, metered, shape, kind, checked }) {
  */
 function warmUp(load, settings) {
   return untilSteady(settings, async (seconds, rate) => {
-    const count = rate === 0 ? FIRST_REQUESTS : Math.ceil(rate * seconds);
+    const count = rate === 0 ? INITIAL_REQUEST_COUNT : Math.ceil(rate * seconds);
     return (await load(count)).perSecond;
   });
 }
@@ -81,28 +82,30 @@ function warmUp(load, settings) {
  * Returns the number of requests for a run of `seconds`. It is at least one per stream, because
  * fewer would reduce the concurrency.
  */
-function countFor(seconds, rate, { connections, depth }) {
+function requestCountFor(seconds, rate, { connections, depth }) {
   return Math.max(Math.ceil(seconds * rate), connections * depth);
 }
 
 /** Runs the load and verifies that every counted request produced a write. */
-async function checkedByWrites({ system, count }, load) {
+async function verifyWriteCount({ system, count }, load) {
   const before = await system.writes();
-  const found = await load();
+  const result = await load();
   const written = (await system.writes()) - before;
   if (written !== count) throw new Error(`${count} requests produced ${written} writes`);
-  return found;
+  return result;
 }
 
 /** Runs the load and verifies that every counted request received a complete response. */
-async function checkedByBytes({ system, kind, address, count }, load) {
+async function verifyReplyBytes({ system, kind, address, count }, load) {
   const channel = openChannel(address);
   const reply = await channel.call(system.unary[kind].path, system.unary[kind].message);
   channel.close();
-  const found = await load();
-  const wanted = count * (FRAME_HEAD_BYTES + reply.length) * REPLY_BYTES_SHARE_MIN;
-  if (found.replyBytes < wanted) {
-    throw new Error(`expected ${count} responses of ${reply.length} bytes each, but received ${found.replyBytes} bytes`);
+  const result = await load();
+  const minBytes = count * (FRAME_HEAD_BYTES + reply.length) * REPLY_BYTES_SHARE_MIN;
+  if (result.replyBytes < minBytes) {
+    throw new Error(
+      `expected ${count} responses of ${reply.length} bytes each, but received ${result.replyBytes} bytes`,
+    );
   }
-  return found;
+  return result;
 }

@@ -13,26 +13,26 @@ export const zkElsewhere = {
   systems: ['rollcall', 'zookeeper'],
   prepare: prepareWarm,
   cases: () => [
-    caseOf('written at the leader', (leader, [first, second]) => [leader, [first, second]]),
-    caseOf('written at a follower', (leader, [first, second]) => [first, [second, leader]]),
+    buildCase('written at the leader', (leader, [first, second]) => [leader, [first, second]]),
+    buildCase('written at a follower', (leader, [first, second]) => [first, [second, leader]]),
   ],
 };
 
-function caseOf(label, choose) {
+function buildCase(label, chooseMembers) {
   return {
     label: `${label}, read at another member: stale reads out of ${READS}`,
     unit: '',
     better: 'lower',
-    run: (context) => run({ ...context, choose }),
+    run: (context) => run({ ...context, choose: chooseMembers }),
   };
 }
 
-async function run({ system, metered, choose }) {
+async function run({ system, metered, choose: chooseMembers }) {
   const leader = await system.leader();
   const followers = system.members.filter(({ name }) => name !== leader.name);
-  const [writer, readers] = choose(leader, followers);
+  const [writer, readers] = chooseMembers(leader, followers);
   const ports = readers.map(({ zooKeeperPort }) => zooKeeperPort).join(',');
   const args = [writer.zooKeeperPort, ports, READS];
-  const { missed, ...found } = await runNative('zookeeper-elsewhere', args, metered);
-  return { ...found, value: missed };
+  const { missed, ...result } = await runNative('zookeeper-elsewhere', args, metered);
+  return { ...result, value: missed };
 }

@@ -5,7 +5,7 @@
  */
 import { quantile } from '../generators/generator.mjs';
 import { runNative } from '../native.mjs';
-import { portsOf, prepareWarm } from '../zookeeper.mjs';
+import { prepareWarm, zooKeeperPorts } from '../zookeeper.mjs';
 
 const WARM_UP_CHANGES = 10;
 
@@ -23,11 +23,11 @@ export const zkFanout = {
 };
 
 async function run({ system, settings, metered, count }) {
-  const args = [await portsOf(system), count, settings.changes, WARM_UP_CHANGES];
-  const { lasts, middles, ...found } = await runNative('zookeeper-fanout', args, metered);
+  const args = [await zooKeeperPorts(system), count, settings.changes, WARM_UP_CHANGES];
+  const { lasts, middles, ...result } = await runNative('zookeeper-fanout', args, metered);
   for (const times of [lasts, middles]) times.sort((a, b) => a - b);
   return {
-    ...found,
+    ...result,
     value: quantile(lasts, 0.5),
     details: { p99Ms: quantile(lasts, 0.99), middleWatcherMs: quantile(middles, 0.5) },
   };

@@ -4,14 +4,14 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startNative } from '../native.mjs';
-import { portsOf } from '../zookeeper.mjs';
+import { zooKeeperPorts } from '../zookeeper.mjs';
 import { idleCases, lostNotes } from './idle.mjs';
 
 const TIMEOUT_MS = 10_000;
 /** Sessions per generator process, well below the open file limit of most machines. */
 const SESSIONS_PER_PROCESS = 15_000;
 /** How long to wait for the failover. A session that has not reconnected by then has expired. */
-const FOLLOW_SECONDS = 20;
+const FAILOVER_WAIT_SECONDS = 20;
 
 export const zkIdle = {
   name: 'zk-idle',
@@ -22,7 +22,7 @@ export const zkIdle = {
       label: `${sessions} sessions, a member dies: longest disconnect`,
       unit: 'ms',
       better: 'lower',
-      run: moveHouse,
+      run: measureFailover,
     },
   ],
 };
@@ -33,60 +33,70 @@ export const zkIdle = {
  */
 async function measure({ system, settings, metered }) {
   const { sessions, idleSeconds, warmUpSeconds } = settings;
-  const ports = await portsOf(system);
-  await hold({ ports, settings }, () => sleep(warmUpSeconds * 1000));
-  const found = await hold({ ports, settings }, () => sleep(idleSeconds * 1000), metered);
-  return { ...found, notes: lostNotes(found.lost, sessions) };
+  const ports = await zooKeeperPorts(system);
+  await withIdleSessions({ ports, settings }, () => sleep(warmUpSeconds * 1000));
+  const result = await withIdleSessions(
+    { ports, settings },
+    () => sleep(idleSeconds * 1000),
+    metered,
+  );
+  return { ...result, notes: lostNotes(result.lost, sessions) };
 }
 
-async function moveHouse({ system, settings, metered }) {
+async function measureFailover({ system, settings, metered }) {
   const { sessions, warmUpSeconds } = settings;
   const leader = await system.leader();
   const victim = system.members.find(({ name }) => name !== leader.name);
-  const dies = async () => {
+  const killMember = async () => {
     await sleep(warmUpSeconds * 1000);
     system.signal(victim, 'SIGKILL');
-    await sleep(FOLLOW_SECONDS * 1000);
+    await sleep(FAILOVER_WAIT_SECONDS * 1000);
   };
-  const found = await hold({ ports: await portsOf(system), settings }, dies, metered);
+  const result = await withIdleSessions(
+    { ports: await zooKeeperPorts(system), settings },
+    killMember,
+    metered,
+  );
   await system.restart(victim);
-  const notes = [`${found.moved} sessions had to reconnect`, ...lostNotes(found.lost, sessions)];
-  if (found.away > 0) notes.push(`${found.away} never reconnected`);
-  return { ...found, value: found.longestAwayMs, notes };
+  const notes = [`${result.moved} sessions had to reconnect`, ...lostNotes(result.lost, sessions)];
+  if (result.away > 0) notes.push(`${result.away} never reconnected`);
+  return { ...result, value: result.longestAwayMs, notes };
 }
 
 /**
  * Opens the sessions, runs `work` under measurement, and returns the merged results of all
  * generator processes.
  */
-async function hold({ ports, settings }, work, metered = (measured) => measured()) {
+async function withIdleSessions({ ports, settings }, work, metered = (measured) => measured()) {
   const { sessions, namespaces } = settings;
   const count = Math.ceil(sessions / SESSIONS_PER_PROCESS);
-  const shares = Array.from({ length: count }, (_, i) => Math.floor((sessions + i) / count));
-  const starting = shares.map((share) =>
-    startNative('zookeeper-idle', [ports, share, TIMEOUT_MS], { namespaces }),
+  const sessionsPerProcess = Array.from({ length: count }, (_, i) =>
+    Math.floor((sessions + i) / count),
+  );
+  const starting = sessionsPerProcess.map((sessionCount) =>
+    startNative('zookeeper-idle', [ports, sessionCount, TIMEOUT_MS], { namespaces }),
   );
   try {
     const natives = await Promise.all(starting);
-    const found = await metered(async () => {
+    const result = await metered(async () => {
       await work();
-      return together(await Promise.all(natives.map((native) => native.found())));
+      return mergeResults(await Promise.all(natives.map((native) => native.found())));
     });
     await Promise.all(natives.map((native) => native.ended()));
-    return { ...found, openedMs: Math.max(...natives.map(({ opened }) => opened.openedMs)) };
+    return { ...result, openedMs: Math.max(...natives.map(({ opened }) => opened.openedMs)) };
   } finally {
     await Promise.allSettled(starting.map(async (native) => (await native).end()));
   }
 }
 
-function together(answers) {
-  const all = (name) => answers.map((answer) => answer[name]);
-  const sum = (name) => all(name).reduce((total, value) => total + value, 0);
+function mergeResults(responses) {
+  const valuesOf = (name) => responses.map((response) => response[name]);
+  const sum = (name) => valuesOf(name).reduce((total, value) => total + value, 0);
   return {
     moved: sum('moved'),
     away: sum('away'),
     lost: sum('lost'),
-    longestAwayMs: Math.max(...all('longestAwayMs')),
-    generatorCpu: Math.max(...all('generatorCpu')),
+    longestAwayMs: Math.max(...valuesOf('longestAwayMs')),
+    generatorCpu: Math.max(...valuesOf('generatorCpu')),
   };
 }

@@ -5,11 +5,11 @@
  */
 import { load, warmUp } from '../zookeeper.mjs';
 
-export const zkSet = workloadOf('set', ['100x1', '100x10', '1000x1', '1x1']);
-export const zkGet = workloadOf('get', ['100x1', '100x10']);
-export const zkCreate = workloadOf('create', ['100x10']);
+export const zkSet = createWorkload('set', ['100x1', '100x10', '1000x1', '1x1']);
+export const zkGet = createWorkload('get', ['100x1', '100x10']);
+export const zkCreate = createWorkload('create', ['100x10']);
 
-function workloadOf(kind, shapes) {
+function createWorkload(kind, shapes) {
   return {
     name: `zk-${kind}`,
     systems: ['rollcall', 'zookeeper'],
@@ -24,8 +24,8 @@ function workloadOf(kind, shapes) {
 
 async function measure({ system, settings, metered, ...shape }) {
   await warmUp({ system, settings, ...shape });
-  const found = await load({ system, ...shape, amount: `${settings.seconds}s`, metered });
-  const { perSecond, errors, openedMs, done, ...rest } = found;
+  const result = await load({ system, ...shape, amount: `${settings.seconds}s`, metered });
+  const { perSecond, errors, openedMs, done, ...rest } = result;
   const latencies = Object.entries(rest).filter(([name]) => name.endsWith('Ms'));
   return {
     ...rest,

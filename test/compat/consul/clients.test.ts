@@ -28,27 +28,27 @@ import { TrafficGenerator } from '../../support/traffic.js';
  * Setup timeout. With an empty Go build cache, compiling consul-template takes a minute on all
  * cores.
  */
-const PREPARING_MS = 600_000;
-const STORY_MS = 180_000;
+const SETUP_TIMEOUT_MS = 600_000;
+const SCENARIO_TIMEOUT_MS = 180_000;
 /**
  * How long each member outage is observed: longer than the 3 s checks that keep the registrations
  * alive.
  */
-const WITHOUT_MEMBERS_MS = 5_000;
+const OUTAGE_MS = 5_000;
 /** How long a deregistered server keeps running for its last callers. */
 const LINGER_MS = 2_000;
 const NAMES = ['go', 'python', 'npm', 'template', 'prometheus', 'traefik'] as const;
 
-const folder = mkdtempSync(join(tmpdir(), 'rollcall-consul-'));
-const ends: (() => unknown)[] = [];
+const dir = mkdtempSync(join(tmpdir(), 'rollcall-consul-'));
+const cleanups: (() => unknown)[] = [];
 let programs: Programs;
 
 beforeAll(async () => {
-  programs = await installPrograms(folder);
-}, PREPARING_MS);
+  programs = await installPrograms(dir);
+}, SETUP_TIMEOUT_MS);
 afterAll(async () => {
-  for (const end of ends.reverse()) await end();
-  rmSync(folder, { recursive: true, force: true });
+  for (const cleanup of cleanups.reverse()) await cleanup();
+  rmSync(dir, { recursive: true, force: true });
 });
 
 /**
@@ -61,7 +61,7 @@ async function startServer(port: number): Promise<() => void> {
     server.close();
     server.closeAllConnections();
   };
-  ends.push(stop);
+  cleanups.push(stop);
   return stop;
 }
 
@@ -69,69 +69,76 @@ async function startServer(port: number): Promise<() => void> {
  * Starts every watching client that is available on this machine, all connected to the given Consul
  * port.
  */
-async function startFollowers(
-  door: number,
+async function startWatchers(
+  consulPort: number,
 ): Promise<Map<string, ConsulWatcher & { readonly port: number }>> {
-  const followers = new Map<string, ConsulWatcher & { readonly port: number }>();
+  const watchers = new Map<string, ConsulWatcher & { readonly port: number }>();
   for (const name of NAMES) {
     const command = programs[name];
     if (typeof command === 'string') continue;
     const ports = (await freePorts(2)) as [number, number];
-    const follower = WATCHERS[name](command, { dir: folder, address: `127.0.0.1:${door}`, ports });
-    ends.push(() => follower.program.kill());
-    followers.set(name, { ...follower, port: ports[0] });
+    const watcher = WATCHERS[name](command, { dir, address: `127.0.0.1:${consulPort}`, ports });
+    cleanups.push(() => watcher.program.kill());
+    watchers.set(name, { ...watcher, port: ports[0] });
   }
-  return followers;
+  return watchers;
 }
 
 /**
  * Returns a function that registers a server, rotating through the client libraries (Go, Python,
  * npm) that are available on this machine.
  */
-function registrarsAt(address: string): (nth: number, port: number) => Promise<Program> {
+function createRegistrar(address: string): (nth: number, port: number) => Promise<Program> {
   const clients = [programs.go, programs.python, programs.npm].filter(
     (found) => typeof found !== 'string',
   );
   return async (nth, port) => {
-    const act = ['serve', address, 'web', `server-${nth}`, String(port)];
-    const program = new Program([...clients[nth % clients.length]!, ...act], folder);
-    ends.push(() => program.kill());
+    const serveArgs = ['serve', address, 'web', `server-${nth}`, String(port)];
+    const program = new Program([...clients[nth % clients.length]!, ...serveArgs], dir);
+    cleanups.push(() => program.kill());
     await program.until(/^registered$/);
     return program;
   };
 }
 
-let told: { readonly story: WatcherScenario; readonly traffic: TrafficGenerator | undefined };
+let scenarioResult: {
+  readonly story: WatcherScenario;
+  readonly traffic: TrafficGenerator | undefined;
+};
 
-async function tell(): Promise<typeof told> {
-  const onEnd = (close: () => Promise<void>) => void ends.push(close);
+async function runScenario(): Promise<typeof scenarioResult> {
+  const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
   const cluster = await TestCluster.start({ consul: true, onEnd });
-  const doors = cluster.members.map(({ consulPort }) => consulPort);
+  const consulPorts = cluster.members.map(({ consulPort }) => consulPort);
   const [p0, p1, p2, p3] = (await freePorts(4)) as [number, number, number, number];
   const [, stop1, stop2] = [await startServer(p0), await startServer(p1), await startServer(p2)];
   await startServer(p3);
-  const followers = await startFollowers(doors[0]!);
-  const story = new WatcherScenario(followers);
-  const roll = connect(cluster.endpoints);
-  ends.push(() => roll.close());
-  const balanced = await startFailoverProxy([...doors].reverse());
-  ends.push(balanced.close);
-  const register = registrarsAt(balanced.address);
+  const watchers = await startWatchers(consulPorts[0]!);
+  const story = new WatcherScenario(watchers);
+  const client = connect(cluster.endpoints);
+  cleanups.push(() => client.close());
+  const loadBalancer = await startFailoverProxy([...consulPorts].reverse());
+  cleanups.push(loadBalancer.close);
+  const register = createRegistrar(loadBalancer.address);
   const registrars: Program[] = [];
   const registerAll = async () => {
     for (const [nth, port] of [p0, p1, p2].entries()) registrars.push(await register(nth, port));
   };
 
   await story.expectChange('three register', registerAll, { healthy: [p0, p1, p2] });
-  const traefik = followers.get('traefik');
-  const through = traefik && { name: 'Traefik', port: traefik.port };
-  const traffic = through && new TrafficGenerator(through, () => story.phase);
-  const joins = () => roll.register('web', { port: p3, address: '127.0.0.1' }, { id: 'sdk' });
-  await story.expectChange('one joins by the SDK', joins, { healthy: [p0, p1, p2, p3] });
-  const drains = () => roll.admin.drain('web', 'sdk');
-  await story.expectChange('it is drained', drains, { healthy: [p0, p1, p2], unhealthy: [p3] });
-  const isAsked = () => registrars[1]!.child.kill('SIGTERM');
-  await story.expectChange('SIGTERM', isAsked, { healthy: [p0, p2], unhealthy: [p3] });
+  const traefik = watchers.get('traefik');
+  const proxy = traefik && { name: 'Traefik', port: traefik.port };
+  const traffic = proxy && new TrafficGenerator(proxy, () => story.phase);
+  const registerViaSdk = () =>
+    client.register('web', { port: p3, address: '127.0.0.1' }, { id: 'sdk' });
+  await story.expectChange('one joins by the SDK', registerViaSdk, { healthy: [p0, p1, p2, p3] });
+  const drainInstance = () => client.admin.drain('web', 'sdk');
+  await story.expectChange('it is drained', drainInstance, {
+    healthy: [p0, p1, p2],
+    unhealthy: [p3],
+  });
+  const sendSigterm = () => registrars[1]!.child.kill('SIGTERM');
+  await story.expectChange('SIGTERM', sendSigterm, { healthy: [p0, p2], unhealthy: [p3] });
   setTimeout(stop1, LINGER_MS);
   await story.expectChange('its registrar is killed', () => registrars[2]!.kill(), {
     healthy: [p0],
@@ -139,8 +146,8 @@ async function tell(): Promise<typeof told> {
   });
   setTimeout(stop2, LINGER_MS);
   // All registering clients are connected to r3.
-  await story.expectUnchanged('a member is killed', () => cluster.kill('r3'), WITHOUT_MEMBERS_MS);
-  await story.expectUnchanged('one member is left', () => cluster.kill('r2'), WITHOUT_MEMBERS_MS);
+  await story.expectUnchanged('a member is killed', () => cluster.kill('r3'), OUTAGE_MS);
+  await story.expectUnchanged('one member is left', () => cluster.kill('r2'), OUTAGE_MS);
   await traffic?.end();
   return { story, traffic };
 }
@@ -149,24 +156,27 @@ test(
   'the Consul compatibility scenario runs with every client available on this machine',
   async () => {
     const found = NAMES.filter((name) => typeof programs[name] !== 'string');
-    told = await tell();
+    scenarioResult = await runScenario();
     expect(found.length).toBeGreaterThan(0);
   },
-  STORY_MS,
+  SCENARIO_TIMEOUT_MS,
 );
 
-test.for(NAMES)('the Consul client %s observes every change in the scenario and no spurious ones', (name, context) => {
-  const found = programs[name];
-  skipIfMissing(context, typeof found === 'string' ? found : undefined);
-  expect(told.story.failures.get(name) ?? []).toEqual([]);
-});
+test.for(NAMES)(
+  'the Consul client %s observes every change in the scenario and no spurious ones',
+  (name, context) => {
+    const found = programs[name];
+    skipIfMissing(context, typeof found === 'string' ? found : undefined);
+    expect(scenarioResult.story.failures.get(name) ?? []).toEqual([]);
+  },
+);
 
 test('no request through Traefik fails while servers leave and members are killed', (context) => {
   skipIfMissing(context, typeof programs.traefik === 'string' ? programs.traefik : undefined);
-  const { responseCounts, failures } = told.traffic!;
+  const { responseCounts, failures } = scenarioResult.traffic!;
   recordMeasurement(
     'answered through Traefik',
-    [...responseCounts].map((one) => one.join(' ')).join(', '),
+    [...responseCounts].map((entry) => entry.join(' ')).join(', '),
   );
   expect(failures).toEqual([]);
   expect([...responseCounts.values()].reduce((sum, count) => sum + count, 0)).toBeGreaterThan(200);

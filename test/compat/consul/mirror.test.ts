@@ -20,15 +20,15 @@ import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { Processes } from '../../support/processes.js';
 
-const PREPARING_MS = 600_000;
+const SETUP_TIMEOUT_MS = 600_000;
 const TEST_MS = 120_000;
 
-const folder = mkdtempSync(join(tmpdir(), 'rollcall-consul-mirror-'));
+const dir = mkdtempSync(join(tmpdir(), 'rollcall-consul-mirror-'));
 let consul: CommandOrReason;
 beforeAll(async () => {
-  consul = await tryInstall('micromamba', () => installFromConda(folder, 'consul', '1.7.3'));
-}, PREPARING_MS);
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+  consul = await tryInstall('micromamba', () => installFromConda(dir, 'consul', '1.7.3'));
+}, SETUP_TIMEOUT_MS);
+afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 async function put(address: string, path: string, body: object = {}): Promise<void> {
   const options = { method: 'PUT', body: JSON.stringify(body) };
@@ -39,13 +39,16 @@ async function put(address: string, path: string, body: object = {}): Promise<vo
 async function startConsul(command: readonly string[]) {
   const [http, server, lan, wan] = (await freePorts(4)) as [number, number, number, number];
   const ports = [`-server-port=${server}`, `-serf-lan-port=${lan}`, `-serf-wan-port=${wan}`];
-  const off = ['-dns-port=-1', '-grpc-port=-1', '-bind=127.0.0.1', '-node=c1'];
-  const args = ['agent', '-dev', `-http-port=${http}`, ...ports, ...off];
-  const program = new Program([...command, ...args], folder);
+  const extraFlags = ['-dns-port=-1', '-grpc-port=-1', '-bind=127.0.0.1', '-node=c1'];
+  const args = ['agent', '-dev', `-http-port=${http}`, ...ports, ...extraFlags];
+  const program = new Program([...command, ...args], dir);
   onTestFinished(() => program.kill());
   const address = `127.0.0.1:${http}`;
   const leader = () => fetch(`http://${address}/v1/status/leader`).catch(() => undefined);
-  await until(async () => ((await (await leader())?.text()) ?? '').includes(':'), 'Consul has a leader');
+  await until(
+    async () => ((await (await leader())?.text()) ?? '').includes(':'),
+    'Consul has a leader',
+  );
   return { program, address };
 }
 
@@ -53,47 +56,56 @@ test(
   "rollcall mirror tracks a Consul's services, hands over migrated instances, and keeps the rest when Consul dies",
   async (context) => {
     skipIfMissing(context, typeof consul === 'string' ? consul : undefined);
-    const old = await startConsul(consul as readonly string[]);
+    const sourceConsul = await startConsul(consul as readonly string[]);
     const cluster = await TestCluster.start({ members: 1, consul: true });
-    const roll = connect(cluster.endpoints);
-    onTestFinished(() => roll.close());
+    const client = connect(cluster.endpoints);
+    onTestFinished(() => client.close());
     const processes = new Processes();
     processes.endpoints = cluster.endpoints;
     onTestFinished(() => processes.stopAll());
-    const shows = (wanted: readonly string[]) =>
+    const waitForInstances = (expected: readonly string[]) =>
       until(async () => {
-        const { instances } = await roll.instances('web');
-        const seen = instances.map(({ id, state, port }) => `${id} ${state} ${port}`).sort();
-        return seen.join() === wanted.join() && instances;
-      }, wanted.join());
+        const { instances } = await client.instances('web');
+        const actual = instances.map(({ id, state, port }) => `${id} ${state} ${port}`).sort();
+        return actual.join() === expected.join() && instances;
+      }, expected.join());
 
     const web = { Name: 'web', Address: '10.0.0.1', Tags: ['version=2', 'urlprefix-/a'] };
-    await put(old.address, 'service/register', { ...web, ID: 'web/1', Port: 1 });
+    await put(sourceConsul.address, 'service/register', { ...web, ID: 'web/1', Port: 1 });
     const Check = { TTL: '60s', Status: 'passing' };
-    await put(old.address, 'service/register', { Name: 'web', ID: 'two', Port: 2, Check });
-    const mirror = processes.start('mirror', `consul://${old.address}`, '--as', 'old');
-    const [one, two] = await shows(['old-two@c1 UP 2', 'old-web%2F1@c1 UP 1']).then((found) =>
-      [...found].sort((a, b) => a.port - b.port),
-    );
-    expect(one).toMatchObject({ address: '10.0.0.1', weight: 100, tags: { version: '2' } });
-    expect(two).toMatchObject({ address: '127.0.0.1' });
+    await put(sourceConsul.address, 'service/register', { Name: 'web', ID: 'two', Port: 2, Check });
+    const mirror = processes.start('mirror', `consul://${sourceConsul.address}`, '--as', 'old');
+    const [firstInstance, secondInstance] = await waitForInstances([
+      'old-two@c1 UP 2',
+      'old-web%2F1@c1 UP 1',
+    ]).then((found) => [...found].sort((a, b) => a.port - b.port));
+    expect(firstInstance).toMatchObject({
+      address: '10.0.0.1',
+      weight: 100,
+      tags: { version: '2' },
+    });
+    expect(secondInstance).toMatchObject({ address: '127.0.0.1' });
     // Clients of Rollcall's Consul API see the mirrored instances with their original IDs and tags.
-    const door = `127.0.0.1:${cluster.members[0]!.consulPort}`;
-    const asked = await fetch(`http://${door}/v1/health/service/web?tag=urlprefix-/a`);
-    expect(await asked.json()).toMatchObject([{ Service: { ID: 'web/1', Tags: web.Tags } }]);
+    const adapterAddress = `127.0.0.1:${cluster.members[0]!.consulPort}`;
+    const healthResponse = await fetch(
+      `http://${adapterAddress}/v1/health/service/web?tag=urlprefix-/a`,
+    );
+    expect(await healthResponse.json()).toMatchObject([
+      { Service: { ID: 'web/1', Tags: web.Tags } },
+    ]);
 
-    await put(old.address, 'check/fail/service:two');
-    await shows(['old-two@c1 DOWN 2', 'old-web%2F1@c1 UP 1']);
-    await put(old.address, 'service/deregister/two');
-    await shows(['old-web%2F1@c1 UP 1']);
-    await put(old.address, 'service/register', { ...web, ID: 'three', Port: 3 });
-    await shows(['old-three@c1 UP 3', 'old-web%2F1@c1 UP 1']);
+    await put(sourceConsul.address, 'check/fail/service:two');
+    await waitForInstances(['old-two@c1 DOWN 2', 'old-web%2F1@c1 UP 1']);
+    await put(sourceConsul.address, 'service/deregister/two');
+    await waitForInstances(['old-web%2F1@c1 UP 1']);
+    await put(sourceConsul.address, 'service/register', { ...web, ID: 'three', Port: 3 });
+    await waitForInstances(['old-three@c1 UP 3', 'old-web%2F1@c1 UP 1']);
 
-    await put(door, 'service/register', { ...web, ID: 'web/1', Port: 1 });
-    await shows(['old-three@c1 UP 3', 'web%2F1@127.0.0.1 UP 1']);
-    await old.program.kill();
+    await put(adapterAddress, 'service/register', { ...web, ID: 'web/1', Port: 1 });
+    await waitForInstances(['old-three@c1 UP 3', 'web%2F1@127.0.0.1 UP 1']);
+    await sourceConsul.program.kill();
     await mirror.until(({ err }) => err.includes('its instances stay on the roll') || undefined);
-    await shows(['old-three@c1 UP 3', 'web%2F1@127.0.0.1 UP 1']);
+    await waitForInstances(['old-three@c1 UP 3', 'web%2F1@127.0.0.1 UP 1']);
   },
   TEST_MS,
 );

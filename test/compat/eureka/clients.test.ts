@@ -26,37 +26,45 @@ import { freePorts } from '../../support/ports.js';
 const SERVER = fileURLToPath(new URL('../../support/programs/dns-served.mjs', import.meta.url));
 const NAMES = ['npm', 'python', 'netflix'];
 /** Timeout for a client to notice a change on its own polling schedule. */
-const PATIENCE_MS = 40_000;
+const TIMEOUT_MS = 40_000;
 
-const folder = mkdtempSync(join(tmpdir(), 'rollcall-eureka-'));
-const ending: (() => unknown)[] = [() => removeDir(folder)];
+const dir = mkdtempSync(join(tmpdir(), 'rollcall-eureka-'));
+const cleanups: (() => unknown)[] = [() => removeDir(dir)];
 const running = new Map<string, Program>();
 /** Each client's output up to the point where a server is killed. */
-const heard = new Map<string, readonly string[]>();
+const outputBeforeKill = new Map<string, readonly string[]>();
 let clients: readonly EurekaClient[];
 let cluster: TestCluster;
-let roll: ReturnType<typeof connect>;
+let sdkClient: ReturnType<typeof connect>;
 let serverPort: number;
-let targets: () => Promise<string>;
+let fetchTargets: () => Promise<string>;
 
 const host = (i: number) => `127.0.1.${i}:${serverPort}`;
 
 async function serve(i: number): Promise<ChildProcess> {
   const args = [SERVER, cluster.endpoints.join(), `127.0.1.${i}`, `${serverPort}`];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
-  ending.push(() => child.kill('SIGKILL'));
+  cleanups.push(() => child.kill('SIGKILL'));
   await once(child.stdout, 'data');
   return child;
 }
 
 /** Waits until every client and Prometheus use exactly these servers. */
 async function untilSeen(...servers: number[]): Promise<void> {
-  const now = servers.map(host).join(' ');
-  const last = ({ lines }: Program) => lines.findLast((line) => line.startsWith('sees'));
+  const expectedHosts = servers.map(host).join(' ');
+  const lastSeenLine = ({ lines }: Program) => lines.findLast((line) => line.startsWith('sees'));
   for (const [name, program] of running)
-    await until(() => last(program) === `sees ${now}`, `${name} sees ${now}`, PATIENCE_MS);
+    await until(
+      () => lastSeenLine(program) === `sees ${expectedHosts}`,
+      `${name} sees ${expectedHosts}`,
+      TIMEOUT_MS,
+    );
   if (describeMissingPrometheus() === undefined)
-    await until(async () => (await targets()) === now, `Prometheus sees ${now}`, PATIENCE_MS);
+    await until(
+      async () => (await fetchTargets()) === expectedHosts,
+      `Prometheus sees ${expectedHosts}`,
+      TIMEOUT_MS,
+    );
 }
 
 interface Targets {
@@ -68,23 +76,24 @@ interface Targets {
 function startPrometheus(port: number, server: string): void {
   const eureka = { server, refresh_interval: '1s' };
   const job = { job_name: 'eureka', eureka_sd_configs: [eureka] };
-  const file = join(folder, 'prometheus.yaml');
+  const file = join(dir, 'prometheus.yaml');
   writeFileSync(file, stringify({ scrape_configs: [job] }));
-  const storage = `--storage.tsdb.path=${join(folder, 'prometheus')}`;
+  const storage = `--storage.tsdb.path=${join(dir, 'prometheus')}`;
   const args = [`--config.file=${file}`, storage, `--web.listen-address=127.0.0.1:${port}`];
   const child = spawn('prometheus', args, { stdio: 'ignore' });
-  ending.push(async () => child.kill('SIGKILL') && (await once(child, 'exit')));
-  targets = async () => {
-    const answer = await fetch(`http://127.0.0.1:${port}/api/v1/targets`).catch(() => undefined);
-    const said = (await answer?.json().catch(() => undefined)) as Targets | undefined;
-    const labels = said?.data.activeTargets.map(({ discoveredLabels }) => discoveredLabels) ?? [];
+  cleanups.push(async () => child.kill('SIGKILL') && (await once(child, 'exit')));
+  fetchTargets = async () => {
+    const response = await fetch(`http://127.0.0.1:${port}/api/v1/targets`).catch(() => undefined);
+    const body = (await response?.json().catch(() => undefined)) as Targets | undefined;
+    const labels = body?.data.activeTargets.map(({ discoveredLabels }) => discoveredLabels) ?? [];
     // Prometheus also lists draining instances, as it does with Netflix Eureka, so filter by
     // status.
-    const mine = labels.filter(
-      (one) =>
-        one.__meta_eureka_app_name === 'WEB' && one.__meta_eureka_app_instance_status === 'UP',
+    const upTargets = labels.filter(
+      (targetLabels) =>
+        targetLabels.__meta_eureka_app_name === 'WEB' &&
+        targetLabels.__meta_eureka_app_instance_status === 'UP',
     );
-    return mine
+    return upTargets
       .map(({ __address__: address }) => address)
       .sort()
       .join(' ');
@@ -92,11 +101,11 @@ function startPrometheus(port: number, server: string): void {
 }
 
 async function startAll(): Promise<void> {
-  clients = await fetchClients(folder);
-  const onEnd = (close: () => Promise<void>) => void ending.push(close);
+  clients = await fetchClients(dir);
+  const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
   cluster = await TestCluster.start({ eureka: true, onEnd });
-  roll = connect(cluster.endpoints);
-  ending.push(() => roll.close());
+  sdkClient = connect(cluster.endpoints);
+  cleanups.push(() => sdkClient.close());
   const ports = await freePorts(2 + clients.length);
   serverPort = ports.pop()!;
   // The last member is the one that is never killed.
@@ -104,9 +113,9 @@ async function startAll(): Promise<void> {
   if (describeMissingPrometheus() === undefined) startPrometheus(ports.pop()!, members.at(-1)!);
   for (const { name, command, env, missing } of clients) {
     if (missing !== undefined) continue;
-    const program = new Program([...command, members.join(), `${ports.pop()}`], folder, env);
+    const program = new Program([...command, members.join(), `${ports.pop()}`], dir, env);
     running.set(name, program);
-    ending.push(() => program.kill());
+    cleanups.push(() => program.kill());
   }
 }
 
@@ -119,16 +128,16 @@ beforeAll(async () => {
   servers[0]!.kill('SIGTERM');
   await once(servers[0]!, 'exit');
   await untilSeen(2, 3, 4);
-  const { instances } = await roll.instances('web');
+  const { instances } = await sdkClient.instances('web');
   const drained = instances.find(({ address }) => address === '127.0.1.2')!;
-  await roll.admin.drain('web', drained.id, { reason: 'deploy' });
+  await sdkClient.admin.drain('web', drained.id, { reason: 'deploy' });
   await untilSeen(3, 4);
   for (const name of ['r1', 'r2']) {
     await cluster.kill(name);
     await new Promise((resolve) => setTimeout(resolve, 3_000));
   }
   await untilSeen(3, 4);
-  for (const [name, { lines }] of running) heard.set(name, lines);
+  for (const [name, { lines }] of running) outputBeforeKill.set(name, lines);
   cluster.start('r1');
   await cluster.untilReady('r1');
   servers[2]!.kill('SIGKILL');
@@ -136,7 +145,7 @@ beforeAll(async () => {
 }, 180_000);
 
 afterAll(async () => {
-  for (const end of ending.reverse()) await end();
+  for (const cleanup of cleanups.reverse()) await cleanup();
 });
 
 describe.each(NAMES)('Eureka client %s', (name) => {
@@ -144,26 +153,27 @@ describe.each(NAMES)('Eureka client %s', (name) => {
 
   test("a Eureka client's only failed requests are those to the killed server", (context) => {
     skipIfMissing(context, missing());
-    const count = (word: string) => heard.get(name)!.filter((line) => line.startsWith(word)).length;
+    const count = (prefix: string) =>
+      outputBeforeKill.get(name)!.filter((line) => line.startsWith(prefix)).length;
     recordMeasurement(`${name}: requests`, count('called'));
-    expect(heard.get(name)!.filter((line) => line.startsWith('failed'))).toEqual([]);
+    expect(outputBeforeKill.get(name)!.filter((line) => line.startsWith('failed'))).toEqual([]);
     expect(count('called')).toBeGreaterThan(100);
-    const later = running.get(name)!.lines.slice(heard.get(name)!.length);
-    const failed = later.filter((line) => line.startsWith('failed'));
+    const laterLines = running.get(name)!.lines.slice(outputBeforeKill.get(name)!.length);
+    const failed = laterLines.filter((line) => line.startsWith('failed'));
     expect(failed.filter((line) => !line.includes(host(3)))).toEqual([]);
   });
 
   test('a Eureka client is registered while it runs and deregisters when it exits', async (context) => {
     skipIfMissing(context, missing());
-    const own = async () => (await roll.instances(name)).instances;
-    expect(await own()).toMatchObject([{ state: 'UP' }]);
+    const listClientInstances = async () => (await sdkClient.instances(name)).instances;
+    expect(await listClientInstances()).toMatchObject([{ state: 'UP' }]);
     running.get(name)!.child.stdin!.end();
     await running.get(name)!.ended;
-    expect(await own()).toEqual([]);
+    expect(await listClientInstances()).toEqual([]);
   });
 });
 
 test("Prometheus's Eureka discovery lists only the remaining server as a target", async (context) => {
   skipIfMissing(context, describeMissingPrometheus());
-  expect(await targets()).toBe(host(4));
+  expect(await fetchTargets()).toBe(host(4));
 });

@@ -16,8 +16,8 @@ import { freePorts } from '../../support/ports.js';
 import { tmpfsMissing } from '../../support/small-disk.js';
 import { getUnitSetting } from '../../support/units.js';
 
-const CLUSTER = fileURLToPath(new URL('../../../cluster/', import.meta.url));
-const read = (path: string): string => readFileSync(join(CLUSTER, path), 'utf8');
+const CLUSTER_DIR = fileURLToPath(new URL('../../../cluster/', import.meta.url));
+const read = (path: string): string => readFileSync(join(CLUSTER_DIR, path), 'utf8');
 
 /**
  * Shell script that recreates the mounts of ProtectSystem=strict. The host's own directories are
@@ -41,14 +41,16 @@ wait
 test('the systemd unit lets a member write backups to the directory that tmpfiles.conf creates', async (context) => {
   skipIfMissing(context, tmpfsMissing);
   const [, dir] = /^#ROLLCALL_BACKUP_DIR=(.*)$/m.exec(read('systemd/member.env'))!;
-  const [, made] = /^d (\/var\/\S+) 0700 rollcall rollcall$/m.exec(read('systemd/tmpfiles.conf'))!;
+  const [, createdDir] = /^d (\/var\/\S+) 0700 rollcall rollcall$/m.exec(
+    read('systemd/tmpfiles.conf'),
+  )!;
   const writable = getUnitSetting('ReadWritePaths').replace(/^-/, '');
   const [client, peer, http] = await freePorts(3);
   const ports = ['--client-port', `${client}`, '--peer-port', `${peer}`, '--http-port', `${http}`];
   const member = ['--name', 'r1', '--initial-members', `r1=127.0.0.1:${peer}`, ...ports];
   const command = [process.execPath, MAIN, 'serve', '--data-dir', '/var/lib/rollcall', ...member];
   const { stdout, stderr } = spawnSync('unshare', ['-m', 'sh', '-c', SCRIPT, 'sh', ...command], {
-    env: { ...process.env, MADE: made, WRITABLE: writable, ROLLCALL_BACKUP_DIR: dir },
+    env: { ...process.env, MADE: createdDir, WRITABLE: writable, ROLLCALL_BACKUP_DIR: dir },
     encoding: 'utf8',
   });
   expect(stdout, stderr).toMatch(/^rollcall-[0-9a-f]{8}-r1-\d{8}T\d{6}Z\.backup\n$/);
@@ -72,27 +74,27 @@ test('the Docker image owns the backup directory, and the compose file mounts a 
 });
 
 test('the Kubernetes backups component gives each member a volume for backups', (context) => {
-  const isThere = spawnSync('kubectl', ['version', '--client']).status === 0;
-  skipIfMissing(context, isThere ? undefined : 'needs kubectl');
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const manifests = join(folder, 'kubernetes');
-  cpSync(join(CLUSTER, 'kubernetes'), manifests, { recursive: true });
-  const own = join(folder, 'own');
-  mkdirSync(own);
+  const hasKubectl = spawnSync('kubectl', ['version', '--client']).status === 0;
+  skipIfMissing(context, hasKubectl ? undefined : 'needs kubectl');
+  const tempDir = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));
+  onTestFinished(() => rmSync(tempDir, { recursive: true }));
+  const manifests = join(tempDir, 'kubernetes');
+  cpSync(join(CLUSTER_DIR, 'kubernetes'), manifests, { recursive: true });
+  const overlayDir = join(tempDir, 'own');
+  mkdirSync(overlayDir);
   const kustomization = {
     resources: ['../kubernetes/base'],
     components: ['../kubernetes/backups'],
   };
-  writeFileSync(join(own, 'kustomization.yaml'), JSON.stringify(kustomization));
-  const { stdout, stderr } = spawnSync('kubectl', ['kustomize', own], { encoding: 'utf8' });
-  const set = parseAllDocuments(stdout)
+  writeFileSync(join(overlayDir, 'kustomization.yaml'), JSON.stringify(kustomization));
+  const { stdout, stderr } = spawnSync('kubectl', ['kustomize', overlayDir], { encoding: 'utf8' });
+  const statefulSet = parseAllDocuments(stdout)
     .map((document) => document.toJS())
     .find(({ kind }) => kind === 'StatefulSet');
-  expect(set, stderr).toBeDefined();
-  const [{ env, volumeMounts }] = set.spec.template.spec.containers;
+  expect(statefulSet, stderr).toBeDefined();
+  const [{ env, volumeMounts }] = statefulSet.spec.template.spec.containers;
   const { value } = env.find(({ name }: { name: string }) => name === 'ROLLCALL_BACKUP_DIR');
   expect(volumeMounts).toContainEqual({ name: 'backups', mountPath: value });
-  const claims = set.spec.volumeClaimTemplates as readonly { metadata: { name: string } }[];
+  const claims = statefulSet.spec.volumeClaimTemplates as readonly { metadata: { name: string } }[];
   expect(claims.map(({ metadata }) => metadata.name)).toEqual(['data', 'backups']);
 });

@@ -43,16 +43,17 @@ async function startPods(): Promise<Pods> {
  * members.
  */
 const PROBE_MS = 200;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 async function untilReady(pods: Pods, names: readonly string[]): Promise<void> {
   for (const name of names) {
-    const look = async () => (await pods.probe(name, 'readinessProbe')) || sleep(PROBE_MS, false);
-    await until(look, `${name} is ready`, PATIENCE_MS);
+    const isReady = async () =>
+      (await pods.probe(name, 'readinessProbe')) || sleep(PROBE_MS, false);
+    await until(isReady, `${name} is ready`, TIMEOUT_MS);
   }
 }
 
-const clientAt = (pods: Pods, addresses: readonly string[]) =>
+const connectTo = (pods: Pods, addresses: readonly string[]) =>
   connect(
     addresses.map((address) => `${address}:8655`),
     {
@@ -62,79 +63,85 @@ const clientAt = (pods: Pods, addresses: readonly string[]) =>
   );
 
 /** Returns the IDs of all members, or only of the voters, keyed by member name. */
-async function idsOf(pods: Pods, which: 'members' | 'voters'): Promise<Map<string, string>> {
-  const client = clientAt(pods, [pods.podAddress('rollcall-0')]);
+async function fetchMemberIds(
+  pods: Pods,
+  which: 'members' | 'voters',
+): Promise<Map<string, string>> {
+  const client = connectTo(pods, [pods.podAddress('rollcall-0')]);
   const members = await client.members();
   await client.close();
-  const chosen = members.filter(({ voter }) => voter || which === 'members');
-  return new Map(chosen.map(({ name, id }) => [name, id]));
+  const selected = members.filter(({ voter }) => voter || which === 'members');
+  return new Map(selected.map(({ name, id }) => [name, id]));
 }
 
 test("the StatefulSet's pods bootstrap a cluster, replace a lost disk, and survive quorum loss and address changes", async (context) => {
   skipIfMissing(context, describeMissingLoopbackRange());
   const pods = await startPods();
-  const founders = pods.names();
-  const all = pods.names(founders.length + 1);
-  for (const name of all) pods.start(name);
-  await untilReady(pods, all);
-  const founded = await idsOf(pods, 'voters');
-  expect([...founded.keys()].sort()).toEqual(founders);
+  const initialMembers = pods.names();
+  const allPods = pods.names(initialMembers.length + 1);
+  for (const name of allPods) pods.start(name);
+  await untilReady(pods, allPods);
+  const initialIds = await fetchMemberIds(pods, 'voters');
+  expect([...initialIds.keys()].sort()).toEqual(initialMembers);
 
   const lost = 'rollcall-1';
   await pods.kill(lost);
   pods.loseDisk(lost);
   pods.start(lost);
-  await untilReady(pods, all);
-  await until(async () => (await idsOf(pods, 'voters')).size === 3, 'the cluster has three voters');
-  const replaced = await idsOf(pods, 'members');
-  expect([...replaced.keys()].sort()).toEqual(all);
-  expect(replaced.get(lost)).not.toBe(founded.get(lost));
+  await untilReady(pods, allPods);
+  await until(
+    async () => (await fetchMemberIds(pods, 'voters')).size === 3,
+    'the cluster has three voters',
+  );
+  const idsAfterReplacement = await fetchMemberIds(pods, 'members');
+  expect([...idsAfterReplacement.keys()].sort()).toEqual(allPods);
+  expect(idsAfterReplacement.get(lost)).not.toBe(initialIds.get(lost));
 
-  const [first, ...others] = all;
-  const server = clientAt(pods, [pods.podAddress(first!)]);
+  const [first, ...others] = allPods;
+  const server = connectTo(pods, [pods.podAddress(first!)]);
   onTestFinished(() => server.close());
   await server.register('web', { address: '10.0.0.1', port: 80 });
   for (const name of others) await pods.kill(name);
   await until(async () => !(await pods.probe(first!, 'readinessProbe')), 'no majority');
   expect(await pods.probe(first!, 'livenessProbe')).toBe(true);
   // A caller that starts now receives the surviving member's instance list.
-  const caller = clientAt(pods, pods.serviceEndpoints('rollcall'));
+  const caller = connectTo(pods, pods.serviceEndpoints('rollcall'));
   const view = caller.discover('web');
-  await until(() => view.instances.length === 1, 'the last known instance list', PATIENCE_MS);
+  await until(() => view.instances.length === 1, 'the last known instance list', TIMEOUT_MS);
   expect(view.state).toBe('STALE');
   await caller.close();
 
   await pods.kill(first!);
-  for (const name of all) pods.start(name);
-  await untilReady(pods, all);
-  expect(await idsOf(pods, 'members')).toEqual(replaced);
+  for (const name of allPods) pods.start(name);
+  await untilReady(pods, allPods);
+  expect(await fetchMemberIds(pods, 'members')).toEqual(idsAfterReplacement);
 }, 240_000);
 
 test('the StatefulSet sets the environment variables that a member needs', () => {
-  const [set] = readManifests('members.yaml') as unknown as readonly [StatefulSet];
-  const [{ env }] = set.spec.template.spec.containers;
-  const given = Object.fromEntries(env.map(({ name, value }) => [name, value]));
-  expect(given).toMatchObject(MEMBER_ENVIRONMENT);
+  const [statefulSet] = readManifests('members.yaml') as unknown as readonly [StatefulSet];
+  const [{ env }] = statefulSet.spec.template.spec.containers;
+  const environment = Object.fromEntries(env.map(({ name, value }) => [name, value]));
+  expect(environment).toMatchObject(MEMBER_ENVIRONMENT);
 });
 
-const runs = (tool: string, ...args: string[]) => spawnSync(tool, args, { encoding: 'utf8' });
-const missing = (tool: string, ...args: string[]) =>
-  runs(tool, ...args).status === 0 ? undefined : `needs ${tool}`;
+const runTool = (tool: string, ...args: string[]) => spawnSync(tool, args, { encoding: 'utf8' });
+const skipReasonFor = (tool: string, ...args: string[]) =>
+  runTool(tool, ...args).status === 0 ? undefined : `needs ${tool}`;
 
-const FOLDER = fileURLToPath(new URL('../../../cluster/kubernetes', import.meta.url));
+const MANIFEST_DIR = fileURLToPath(new URL('../../../cluster/kubernetes', import.meta.url));
 
 /**
  * Returns the manifests that `kubectl apply -k` would send for cluster/kubernetes or for one of its
  * subdirectories.
  */
-function render(within = ''): readonly Manifest[] {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  cpSync(FOLDER, folder, { recursive: true, filter: (path) => !path.endsWith('certs') });
-  mkdirSync(join(folder, 'certs'));
+function render(subdirectory = ''): readonly Manifest[] {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  cpSync(MANIFEST_DIR, dir, { recursive: true, filter: (path) => !path.endsWith('certs') });
+  mkdirSync(join(dir, 'certs'));
   for (const name of ['ca.crt', 'ca.key', 'any.crt', 'any.key'])
-    writeFileSync(join(folder, 'certs', name), name);
-  const { status, stdout, stderr } = runs('kubectl', 'kustomize', join(folder, within));
+    writeFileSync(join(dir, 'certs', name), name);
+  const { status, stdout, stderr } = runTool('kubectl', 'kustomize', join(dir, subdirectory));
   expect(status, stderr).toBe(0);
   return parseAllDocuments(stdout).map((document) => document.toJS());
 }
@@ -147,44 +154,53 @@ interface Manifest {
   readonly spec: object;
 }
 
-const find = (manifests: readonly Manifest[], kind: string, name = 'rollcall') =>
-  manifests.find((each) => each.kind === kind && each.metadata.name === name);
+const findManifest = (manifests: readonly Manifest[], kind: string, name = 'rollcall') =>
+  manifests.find((manifest) => manifest.kind === kind && manifest.metadata.name === name);
 
 test("kubectl renders the manifests with the current image version and without the CA's private key", (context) => {
-  skipIfMissing(context, missing('kubectl', 'version', '--client'));
+  skipIfMissing(context, skipReasonFor('kubectl', 'version', '--client'));
   const manifests = render();
-  expect(JSON.stringify(find(manifests, 'StatefulSet'))).toContain(`"image":"rollcall:${VERSION}"`);
-  const secret = find(manifests, 'Secret', 'rollcall-certificate');
+  expect(JSON.stringify(findManifest(manifests, 'StatefulSet'))).toContain(
+    `"image":"rollcall:${VERSION}"`,
+  );
+  const secret = findManifest(manifests, 'Secret', 'rollcall-certificate');
   expect(Object.keys(secret?.data ?? {}).sort()).toEqual(['any.crt', 'any.key', 'ca.crt']);
 });
 
 test('the manifests pass strict Kubernetes schema validation', (context) => {
-  skipIfMissing(context, missing('kubectl', 'version', '--client'));
-  skipIfMissing(context, missing('kubernetes-validate', '--version'));
-  const all = [...render(), ...render('production')];
+  skipIfMissing(context, skipReasonFor('kubectl', 'version', '--client'));
+  skipIfMissing(context, skipReasonFor('kubernetes-validate', '--version'));
+  const allManifests = [...render(), ...render('production')];
   // Skip cert-manager resources, which have their own schema.
-  const known = all.filter(({ apiVersion }) => !apiVersion.startsWith('cert-manager.io/'));
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, 'all.yaml');
-  writeFileSync(file, known.map((each) => JSON.stringify(each)).join('\n---\n'));
-  const { status, stdout, stderr } = runs('kubernetes-validate', '--strict', file);
+  const builtInManifests = allManifests.filter(
+    ({ apiVersion }) => !apiVersion.startsWith('cert-manager.io/'),
+  );
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const file = join(dir, 'all.yaml');
+  writeFileSync(file, builtInManifests.map((manifest) => JSON.stringify(manifest)).join('\n---\n'));
+  const { status, stdout, stderr } = runTool('kubernetes-validate', '--strict', file);
   expect(status, stdout + stderr).toBe(0);
 });
 
 test("the production overlay mounts the cert-manager certificate, which has a member's URI and key usages", async (context) => {
-  skipIfMissing(context, missing('kubectl', 'version', '--client'));
+  skipIfMissing(context, skipReasonFor('kubectl', 'version', '--client'));
   const manifests = render('production');
-  const { spec: issued } = find(manifests, 'Certificate') as { readonly spec: CertificateSpec };
-  const { volumes } = (find(manifests, 'StatefulSet') as StatefulSet).spec.template.spec;
+  const { spec: certificateSpec } = findManifest(manifests, 'Certificate') as {
+    readonly spec: CertificateSpec;
+  };
+  const { volumes } = (findManifest(manifests, 'StatefulSet') as StatefulSet).spec.template.spec;
   const { secret } = volumes.find(({ name }) => name === 'certificate')!;
-  expect(secret.secretName).toBe(issued.secretName);
+  expect(secret.secretName).toBe(certificateSpec.secretName);
   expect(secret.items?.map(({ path }) => path).sort()).toEqual(['any.crt', 'any.key', 'ca.crt']);
-  expect(issued.usages).toEqual(['digital signature', 'server auth', 'client auth']);
+  expect(certificateSpec.usages).toEqual(['digital signature', 'server auth', 'client auth']);
   const authority = await mintAuthority('rollcall', 1);
-  const ours = await issueMemberCertificate(authority, 'any', { cluster: 'rollcall', hosts: [] });
-  const names = new X509Certificate(ours.cert).subjectAltName!.split(', ');
-  expect(issued.uris.map((uri) => `URI:${uri}`)).toEqual(
+  const memberCertificate = await issueMemberCertificate(authority, 'any', {
+    cluster: 'rollcall',
+    hosts: [],
+  });
+  const names = new X509Certificate(memberCertificate.cert).subjectAltName!.split(', ');
+  expect(certificateSpec.uris.map((uri) => `URI:${uri}`)).toEqual(
     names.filter((name) => name.startsWith('URI:')),
   );
 });
@@ -193,27 +209,29 @@ test("the production overlay mounts the cert-manager certificate, which has a me
  * Returns the host names that clients use for the Kubernetes Service and that members use to reach
  * each other.
  */
-const hostsIn = (namespace: string) =>
+const serviceHostNames = (namespace: string) =>
   ['', `.${namespace}`, `.${namespace}.svc`, `.${namespace}.svc.cluster.local`]
-    .map((ending) => `rollcall${ending}`)
+    .map((suffix) => `rollcall${suffix}`)
     .concat(`*.rollcall-members.${namespace}.svc.cluster.local`);
 
 test('the documented and cert-manager certificates cover every host name that clients use for the members', (context) => {
-  const readme = readFileSync(join(FOLDER, '..', 'README.md'), 'utf8');
+  const readme = readFileSync(join(MANIFEST_DIR, '..', 'README.md'), 'utf8');
   const [command = ''] = /rollcall cert member --any(?:.*\\\n)*.*/.exec(readme) ?? [];
-  const named = [...command.matchAll(/--host '?([^\s']+)/g)].map(([, host]) => host);
-  expect(named).toEqual(hostsIn('default'));
-  skipIfMissing(context, missing('kubectl', 'version', '--client'));
-  const { spec } = find(render('production'), 'Certificate') as { readonly spec: CertificateSpec };
-  expect(spec.dnsNames).toEqual(expect.arrayContaining(hostsIn('rollcall')));
+  const documentedHosts = [...command.matchAll(/--host '?([^\s']+)/g)].map(([, host]) => host);
+  expect(documentedHosts).toEqual(serviceHostNames('default'));
+  skipIfMissing(context, skipReasonFor('kubectl', 'version', '--client'));
+  const { spec } = findManifest(render('production'), 'Certificate') as {
+    readonly spec: CertificateSpec;
+  };
+  expect(spec.dnsNames).toEqual(expect.arrayContaining(serviceHostNames('rollcall')));
 });
 
 test('the documented certificate renewal command applies only the Secret', (context) => {
-  const readme = readFileSync(join(FOLDER, '..', 'README.md'), 'utf8');
+  const readme = readFileSync(join(MANIFEST_DIR, '..', 'README.md'), 'utf8');
   const [, key, value] = /--renew && kubectl apply -k \. -l ([^=\s]+)=([a-z]+)/.exec(readme)!;
-  skipIfMissing(context, missing('kubectl', 'version', '--client'));
-  const chosen = render().filter(({ metadata }) => metadata.labels?.[key!] === value);
-  expect(chosen.map(({ kind }) => kind)).toEqual(['Secret']);
+  skipIfMissing(context, skipReasonFor('kubectl', 'version', '--client'));
+  const selected = render().filter(({ metadata }) => metadata.labels?.[key!] === value);
+  expect(selected.map(({ kind }) => kind)).toEqual(['Secret']);
 });
 
 interface CertificateSpec {

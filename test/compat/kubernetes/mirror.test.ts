@@ -24,26 +24,26 @@ import { Program } from '../../support/languages.js';
 import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 
-const PREPARING_MS = 300_000;
+const SETUP_TIMEOUT_MS = 300_000;
 const TEST_MS = 180_000;
 const START_MS = 90_000;
 
-const folder = mkdtempSync(join(tmpdir(), 'rollcall-kubernetes-'));
+const dir = mkdtempSync(join(tmpdir(), 'rollcall-kubernetes-'));
 /** Directory with the service account files that a pod would have. */
-const account = join(folder, 'account');
+const serviceAccountDir = join(dir, 'account');
 
 let etcd: CommandOrReason;
 let server: CommandOrReason;
 /** Certificate of the CA that signs the API server's certificate. */
 let ca: string;
 beforeAll(async () => {
-  etcd = await tryInstall('micromamba', () => installFromConda(folder, 'etcd', '3.4.16'));
+  etcd = await tryInstall('micromamba', () => installFromConda(dir, 'etcd', '3.4.16'));
   server = await tryInstall('micromamba', () =>
-    installFromConda(folder, 'kubernetes-server', '1.34.3', 'kube-apiserver'),
+    installFromConda(dir, 'kubernetes-server', '1.34.3', 'kube-apiserver'),
   );
   await writeCredentials();
-}, PREPARING_MS);
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+}, SETUP_TIMEOUT_MS);
+afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 async function writeCredentials(): Promise<void> {
   const authority = await mintAuthority('kubernetes', 1);
@@ -58,12 +58,12 @@ async function writeCredentials(): Promise<void> {
     'account/ca.crt': ca,
     'account/token': 'mirror\n',
   };
-  mkdirSync(account);
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
+  mkdirSync(serviceAccountDir);
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text);
 }
 
 function start(command: CommandOrReason, args: readonly string[]): Program {
-  const program = new Program([...(command as readonly string[]), ...args], folder);
+  const program = new Program([...(command as readonly string[]), ...args], dir);
   onTestFinished(() => program.kill());
   return program;
 }
@@ -72,9 +72,9 @@ function start(command: CommandOrReason, args: readonly string[]): Program {
  * Starts etcd. The returned `run` starts the API server and can restart it after a kill, because
  * its state is in etcd.
  */
-async function startStore(): Promise<{ readonly port: number; readonly run: () => Program }> {
-  const [port, store, peer] = (await freePorts(3)) as [number, number, number];
-  const url = `http://127.0.0.1:${store}`;
+async function startEtcd(): Promise<{ readonly port: number; readonly run: () => Program }> {
+  const [port, etcdPort, peer] = (await freePorts(3)) as [number, number, number];
+  const url = `http://127.0.0.1:${etcdPort}`;
   const peers = ['--listen-peer-urls', `http://127.0.0.1:${peer}`];
   start(etcd, ['--listen-client-urls', url, '--advertise-client-urls', url, ...peers]);
   const run = () =>
@@ -100,37 +100,41 @@ async function startStore(): Promise<{ readonly port: number; readonly run: () =
  * Returns a function that sends a request to the API server as its administrator and resolves with
  * the status code.
  */
-function asking(port: number): (method: string, path: string, body?: object) => Promise<number> {
+function createAdminClient(
+  port: number,
+): (method: string, path: string, body?: object) => Promise<number> {
   const secureContext = createSecureContext({ ca });
   const headers = { authorization: 'Bearer admin', 'content-type': 'application/json' };
   return async (method, path, body) => {
     const signal = AbortSignal.timeout(START_MS);
     const text = body === undefined ? null : JSON.stringify(body);
-    const terms = { method, headers, secureContext, signal, body: text };
-    const response = await fetchDirectly(`https://127.0.0.1:${port}${path}`, terms);
+    const options = { method, headers, secureContext, signal, body: text };
+    const response = await fetchDirectly(`https://127.0.0.1:${port}${path}`, options);
     await response.text();
     return response.status;
   };
 }
 
-const SLICES = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices';
-const RIGHTS = '/apis/rbac.authorization.k8s.io/v1/namespaces/default';
+const SLICES_PATH = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices';
+const RBAC_PATH = '/apis/rbac.authorization.k8s.io/v1/namespaces/default';
 
 /** Allows the mirror's user to read the EndpointSlices of one namespace, and nothing else. */
-async function grant(ask: ReturnType<typeof asking>): Promise<void> {
+async function grant(request: ReturnType<typeof createAdminClient>): Promise<void> {
   const verbs = ['get', 'list', 'watch'];
   const rules = [{ apiGroups: ['discovery.k8s.io'], resources: ['endpointslices'], verbs }];
   const metadata = { name: 'mirror' };
   const roleRef = { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', ...metadata };
   const subjects = [{ kind: 'User', ...metadata }];
-  expect(await ask('POST', `${RIGHTS}/roles`, { metadata, rules })).toBe(201);
-  expect(await ask('POST', `${RIGHTS}/rolebindings`, { metadata, roleRef, subjects })).toBe(201);
+  expect(await request('POST', `${RBAC_PATH}/roles`, { metadata, rules })).toBe(201);
+  expect(await request('POST', `${RBAC_PATH}/rolebindings`, { metadata, roleRef, subjects })).toBe(
+    201,
+  );
 }
 
 const UP = { ready: true, serving: true, terminating: false };
-const ENDS = { ready: false, serving: true, terminating: true };
+const TERMINATING = { ready: false, serving: true, terminating: true };
 
-const sliceOf = (name: string, pods: Readonly<Record<string, object>>) => ({
+const createSlice = (name: string, pods: Readonly<Record<string, object>>) => ({
   metadata: { name, labels: { 'kubernetes.io/service-name': 'web' } },
   addressType: 'IPv4',
   ports: [{ name: 'http', port: 8080 }],
@@ -145,32 +149,33 @@ const sliceOf = (name: string, pods: Readonly<Record<string, object>>) => ({
  * Mirrors into a new test cluster. Returns helpers that wait for its instance list, wait for the
  * mirror's output, and list departures.
  */
-async function mirror(port: number) {
-  let said = '';
+async function startMirror(port: number) {
+  let output = '';
   for (const stream of [process.stdout, process.stderr]) {
     const spy = vi.spyOn(stream, 'write').mockImplementation((text) => {
-      said += text;
+      output += text;
       return true;
     });
     onTestFinished(() => spy.mockRestore());
   }
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
-  const roll = cluster.connect();
-  const over = new AbortController();
-  const source = new KubernetesSource(`127.0.0.1:${port}`, 'default', account);
-  const running = new Mirror(roll, source, 'k8s').run(over.signal);
+  const client = cluster.connect();
+  const abortController = new AbortController();
+  const source = new KubernetesSource(`127.0.0.1:${port}`, 'default', serviceAccountDir);
+  const running = new Mirror(client, source, 'k8s').run(abortController.signal);
   onTestFinished(async () => {
-    over.abort();
+    abortController.abort();
     await running;
   });
-  const seen = async () =>
-    (await roll.instances('web')).instances.map(({ id, state }) => `${id} ${state}`).sort();
-  const shows = (...wanted: readonly string[]) =>
-    until(async () => `${await seen()}` === `${wanted}`, `${wanted}`);
-  const says = (text: string, times = 1) => until(() => said.split(text).length > times, text);
-  const left = async () => (await roll.admin.departures('web')).map(({ id }) => id);
-  return { shows, says, left };
+  const listInstances = async () =>
+    (await client.instances('web')).instances.map(({ id, state }) => `${id} ${state}`).sort();
+  const waitForInstances = (...expected: readonly string[]) =>
+    until(async () => `${await listInstances()}` === `${expected}`, `${expected}`);
+  const waitForOutput = (text: string, times = 1) =>
+    until(() => output.split(text).length > times, text);
+  const listDepartedIds = async () => (await client.admin.departures('web')).map(({ id }) => id);
+  return { waitForInstances, waitForOutput, listDepartedIds };
 }
 
 test(
@@ -180,35 +185,40 @@ test(
       context,
       [etcd, server].find((found) => typeof found === 'string') as string | undefined,
     );
-    const { port, run } = await startStore();
-    const ask = asking(port);
-    const isReady = () => ask('GET', '/readyz').catch(() => 0);
-    const isRunning = () => until(async () => (await isReady()) === 200, 'ready', START_MS);
+    const { port, run } = await startEtcd();
+    const request = createAdminClient(port);
+    const readyStatus = () => request('GET', '/readyz').catch(() => 0);
+    const waitUntilReady = () =>
+      until(async () => (await readyStatus()) === 200, 'ready', START_MS);
     const first = run();
-    await isRunning();
-    const { shows, says, left } = await mirror(port);
-    await says('the rights get, list and watch for endpointslices');
-    await grant(ask);
-    expect(await ask('POST', SLICES, sliceOf('x', { a: UP, b: UP, c: {} }))).toBe(201);
-    await shows('k8s-a-one UP', 'k8s-b-one UP', 'k8s-c-one UP');
-    await says('answers again');
+    await waitUntilReady();
+    const { waitForInstances, waitForOutput, listDepartedIds } = await startMirror(port);
+    await waitForOutput('the rights get, list and watch for endpointslices');
+    await grant(request);
+    expect(await request('POST', SLICES_PATH, createSlice('x', { a: UP, b: UP, c: {} }))).toBe(201);
+    await waitForInstances('k8s-a-one UP', 'k8s-b-one UP', 'k8s-c-one UP');
+    await waitForOutput('answers again');
 
     // When Kubernetes redistributes pods among EndpointSlices, some pods are briefly in no slice.
-    expect(await ask('PUT', `${SLICES}/x`, sliceOf('x', { a: ENDS }))).toBe(200);
-    await shows('k8s-a-one DRAINING', 'k8s-b-one UP', 'k8s-c-one UP');
-    expect(await ask('POST', SLICES, sliceOf('y', { b: UP }))).toBe(201);
-    await shows('k8s-a-one DRAINING', 'k8s-b-one UP');
-    expect(await left()).toEqual(['k8s-c-one']);
+    expect(await request('PUT', `${SLICES_PATH}/x`, createSlice('x', { a: TERMINATING }))).toBe(
+      200,
+    );
+    await waitForInstances('k8s-a-one DRAINING', 'k8s-b-one UP', 'k8s-c-one UP');
+    expect(await request('POST', SLICES_PATH, createSlice('y', { b: UP }))).toBe(201);
+    await waitForInstances('k8s-a-one DRAINING', 'k8s-b-one UP');
+    expect(await listDepartedIds()).toEqual(['k8s-c-one']);
 
     await first.kill();
-    await says('cannot be followed: ', 2);
-    await shows('k8s-a-one DRAINING', 'k8s-b-one UP');
+    await waitForOutput('cannot be followed: ', 2);
+    await waitForInstances('k8s-a-one DRAINING', 'k8s-b-one UP');
     run();
-    await isRunning();
-    expect(await ask('PUT', `${SLICES}/x`, sliceOf('x', { a: ENDS, d: UP }))).toBe(200);
-    await shows('k8s-a-one DRAINING', 'k8s-b-one UP', 'k8s-d-one UP');
-    expect(await ask('DELETE', `${SLICES}/y`)).toBe(200);
-    await shows('k8s-a-one DRAINING', 'k8s-d-one UP');
+    await waitUntilReady();
+    expect(
+      await request('PUT', `${SLICES_PATH}/x`, createSlice('x', { a: TERMINATING, d: UP })),
+    ).toBe(200);
+    await waitForInstances('k8s-a-one DRAINING', 'k8s-b-one UP', 'k8s-d-one UP');
+    expect(await request('DELETE', `${SLICES_PATH}/y`)).toBe(200);
+    await waitForInstances('k8s-a-one DRAINING', 'k8s-d-one UP');
   },
   TEST_MS,
 );

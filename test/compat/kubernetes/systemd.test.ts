@@ -23,9 +23,9 @@ import { getUnitSetting, SimulatedMachines, UNIT_FILE } from '../../support/unit
  * exposed.
  */
 const EXPOSURE_MAX = 20;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
-function folder(): string {
+function createTempDir(): string {
   const path = mkdtempSync(join(tmpdir(), 'rollcall-unit-'));
   onTestFinished(() => rmSync(path, { recursive: true }));
   return path;
@@ -36,11 +36,11 @@ let tls: TlsOptions;
 async function startMachines(): Promise<SimulatedMachines> {
   const machines = await SimulatedMachines.create();
   onTestFinished(() => machines.close());
-  const certs = folder();
+  const certs = createTempDir();
   const cert = (...args: string[]) => new Process(['cert', ...args, '--dir', certs], process.env);
   expect((await cert('init').ended).code).toBe(0);
-  const made = await Promise.all(['r1', 'r2', 'r3'].map((name) => cert('member', name).ended));
-  expect(made.map(({ code }) => code)).toEqual([0, 0, 0]);
+  const results = await Promise.all(['r1', 'r2', 'r3'].map((name) => cert('member', name).ended));
+  expect(results.map(({ code }) => code)).toEqual([0, 0, 0]);
   for (const name of ['ca.crt', 'r1.crt', 'r1.key', 'r2.crt', 'r2.key', 'r3.crt', 'r3.key'])
     machines.install(join(certs, name), name);
   // The members get new addresses in each run, so verify their certificates against a fixed server
@@ -50,20 +50,20 @@ async function startMachines(): Promise<SimulatedMachines> {
 }
 
 const untilReady = (member: Process): Promise<string> =>
-  member.until(({ lines }) => lines.find((line) => line.startsWith('ready')), PATIENCE_MS);
+  member.until(({ lines }) => lines.find((line) => line.startsWith('ready')), TIMEOUT_MS);
 
 /**
  * Waits until the cluster version is raised. Until all members know each other's builds, removed
  * members are not remembered.
  */
-async function untilOneVersion(endpoint: string): Promise<void> {
+async function untilVersionRaised(endpoint: string): Promise<void> {
   const client = connect(endpoint, { tls });
   onTestFinished(() => client.close());
-  const look = async () => {
+  const isVersionRaised = async () => {
     const { clusterVersion, maxSupportedVersion } = await client.status();
     return clusterVersion === maxSupportedVersion;
   };
-  await until(look, 'the cluster version is raised', PATIENCE_MS);
+  await until(isVersionRaised, 'the cluster version is raised', TIMEOUT_MS);
 }
 
 test('the systemd unit bootstraps a cluster, replaces a lost disk, and exits without restart on the replaced disk', async (context) => {
@@ -71,12 +71,12 @@ test('the systemd unit bootstraps a cluster, replaces a lost disk, and exits wit
   const machines = await startMachines();
   const members = [1, 2, 3].map((number) => machines.start(number));
   await Promise.all(members.map(untilReady));
-  await untilOneVersion(machines.getEndpoint(1));
+  await untilVersionRaised(machines.getEndpoint(1));
 
   members[1]!.kill('SIGTERM');
   expect((await members[1]!.ended).code).toBe(0);
-  const old = join(folder(), 'old');
-  cpSync(machines.dataDir(2), old, { recursive: true });
+  const oldDataCopy = join(createTempDir(), 'old');
+  cpSync(machines.dataDir(2), oldDataCopy, { recursive: true });
   rmSync(machines.dataDir(2), { recursive: true });
   const replacement = machines.start(2);
   await untilReady(replacement);
@@ -84,10 +84,10 @@ test('the systemd unit bootstraps a cluster, replaces a lost disk, and exits wit
   replacement.kill('SIGTERM');
   await replacement.ended;
   rmSync(machines.dataDir(2), { recursive: true });
-  cpSync(old, machines.dataDir(2), { recursive: true });
-  const returned = machines.start(2);
-  onTestFailed(() => void process.stderr.write(returned.err));
-  const { code, err } = await returned.ended;
+  cpSync(oldDataCopy, machines.dataDir(2), { recursive: true });
+  const replacedMember = machines.start(2);
+  onTestFailed(() => void process.stderr.write(replacedMember.err));
+  const { code, err } = await replacedMember.ended;
   expect(normalizeOutput(exitMessage(err))).toMatchInlineSnapshot(`
     "error: REMOVED: r2 was removed from the cluster, or replaced by another member
       hint: if it is to come back: empty <tmp>/var/lib/rollcall-2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
@@ -96,19 +96,19 @@ test('the systemd unit bootstraps a cluster, replaces a lost disk, and exits wit
 }, 120_000);
 
 test('the systemd unit sets the environment variables that a member needs', () => {
-  const given = Object.entries(MEMBER_ENVIRONMENT).map(([name, value]) => `${name}=${value}`);
-  expect(getUnitSetting('Environment').split(' ')).toEqual(given);
+  const expected = Object.entries(MEMBER_ENVIRONMENT).map(([name, value]) => `${name}=${value}`);
+  expect(getUnitSetting('Environment').split(' ')).toEqual(expected);
 });
 
 test('systemd-analyze verifies the unit and rates its security exposure as low', (context) => {
-  const isThere = spawnSync('systemd-analyze', ['--version']).status === 0;
-  skipIfMissing(context, isThere ? undefined : 'needs systemd-analyze');
-  const unit = join(folder(), 'rollcall.service');
+  const hasSystemdAnalyze = spawnSync('systemd-analyze', ['--version']).status === 0;
+  skipIfMissing(context, hasSystemdAnalyze ? undefined : 'needs systemd-analyze');
+  const unit = join(createTempDir(), 'rollcall.service');
   // It wants to see the program, which is not installed here.
   writeFileSync(unit, readFileSync(UNIT_FILE, 'utf8').replace('=rollcall serve', `=${MAIN} serve`));
   const verified = spawnSync('systemd-analyze', ['verify', unit], { encoding: 'utf8' });
   expect(verified).toMatchObject({ status: 0, stderr: '' });
-  const judge = ['security', '--offline=true', `--threshold=${EXPOSURE_MAX}`, unit];
-  const { status, stdout } = spawnSync('systemd-analyze', judge, { encoding: 'utf8' });
+  const securityArgs = ['security', '--offline=true', `--threshold=${EXPOSURE_MAX}`, unit];
+  const { status, stdout } = spawnSync('systemd-analyze', securityArgs, { encoding: 'utf8' });
   expect(status, stdout).toBe(0);
 });

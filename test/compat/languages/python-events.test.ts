@@ -27,9 +27,9 @@ const KEEP_ALIVE_MS = 5_000;
 const CHANGES = 5;
 
 test('requests and sseclient-py deliver each change before the next keep-alive', async (context) => {
-  const folder = createWorkDir();
-  onTestFinished(() => removeDir(folder));
-  const { env, missing } = await installPython(folder, PACKAGES);
+  const dir = createWorkDir();
+  onTestFinished(() => removeDir(dir));
+  const { env, missing } = await installPython(dir, PACKAGES);
   if (missing !== undefined) return context.skip(missing);
   const cluster = await TestCluster.start();
   const client = connect(cluster.endpoints);
@@ -37,7 +37,7 @@ test('requests and sseclient-py deliver each change before the next keep-alive',
   const url = `http://${cluster.members[0]!.httpAddress}/api/v1/services/web`;
   let port = 8_000;
   for (const reader of ['requests', 'sseclient']) {
-    const program = new Program(['python3', PROGRAM, reader, url], folder, env);
+    const program = new Program(['python3', PROGRAM, reader, url], dir, env);
     onTestFinished(() => program.kill());
     await program.until(/"instances"/);
     const delays: number[] = [];

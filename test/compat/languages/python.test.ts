@@ -12,7 +12,7 @@ import { findPython, type JsonLine, Python } from '../../support/python.js';
  * Session timeout of the Python client. It would stay registered this long if only missed
  * heartbeats revealed its death.
  */
-const SILENCE_MS = 60_000;
+const SESSION_TIMEOUT_MS = 60_000;
 
 function prepare(context: TestContext): Python {
   const found = findPython();
@@ -32,16 +32,17 @@ test('a Python gRPC client registers, reads and subscribes, and is deregistered 
 
   const watcher = python.start(second, 'subscribe', 'web');
   await watcher.waitForLine((line) => 'snapshot' in line);
-  const holder = python.start(first, 'hold', 'web', '8080');
-  const held = await holder.waitForLine(({ status }) => status === 'REGISTERED');
-  expect(held).toEqual({
+  const registrant = python.start(first, 'hold', 'web', '8080');
+  const registrationStatus = await registrant.waitForLine(({ status }) => status === 'REGISTERED');
+  expect(registrationStatus).toEqual({
     status: 'REGISTERED',
     id: '127.0.0.1-8080',
     url: 'http://127.0.0.1:8080',
   });
-  const id = held.id as string;
-  const isOf = (change: string) => (line: JsonLine) => line.change === change && line.id === id;
-  await watcher.waitForLine(isOf('JOIN'));
+  const id = registrationStatus.id as string;
+  const isChangeOfType = (change: string) => (line: JsonLine) =>
+    line.change === change && line.id === id;
+  await watcher.waitForLine(isChangeOfType('JOIN'));
 
   const read = await python.start(third, 'read', 'web').waitForLine(({ ids }) => ids !== undefined);
   expect(read.ids).toEqual([id]);
@@ -51,18 +52,18 @@ test('a Python gRPC client registers, reads and subscribes, and is deregistered 
 
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
-  const [seen] = (await client.instances('web')).instances;
-  expect(seen).toMatchObject({ id, state: 'UP', tags: { language: 'python' } });
+  const [instance] = (await client.instances('web')).instances;
+  expect(instance).toMatchObject({ id, state: 'UP', tags: { language: 'python' } });
 
-  const killedMs = performance.now();
-  holder.child.kill('SIGKILL');
-  const left = await watcher.waitForLine(isOf('LEAVE'));
-  const tookMs = performance.now() - killedMs;
-  expect(left.reason).toBe('disconnected');
-  expect(tookMs).toBeLessThan(SILENCE_MS / 2);
+  const killedAtMs = performance.now();
+  registrant.child.kill('SIGKILL');
+  const leaveEvent = await watcher.waitForLine(isChangeOfType('LEAVE'));
+  const elapsedMs = performance.now() - killedAtMs;
+  expect(leaveEvent.reason).toBe('disconnected');
+  expect(elapsedMs).toBeLessThan(SESSION_TIMEOUT_MS / 2);
   expect((await client.instances('web')).instances).toEqual([]);
   recordMeasurement(
     'kill -9 of a Python client with a stream registration, grace 2 s: deregistered after',
-    formatSeconds(tookMs),
+    formatSeconds(elapsedMs),
   );
 });

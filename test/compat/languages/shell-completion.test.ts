@@ -7,23 +7,23 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { completionScript, SHELLS } from '../../../src/cli/commands/completion.js';
 
 /** For each shell, the flag that checks a script's syntax without running it. */
-const CHECK = { bash: '-n', zsh: '-n', fish: '--no-execute' } as const;
+const SYNTAX_CHECK_FLAGS = { bash: '-n', zsh: '-n', fish: '--no-execute' } as const;
 
 /**
  * Writes the script to a temporary file. fish does not read standard input if it is a socket, as it
  * is for a child process of Node.js.
  */
-function fileOf(script: string): string {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-completion-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, 'script');
+function writeScript(script: string): string {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-completion-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const file = join(dir, 'script');
   writeFileSync(file, script);
   return file;
 }
 
 describe.each(SHELLS)('%s completion', (shell) => {
   it('the shell parses its completion script without errors', (context) => {
-    const args = [CHECK[shell], fileOf(completionScript(shell))];
+    const args = [SYNTAX_CHECK_FLAGS[shell], writeScript(completionScript(shell))];
     const { error, status, stderr } = spawnSync(shell, args, { encoding: 'utf8' });
     if (error !== undefined) context.skip(`there is no ${shell} here`);
     expect(stderr).toBe('');

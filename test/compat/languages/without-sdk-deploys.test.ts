@@ -38,7 +38,7 @@ let client: Client;
 /** Environment of the example programs. */
 let env: NodeJS.ProcessEnv;
 
-async function tokenFor(name: string, role: string): Promise<string> {
+async function createToken(name: string, role: string): Promise<string> {
   const { out } = await processes.run('access', 'token', 'create', name, '--role', role);
   return out.trim();
 }
@@ -54,8 +54,8 @@ beforeAll(async () => {
   cluster = await TestCluster.start({ flags, onEnd: (close) => (closeCluster = close) });
   processes.endpoints = cluster.endpoints;
   process.env.ROLLCALL_CA = join(certs, 'ca.crt');
-  const token = await tokenFor('web', 'service');
-  process.env.ROLLCALL_TOKEN = await tokenFor('root', 'admin');
+  const token = await createToken('web', 'service');
+  process.env.ROLLCALL_TOKEN = await createToken('root', 'admin');
   await processes.run('access', 'mode', 'enforce');
   // Kubernetes Secrets often end with a newline.
   env = { ...process.env, ROLLCALL_TOKEN: `${token}\n` };
@@ -78,10 +78,10 @@ const LANGUAGES = [
   ['Java', describeMissingJavaTlsTools, buildJava],
 ] as const;
 
-function built(build: (typeof LANGUAGES)[number][2]) {
-  const folder = createWorkDir();
-  onTestFinished(() => removeDir(folder));
-  const { command, cwd } = build(BLOCKS, folder);
+function buildServer(build: (typeof LANGUAGES)[number][2]) {
+  const dir = createWorkDir();
+  onTestFinished(() => removeDir(dir));
+  const { command, cwd } = build(BLOCKS, dir);
   return (service: string, port: number): Program => {
     const program = new Program([...command, service, `${port}`, ...cluster.endpoints], cwd, env);
     onTestFinished(() => program.kill());
@@ -93,18 +93,18 @@ function built(build: (typeof LANGUAGES)[number][2]) {
  * Watches `service` and records its instances' state changes after the initial snapshot in the
  * returned array.
  */
-async function statesOf(service: string): Promise<readonly string[]> {
-  const over = new AbortController();
-  onTestFinished(() => over.abort());
+async function recordStates(service: string): Promise<readonly string[]> {
+  const abortController = new AbortController();
+  onTestFinished(() => abortController.abort());
   const states: string[] = [];
-  let isFollowing = false;
+  let isWatching = false;
   void (async () => {
-    for await (const event of client.watchInstances(service, { signal: over.signal })) {
-      isFollowing ||= event.type === 'snapshot';
+    for await (const event of client.watchInstances(service, { signal: abortController.signal })) {
+      isWatching ||= event.type === 'snapshot';
       if (event.type === 'change') states.push(event.instance.state);
     }
   })().catch(() => undefined);
-  await until(() => isFollowing, 'the watch has started');
+  await until(() => isWatching, 'the watch has started');
   return states;
 }
 
@@ -112,47 +112,48 @@ test.for(LANGUAGES)(
   'the %s example server drains and deregisters itself on SIGTERM',
   { timeout: 120_000 },
   async ([language, missing, build], context) => {
-    const lacking = missing();
-    if (lacking !== undefined) return context.skip(`not here: ${lacking}`);
+    const missingTools = missing();
+    if (missingTools !== undefined) return context.skip(`not here: ${missingTools}`);
     const service = language.toLowerCase();
-    const start = built(build);
+    const start = buildServer(build);
     const [port] = await freePorts(1);
     const program = start(service, port!);
     await program.until(/UP http:/);
-    const states = await statesOf(service);
+    const states = await recordStates(service);
     program.child.kill('SIGTERM');
     await program.ended;
-    const look = async () => (await client.admin.departures(service))[0];
-    expect(await until(look, 'it left')).toMatchObject({ reason: 'closed', port });
+    const readLastDeparture = async () => (await client.admin.departures(service))[0];
+    expect(await until(readLastDeparture, 'it left')).toMatchObject({ reason: 'closed', port });
     expect(states).toEqual(['DRAINING']);
   },
 );
 
 test('rolling deploys of three Python servers lose no request', async (context) => {
-  const lacking = describeMissingPythonTools();
-  if (lacking !== undefined) return context.skip(`not here: ${lacking}`);
-  const start = built(buildPython);
+  const missingTools = describeMissingPythonTools();
+  if (missingTools !== undefined) return context.skip(`not here: ${missingTools}`);
+  const start = buildServer(buildPython);
   const ports = await freePorts(3);
   const servers = ports.map((port) => start('deployed', port));
   for (const server of servers) await server.until(/^UP /);
   await using view = await client.discover('deployed').ready({ min: 3 });
 
-  const lost: unknown[] = [];
-  let answered = 0;
-  let isOver = false;
-  const ask = async (): Promise<void> => {
-    while (!isOver) {
+  const errors: unknown[] = [];
+  let successCount = 0;
+  let isStopped = false;
+  const sendRequests = async (): Promise<void> => {
+    while (!isStopped) {
       try {
-        const answer = await view.run(({ url }, { signal }) => fetch(url, { signal }));
-        if (!answer.ok || (await answer.text()) !== 'hello\n') throw new Error(`${answer.status}`);
-        answered++;
+        const response = await view.run(({ url }, { signal }) => fetch(url, { signal }));
+        if (!response.ok || (await response.text()) !== 'hello\n')
+          throw new Error(`${response.status}`);
+        successCount++;
       } catch (error) {
-        lost.push(error);
+        errors.push(error);
       }
       await sleep(10);
     }
   };
-  const callers = Array.from({ length: 4 }, ask);
+  const callers = Array.from({ length: 4 }, sendRequests);
   for (let deploy = 0; deploy < scaled(1, 3); deploy++)
     for (const [i, port] of ports.entries()) {
       servers[i]!.child.kill('SIGTERM');
@@ -160,9 +161,9 @@ test('rolling deploys of three Python servers lose no request', async (context) 
       servers[i] = start('deployed', port);
       await servers[i]!.until(/^UP /);
     }
-  isOver = true;
+  isStopped = true;
   await Promise.all(callers);
-  recordMeasurement('requests answered during rolling deploys of Python servers', answered);
-  expect(lost).toEqual([]);
-  expect(answered).toBeGreaterThan(100);
+  recordMeasurement('requests answered during rolling deploys of Python servers', successCount);
+  expect(errors).toEqual([]);
+  expect(successCount).toBeGreaterThan(100);
 }, 180_000);

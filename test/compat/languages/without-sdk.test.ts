@@ -23,14 +23,14 @@ import {
 import { freePorts } from '../../support/ports.js';
 
 const BLOCKS = readCodeBlocks('docs/guides/without-sdk.md');
-const UP = (port: number) => `http://127.0.0.1:${port}`;
+const localUrl = (port: number) => `http://127.0.0.1:${port}`;
 
 beforeAll(compileGoLibraries, COMPILE_TIMEOUT_MS);
 
 function folder(): string {
-  const made = createWorkDir();
-  onTestFinished(() => removeDir(made));
-  return made;
+  const dir = createWorkDir();
+  onTestFinished(() => removeDir(dir));
+  return dir;
 }
 
 function run(command: readonly string[], cwd: string, env?: NodeJS.ProcessEnv): Program {
@@ -43,23 +43,27 @@ function run(command: readonly string[], cwd: string, env?: NodeJS.ProcessEnv): 
  * Kills the leader, then checks that instance `id` is still the same registration and that
  * `subscriber` is notified of a new instance.
  */
-async function survivesTheLeader(cluster: TestCluster, id: string, seen: Program): Promise<void> {
+async function expectSurvivesLeaderKill(
+  cluster: TestCluster,
+  id: string,
+  subscriber: Program,
+): Promise<void> {
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   const instance = async () =>
-    (await client.instances('web')).instances.find((one) => one.id === id);
+    (await client.instances('web')).instances.find((candidate) => candidate.id === id);
   const before = await instance();
   await cluster.kill(await cluster.untilLeader());
-  const from = seen.lines.length;
+  const from = subscriber.lines.length;
   const other = await client.register('web', { port: 9999, address: '127.0.0.1' }, { id: 'other' });
-  await seen.until(/:9999/, from);
+  await subscriber.until(/:9999/, from);
   expect(await instance()).toMatchObject({ sequence: before!.sequence, state: 'UP' });
   await other.close();
 }
 
 test('the Python examples register, keep a current instance list through a leader failure, and use the tree', async (context) => {
-  const lacking = describeMissingPythonTools();
-  if (lacking !== undefined) return missing(context, lacking);
+  const missingTools = describeMissingPythonTools();
+  if (missingTools !== undefined) return skipMissing(context, missingTools);
   const { command, cwd } = buildPython(BLOCKS, folder());
   const python = command[0]!;
   const cluster = await TestCluster.start();
@@ -68,18 +72,18 @@ test('the Python examples register, keep a current instance list through a leade
   const [port] = await freePorts(1);
   const subscriber = run([python, '-u', 'subscribe.py', 'web', second, third, first], cwd);
   await subscriber.until(/\[\]/);
-  const holder = run([...command, 'web', `${port}`, first, second, third], cwd);
-  await holder.until(/^UP /);
+  const registrant = run([...command, 'web', `${port}`, first, second, third], cwd);
+  await registrant.until(/^UP /);
   await subscriber.until(new RegExp(`:${port}`));
-  await survivesTheLeader(cluster, `py-${port}`, subscriber);
-  await holder.kill();
+  await expectSurvivesLeaderKill(cluster, `py-${port}`, subscriber);
+  await registrant.kill();
   await subscriber.until(
     /\[\]$/,
     subscriber.lines.findLastIndex((line) => line.includes(`:${port}`)),
   );
 
-  const [alive] = await living(cluster);
-  const tree = run([python, '-u', 'tree.py', alive!], cwd);
+  const [liveEndpoint] = await liveEndpoints(cluster);
+  const tree = run([python, '-u', 'tree.py', liveEndpoint!], cwd);
   expect({ code: await tree.ended, said: tree.stderr }).toEqual({ code: 0, said: '' });
   expect(tree.lines.map((line) => line.replace(/^\d+/, 'N'))).toEqual([
     'created /jobs/job-0000000000 resize',
@@ -93,8 +97,8 @@ test('the Python examples register, keep a current instance list through a leade
 }, 90_000);
 
 test('the Go example registers and watches the service through a leader failure', async (context) => {
-  const lacking = describeMissingGoTools();
-  if (lacking !== undefined) return missing(context, `Go with gRPC: ${lacking}`);
+  const missingTools = describeMissingGoTools();
+  if (missingTools !== undefined) return skipMissing(context, `Go with gRPC: ${missingTools}`);
   const { command, cwd } = buildGo(BLOCKS, folder());
 
   // Start the cluster only after the build, so that the members do not compete with the compiler
@@ -103,26 +107,28 @@ test('the Go example registers and watches the service through a leader failure'
   const [first, second, third] = cluster.endpoints as [string, string, string];
   const app = run([...command, 'web', '8802', first, second, third], cwd);
   await app.until(/^registered UP http:\/\/127\.0\.0\.1:8802$/);
-  await app.until(new RegExp(`^instances \\d+ \\[${UP(8802)}\\]$`));
-  await survivesTheLeader(cluster, 'go-8802', app);
+  await app.until(new RegExp(`^instances \\d+ \\[${localUrl(8802)}\\]$`));
+  await expectSurvivesLeaderKill(cluster, 'go-8802', app);
 }, 120_000);
 
 test('the Java example registers and keeps its registration when its member is killed', async (context) => {
-  const lacking = describeMissingJavaTools();
-  if (lacking !== undefined) return missing(context, `Java with gRPC: ${lacking}`);
+  const missingTools = describeMissingJavaTools();
+  if (missingTools !== undefined) return skipMissing(context, `Java with gRPC: ${missingTools}`);
   const { command, cwd } = buildJava(BLOCKS, folder());
   const cluster = await TestCluster.start();
-  const held = run([...command, 'web', '8803', ...cluster.endpoints], cwd);
-  await held.until(/^registered UP http:\/\/127\.0\.0\.1:8803$/);
-  const from = held.lines.length;
+  const registrant = run([...command, 'web', '8803', ...cluster.endpoints], cwd);
+  await registrant.until(/^registered UP http:\/\/127\.0\.0\.1:8803$/);
+  const from = registrant.lines.length;
   await cluster.kill('r1');
-  await held.until(/^registered UP /, from);
+  await registrant.until(/^registered UP /, from);
 }, 120_000);
 
-function missing(context: TestContext, what: string): void {
-  context.skip(`not here: ${what}`);
+function skipMissing(context: TestContext, description: string): void {
+  context.skip(`not here: ${description}`);
 }
 
-async function living(cluster: TestCluster): Promise<string[]> {
-  return cluster.members.filter(({ pid }) => pid !== undefined).map((it) => it.clientAddress);
+async function liveEndpoints(cluster: TestCluster): Promise<string[]> {
+  return cluster.members
+    .filter(({ pid }) => pid !== undefined)
+    .map((member) => member.clientAddress);
 }

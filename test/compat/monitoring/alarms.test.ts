@@ -18,30 +18,30 @@ import {
 } from '../../support/sick-clusters.js';
 
 const MINUTE_MS = 60_000;
-const PATIENCE_MS = 40 * MINUTE_MS;
+const TIMEOUT_MS = 40 * MINUTE_MS;
 
-const since = (ms: number) => `${Math.round((performance.now() - ms) / 1000)} s`;
+const formatElapsed = (ms: number) => `${Math.round((performance.now() - ms) / 1000)} s`;
 
 /**
  * Starts and ends a fault, checks the alert's receiver, and reports how long the firing and
  * resolved notifications took.
  */
-async function follow(monitoring: Monitoring, state: AlertScenario): Promise<void> {
+async function verifyAlert(monitoring: Monitoring, state: AlertScenario): Promise<void> {
   const { alert, cluster } = state;
   const sinceMs = performance.now();
-  const end = await state.trigger();
-  const begunMs = performance.now();
+  const endFault = await state.trigger();
+  const faultStartedAtMs = performance.now();
   const firing = { alert, cluster, status: 'firing' } as const;
-  const { receiver } = await monitoring.waitForAlert(firing, sinceMs, PATIENCE_MS);
-  const told = since(begunMs);
-  printProgress(`${alert}: ${receiver} was notified after ${told}`);
+  const { receiver } = await monitoring.waitForAlert(firing, sinceMs, TIMEOUT_MS);
+  const firingDelay = formatElapsed(faultStartedAtMs);
+  printProgress(`${alert}: ${receiver} was notified after ${firingDelay}`);
   expect([alert, receiver]).toEqual([alert, state.receiver]);
   const endedMs = performance.now();
-  await end();
-  await monitoring.waitForAlert({ alert, cluster, status: 'resolved' }, endedMs, PATIENCE_MS);
+  await endFault();
+  await monitoring.waitForAlert({ alert, cluster, status: 'resolved' }, endedMs, TIMEOUT_MS);
   recordMeasurement(
     alert,
-    `${receiver} notified after ${told}, and of the resolution after ${since(endedMs)}`,
+    `${receiver} notified after ${firingDelay}, and of the resolution after ${formatElapsed(endedMs)}`,
   );
 }
 
@@ -52,19 +52,21 @@ if (isFullLength)
     const monitoring = await Monitoring.start(targets);
     await monitoring.waitForAlert({ alert: 'RollcallWatchdog', status: 'firing' }, 0, MINUTE_MS);
     const failures: unknown[] = [];
-    const note = (error: unknown) => {
+    const recordFailure = (error: unknown) => {
       printProgress(String(error));
       failures.push(error);
     };
-    await Promise.all(scenarios.map((state) => follow(monitoring, state).catch(note)));
+    await Promise.all(
+      scenarios.map((state) => verifyAlert(monitoring, state).catch(recordFailure)),
+    );
     expect(failures).toEqual([]);
   }, 5_400_000);
 else
   test('the pager is notified when the cluster loses its quorum, and again when it recovers', async (context) => {
     skipIfMissing(context, missingMonitoringTools());
     const cluster = await TestCluster.start();
-    const pace = { interval: '1s', groupInterval: '5s' };
-    const monitoring = await Monitoring.start([toScrapeTarget('lost', cluster)], pace);
+    const intervals = { interval: '1s', groupInterval: '5s' };
+    const monitoring = await Monitoring.start([toScrapeTarget('lost', cluster)], intervals);
     await monitoring.waitForAlert({ alert: 'RollcallWatchdog', status: 'firing' }, 0, MINUTE_MS);
-    await follow(monitoring, lostQuorumScenario(cluster));
+    await verifyAlert(monitoring, lostQuorumScenario(cluster));
   }, 180_000);

@@ -23,14 +23,14 @@ interface Rule {
   readonly annotations: Readonly<Record<string, string>>;
 }
 
-const at = (path: string) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
-const read = (path: string) => readFileSync(at(path), 'utf8');
+const repoPath = (path: string) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
+const read = (path: string) => readFileSync(repoPath(path), 'utf8');
 const RULES = 'cluster/prometheus/rollcall.rules.yaml';
 const ROUTES = 'cluster/alertmanager/alertmanager.yaml';
 const rules: readonly Rule[] = parse(read(RULES)).groups.flatMap(
-  ({ rules: all }: { readonly rules: readonly Rule[] }) => all,
+  ({ rules: groupRules }: { readonly rules: readonly Rule[] }) => groupRules,
 );
-const alarms = rules.filter(({ alert }) => alert !== undefined);
+const alerts = rules.filter(({ alert }) => alert !== undefined);
 
 /**
  * Runs a tool, expects it to succeed and returns its output. Skips the test if the tool is not
@@ -44,21 +44,29 @@ function run(context: TestContext, tool: string, ...args: string[]): string {
 }
 
 test('the promtool rule tests pass and cover every alert', (context) => {
-  run(context, 'promtool', 'test', 'rules', at('cluster/prometheus/rollcall.test.yaml'));
+  run(context, 'promtool', 'test', 'rules', repoPath('cluster/prometheus/rollcall.test.yaml'));
   const tests = read('cluster/prometheus/rollcall.test.yaml');
-  for (const { alert } of alarms) expect(tests).toContain(`alertname="${alert}"`);
+  for (const { alert } of alerts) expect(tests).toContain(`alertname="${alert}"`);
 }, 120_000);
 
 test('promtool accepts the Prometheus configuration', (context) => {
-  run(context, 'promtool', 'check', 'config', at('cluster/prometheus/prometheus.yaml'));
+  run(context, 'promtool', 'check', 'config', repoPath('cluster/prometheus/prometheus.yaml'));
 });
 
 test('Alertmanager accepts its configuration and routes each severity to its own receiver', (context) => {
-  run(context, 'amtool', 'check-config', at(ROUTES));
-  const receiverOf = (grade: string) =>
-    run(context, 'amtool', 'config', 'routes', 'test', `--config.file=${at(ROUTES)}`, grade).trim();
-  const grades = ['page', 'ticket', 'info', 'watchdog'];
-  const receivers = grades.map((grade) => receiverOf(`severity=${grade}`));
+  run(context, 'amtool', 'check-config', repoPath(ROUTES));
+  const receiverOf = (severityLabel: string) =>
+    run(
+      context,
+      'amtool',
+      'config',
+      'routes',
+      'test',
+      `--config.file=${repoPath(ROUTES)}`,
+      severityLabel,
+    ).trim();
+  const severities = ['page', 'ticket', 'info', 'watchdog'];
+  const receivers = severities.map((severityLabel) => receiverOf(`severity=${severityLabel}`));
   expect(receivers).toEqual(['pager', 'desk', 'board', 'heartbeat']);
 });
 
@@ -66,23 +74,26 @@ test('Alertmanager accepts its configuration and routes each severity to its own
  * Derives an alert's severity from its annotations, by the rule stated at the top of the rules
  * file.
  */
-function gradeBy({ hurts_users: hurts = '', act_now: act = '' }: Rule['annotations']): string {
+function deriveSeverity({
+  hurts_users: hurts = '',
+  act_now: act = '',
+}: Rule['annotations']): string {
   if (act.startsWith('Yes: ')) return 'page';
   return /^(Yes|Soon): /.test(hurts) ? 'ticket' : 'info';
 }
 
 test("each alert's severity matches its hurts_users and act_now annotations", () => {
-  const graded = alarms.filter(({ labels }) => labels?.severity !== 'watchdog');
-  for (const { alert, labels, annotations } of graded) {
-    expect([alert, gradeBy(annotations)]).toEqual([alert, labels?.severity]);
+  const ratedAlerts = alerts.filter(({ labels }) => labels?.severity !== 'watchdog');
+  for (const { alert, labels, annotations } of ratedAlerts) {
+    expect([alert, deriveSeverity(annotations)]).toEqual([alert, labels?.severity]);
     expect(annotations.act_now).toMatch(/^(Yes|No): /);
   }
 });
 
 test('each alert states a first step and links to its own runbook section', () => {
   const sections = read('docs/operations/runbook.md').match(/^## Rollcall\w+$/gm);
-  expect(sections).toEqual(alarms.map(({ alert }) => `## ${alert}`));
-  for (const { alert, annotations } of alarms) {
+  expect(sections).toEqual(alerts.map(({ alert }) => `## ${alert}`));
+  for (const { alert, annotations } of alerts) {
     expect(annotations.first_step).toMatch(/\w/);
     expect(annotations.runbook).toBe(`docs/operations/runbook.md#${alert!.toLowerCase()}`);
   }
@@ -93,40 +104,47 @@ test('the dashboards in cluster/grafana match the output of `node cluster/grafan
 });
 
 /** Substitutes the dashboard variables in a query, as Grafana would. */
-const filledIn = (expr: string) =>
+const substituteVariables = (expr: string) =>
   expr.replaceAll('$__rate_interval', '1m').replaceAll(/\$\w+/g, '.*');
 
 test('every dashboard query is valid PromQL', (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-queries-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const asked = QUERIES.map(({ expr }, i) => ({ record: `query:${i}`, expr: filledIn(expr) }));
-  const file = join(folder, 'queries.json');
-  writeFileSync(file, JSON.stringify({ groups: [{ name: 'queries', rules: asked }] }));
-  expect(run(context, 'promtool', 'check', 'rules', file)).toContain(`${asked.length} rules found`);
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-queries-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const recordingRules = QUERIES.map(({ expr }, i) => ({
+    record: `query:${i}`,
+    expr: substituteVariables(expr),
+  }));
+  const file = join(dir, 'queries.json');
+  writeFileSync(file, JSON.stringify({ groups: [{ name: 'queries', rules: recordingRules }] }));
+  expect(run(context, 'promtool', 'check', 'rules', file)).toContain(
+    `${recordingRules.length} rules found`,
+  );
 });
 
 const METRIC = /\b(rollcall_\w+?)(?:_bucket|_count|_sum)?\b|\b(rollcall:\w+)/g;
-const namesIn = (expr: string) =>
+const extractMetricNames = (expr: string) =>
   [...expr.replaceAll(/"[^"]*"/g, '').matchAll(METRIC)].map(
     ([, plain, recorded]) => plain ?? recorded!,
   );
 
 test('alert rules and dashboards refer only to metrics that exist', async () => {
-  const ofMember = (await createMetrics().registry.getMetricsAsJSON()).map(({ name }) => name);
-  const ofCallers = CALLERS.map(({ name }) => `rollcall_client_${name}`);
+  const memberMetrics = (await createMetrics().registry.getMetricsAsJSON()).map(({ name }) => name);
+  const clientMetrics = CALLERS.map(({ name }) => `rollcall_client_${name}`);
   const recorded = rules.flatMap(({ record }) => record ?? []);
-  const known = new Set([...ofMember, ...ofCallers, ...recorded]);
-  const named = [...rules, ...QUERIES].flatMap(({ expr }) => namesIn(expr));
-  expect(named.length).toBeGreaterThan(50);
-  expect([...new Set(named)].filter((name) => !known.has(name))).toEqual([]);
+  const known = new Set([...memberMetrics, ...clientMetrics, ...recorded]);
+  const referencedMetrics = [...rules, ...QUERIES].flatMap(({ expr }) => extractMetricNames(expr));
+  expect(referencedMetrics.length).toBeGreaterThan(50);
+  expect([...new Set(referencedMetrics)].filter((name) => !known.has(name))).toEqual([]);
 });
 
 test('the CloudWatch collector configuration keeps every metric that the alerts need', () => {
   const { receivers } = parse(read('cluster/opentelemetry/cloudwatch.yaml'));
   const [{ metric_relabel_configs: relabeling }] = receivers.prometheus.config.scrape_configs;
-  const kept = new RegExp(`^(?:${relabeling[0].regex})$`);
-  const needed = rules.flatMap(({ expr }) => namesIn(expr)).filter((name) => !name.includes(':'));
-  expect([...new Set(needed)].filter((name) => !kept.test(name))).toEqual([]);
+  const keepPattern = new RegExp(`^(?:${relabeling[0].regex})$`);
+  const needed = rules
+    .flatMap(({ expr }) => extractMetricNames(expr))
+    .filter((name) => !name.includes(':'));
+  expect([...new Set(needed)].filter((name) => !keepPattern.test(name))).toEqual([]);
 });
 
 test('the OpenTelemetry collector configuration reads only log fields that members write', () => {
@@ -136,9 +154,9 @@ test('the OpenTelemetry collector configuration reads only log fields that membe
     createLogger({ name: 'r1', logLevel: 'info' }).warn({ event: 'listener.insecure' }, 'text');
   `;
   const { stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', program]);
-  const written = Object.keys(JSON.parse(String(stderr)));
+  const loggedFields = Object.keys(JSON.parse(String(stderr)));
   const config = read('cluster/opentelemetry/errors.yaml');
-  const wanted = [...config.matchAll(/attributes\.(\w+)/g)].map(([, name]) => name);
-  expect(wanted).toContain('level');
-  expect(written).toEqual(expect.arrayContaining(wanted));
+  const expectedFields = [...config.matchAll(/attributes\.(\w+)/g)].map(([, name]) => name);
+  expect(expectedFields).toContain('level');
+  expect(loggedFields).toEqual(expect.arrayContaining(expectedFields));
 });

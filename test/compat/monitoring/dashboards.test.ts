@@ -31,14 +31,14 @@ const PROGRAM = fileURLToPath(
   new URL('../../support/programs/registers-many.mjs', import.meta.url),
 );
 const EXPORTER = 'prometheus-node-exporter';
-const CALM_MS = 12_000;
-const LOST_MS = 12_000;
+const BASELINE_MS = 12_000;
+const OUTAGE_MS = 12_000;
 const TTL_MS = 4_000;
-const LOOK_EVERY_MS = 2_000;
-const LOOKS_MAX = 10;
+const RETRY_INTERVAL_MS = 2_000;
+const RETRIES_MAX = 10;
 
 /** Panels that must change when instances or the leader are lost. */
-const TELLING = [
+const OUTAGE_PANELS = [
   'Rollcall: daily overview: Instances missing',
   'Rollcall: daily overview: Current failure tolerance',
   'Rollcall: daily overview: 1. Services that are degraded or down',
@@ -59,7 +59,7 @@ const TELLING = [
  * Panels that are empty in a healthy cluster: callers with an outdated list, and requests that
  * members rejected.
  */
-const QUIET = [
+const NORMALLY_EMPTY_PANELS = [
   'Rollcall: daily overview: 4. Callers with an outdated instance list',
   'Rollcall: on-call: Callers with an outdated instance list, by member',
   'Rollcall: member details: Failed requests',
@@ -75,7 +75,7 @@ async function startInstances(endpoints: readonly string[], ids: readonly string
 }
 
 /** Registers an instance from this process, so that the test can deregister it deliberately. */
-async function startOne(client: Client, id: string): Promise<Registration> {
+async function registerLocalInstance(client: Client, id: string): Promise<Registration> {
   const port = await listen(createServer((_, response) => response.end()));
   return client.register('web', { address: '127.0.0.1', port }, { id });
 }
@@ -122,40 +122,57 @@ async function startExporter(): Promise<ScrapeTarget | undefined> {
   return { job: 'node', addresses: [address] };
 }
 
-interface Shown {
+interface PanelResult {
   readonly title: string;
   /** The panel's series before the outage, each as text without timestamps. */
-  readonly calm: readonly string[];
-  readonly lost: readonly string[];
+  readonly baseline: readonly string[];
+  readonly duringOutage: readonly string[];
 }
 
-const within = (expr: string) =>
+const toTestQuery = (expr: string) =>
   expr.replaceAll('$__rate_interval', '5s').replaceAll('15m', '15s').replaceAll(/\$\w+/g, '.*');
 
-async function look(monitoring: Monitoring, lostAt: number): Promise<readonly Shown[]> {
-  const shown: Shown[] = [];
+async function queryPanels(
+  monitoring: Monitoring,
+  outageAt: number,
+): Promise<readonly PanelResult[]> {
+  const panels: PanelResult[] = [];
   for (const { title, expr } of QUERIES) {
-    const ask = (from: number, to: number) => monitoring.queryRange(within(expr), from, to);
-    const calm = await ask(lostAt - 4, lostAt - 1);
-    shown.push({ title, calm, lost: await ask(lostAt, Date.now() / 1000 - 1) });
+    const queryRange = (from: number, to: number) =>
+      monitoring.queryRange(toTestQuery(expr), from, to);
+    const baseline = await queryRange(outageAt - 4, outageAt - 1);
+    panels.push({
+      title,
+      baseline,
+      duringOutage: await queryRange(outageAt, Date.now() / 1000 - 1),
+    });
   }
-  return shown;
+  return panels;
 }
 
 /** Returns the titles of panels that should have data but have none. */
-function emptyIn(shown: readonly Shown[], hasMachine: boolean): readonly string[] {
-  const empty = shown.filter(({ calm, lost }) => calm.length + lost.length === 0);
-  const isOfMachine = (title: string) => title.startsWith('Rollcall: host machine');
+function findEmptyPanels(
+  panels: readonly PanelResult[],
+  hasNodeExporter: boolean,
+): readonly string[] {
+  const empty = panels.filter(
+    ({ baseline, duringOutage }) => baseline.length + duringOutage.length === 0,
+  );
+  const isHostPanel = (title: string) => title.startsWith('Rollcall: host machine');
   return empty
     .map(({ title }) => title)
-    .filter((title) => !QUIET.includes(title) && (hasMachine || !isOfMachine(title)));
+    .filter(
+      (title) => !NORMALLY_EMPTY_PANELS.includes(title) && (hasNodeExporter || !isHostPanel(title)),
+    );
 }
 
 /** Returns the titles of panels that should reflect the outage but did not change. */
-function silentIn(shown: readonly Shown[]): readonly string[] {
-  const told = shown.filter(({ calm, lost }) => lost.some((series) => !calm.includes(series)));
-  const titles = new Set(told.map(({ title }) => title));
-  return TELLING.filter((title) => !titles.has(title));
+function findUnchangedPanels(panels: readonly PanelResult[]): readonly string[] {
+  const changedPanels = panels.filter(({ baseline, duringOutage }) =>
+    duringOutage.some((series) => !baseline.includes(series)),
+  );
+  const titles = new Set(changedPanels.map(({ title }) => title));
+  return OUTAGE_PANELS.filter((title) => !titles.has(title));
 }
 
 test('every dashboard panel has data, and the outage panels reflect the loss of instances and the leader', async (context) => {
@@ -172,8 +189,8 @@ test('every dashboard panel has data, and the outage panels reflect the loss of 
   onTestFinished(() => client.close());
   await client.admin.setService('web', { fields: { expected: '10' } });
   await startInstances(cluster.endpoints, ['a', 'b', 'c']);
-  const lose = await startInstances(cluster.endpoints, ['d', 'e', 'f', 'g', 'h', 'i']);
-  const leaving = await startOne(client, 'j');
+  const killInstances = await startInstances(cluster.endpoints, ['d', 'e', 'f', 'g', 'h', 'i']);
+  const leaving = await registerLocalInstance(client, 'j');
   const exporter = await startExporter();
   const targets = [
     toScrapeTarget('shown', cluster),
@@ -182,30 +199,31 @@ test('every dashboard panel has data, and the outage panels reflect the loss of 
   ];
   const monitoring = await Monitoring.start(targets, { interval: '1s', lookback: '15s' });
 
-  await sleep(CALM_MS);
-  const lostAt = Date.now() / 1000;
-  lose();
+  await sleep(BASELINE_MS);
+  const outageAt = Date.now() / 1000;
+  killInstances();
   await leaving.close();
   await registerExpiring(others[0]!.httpAddress);
   await cluster.kill(leader);
-  await sleep(LOST_MS);
+  await sleep(OUTAGE_MS);
 
-  const hasMachine = exporter !== undefined;
-  let shown = await look(monitoring, lostAt);
+  const hasNodeExporter = exporter !== undefined;
+  let panels = await queryPanels(monitoring, outageAt);
   for (
     let i = 0;
-    i < LOOKS_MAX && [...emptyIn(shown, hasMachine), ...silentIn(shown)].length > 0;
+    i < RETRIES_MAX &&
+    [...findEmptyPanels(panels, hasNodeExporter), ...findUnchangedPanels(panels)].length > 0;
     i++
   ) {
     // Sessions known to the former leader last longer: their instances expire only after the new
     // leader has waited for them.
-    await sleep(LOOK_EVERY_MS);
+    await sleep(RETRY_INTERVAL_MS);
     // If Prometheus was starved of CPU for a panel's whole query window, it missed the departure,
     // so deregister another instance.
-    await (await startOne(client, `another-${i}`)).close();
-    await sleep(LOOK_EVERY_MS);
-    shown = await look(monitoring, lostAt);
+    await (await registerLocalInstance(client, `another-${i}`)).close();
+    await sleep(RETRY_INTERVAL_MS);
+    panels = await queryPanels(monitoring, outageAt);
   }
-  expect(emptyIn(shown, hasMachine)).toEqual([]);
-  expect(silentIn(shown)).toEqual([]);
+  expect(findEmptyPanels(panels, hasNodeExporter)).toEqual([]);
+  expect(findUnchangedPanels(panels)).toEqual([]);
 }, 120_000);

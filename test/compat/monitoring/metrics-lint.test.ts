@@ -14,12 +14,12 @@ function promtool(args: readonly string[], input = '') {
 test('promtool reports no lint errors for the metrics of a running member', async (context) => {
   if (promtool(['--version']).error !== undefined) context.skip('promtool is not installed');
   const cluster = await TestCluster.start({ members: 1 });
-  const roll = connect(cluster.endpoints);
-  onTestFinished(() => roll.close());
-  await roll.register('web', { address: '10.0.0.1', port: 80 });
-  await roll.discover('web').ready();
-  await roll.create('/a', 'x');
-  await expect(roll.create('/a', 'x')).rejects.toMatchObject({ code: 'NODE_EXISTS' });
+  const client = connect(cluster.endpoints);
+  onTestFinished(() => client.close());
+  await client.register('web', { address: '10.0.0.1', port: 80 });
+  await client.discover('web').ready();
+  await client.create('/a', 'x');
+  await expect(client.create('/a', 'x')).rejects.toMatchObject({ code: 'NODE_EXISTS' });
   const response = await fetch(`http://${cluster.members[0]!.httpAddress}/metrics`);
   const text = await response.text();
   expect(text).toContain('rollcall_instances{');

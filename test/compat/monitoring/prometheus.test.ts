@@ -20,7 +20,7 @@ import { freePorts } from '../../support/ports.js';
 const CONFIG = new URL('../../../cluster/prometheus/prometheus.yaml', import.meta.url);
 const TOOLS = ['prometheus', 'prometheus-node-exporter'];
 /** Long enough for several refreshes of the target list. */
-const WHILE_MS = 4_000;
+const SETTLE_MS = 4_000;
 
 function run(program: string, ...args: string[]): void {
   const child: ChildProcess = spawn(program, args, { stdio: 'ignore' });
@@ -29,7 +29,7 @@ function run(program: string, ...args: string[]): void {
   });
 }
 
-interface Answer {
+interface QueryResponse {
   readonly data: { readonly result: readonly { readonly metric: { readonly instance: string } }[] };
 }
 
@@ -37,7 +37,7 @@ interface Answer {
  * Returns a Prometheus configuration with only the `node` job, adapted to one-second intervals and
  * the test's addresses.
  */
-function configFor(member: string, exporterPort: number): string {
+function createConfig(member: string, exporterPort: number): string {
   const { scrape_configs: jobs } = parse(readFileSync(CONFIG, 'utf8'));
   const job = jobs.find(({ job_name: name }: { readonly job_name: string }) => name === 'node');
   const [discovery] = job.http_sd_configs;
@@ -53,14 +53,14 @@ async function startPrometheus(
   member: string,
 ): Promise<{ readonly url: string; readonly exporter: number }> {
   const [port, exporter] = (await freePorts(2)) as [number, number];
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-prometheus-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const file = join(folder, 'prometheus.yaml');
-  writeFileSync(file, configFor(member, exporter));
-  const storage = `--storage.tsdb.path=${join(folder, 'data')}`;
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-prometheus-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const file = join(dir, 'prometheus.yaml');
+  writeFileSync(file, createConfig(member, exporter));
+  const storage = `--storage.tsdb.path=${join(dir, 'data')}`;
   // A scrape must finish within one second, and the test needs only the memory metrics.
-  const memoryAlone = ['--collector.disable-defaults', '--collector.meminfo'];
-  run('prometheus-node-exporter', `--web.listen-address=:${exporter}`, ...memoryAlone);
+  const memoryOnlyFlags = ['--collector.disable-defaults', '--collector.meminfo'];
+  run('prometheus-node-exporter', `--web.listen-address=:${exporter}`, ...memoryOnlyFlags);
   run('prometheus', `--config.file=${file}`, storage, `--web.listen-address=127.0.0.1:${port}`);
   return { url: `http://127.0.0.1:${port}`, exporter };
 }
@@ -78,32 +78,35 @@ test('Prometheus HTTP service discovery finds each service host once and keeps i
   const { url, exporter } = await startPrometheus(cluster.member(first!).httpAddress);
 
   /** Returns the sorted addresses of the hosts for which Prometheus has a series. */
-  const machines = async (): Promise<string> => {
+  const scrapedHosts = async (): Promise<string> => {
     const query = new URLSearchParams({ query: 'node_memory_MemAvailable_bytes' });
-    const answer = await fetch(`${url}/api/v1/query?${query}`).catch(() => undefined);
-    const said = (await answer?.json().catch(() => undefined)) as Answer | undefined;
-    const found = said?.data.result ?? [];
+    const response = await fetch(`${url}/api/v1/query?${query}`).catch(() => undefined);
+    const body = (await response?.json().catch(() => undefined)) as QueryResponse | undefined;
+    const found = body?.data.result ?? [];
     return found
       .map(({ metric }) => metric.instance)
       .sort()
       .join();
   };
-  const of = (...hosts: string[]) => hosts.map((host) => `${host}:${exporter}`).join();
-  const both = of('127.0.0.1', '127.0.0.2');
-  await until(async () => (await machines()) === both, 'each host is scraped once');
+  const formatTargets = (...hosts: string[]) => hosts.map((host) => `${host}:${exporter}`).join();
+  const twoHosts = formatTargets('127.0.0.1', '127.0.0.2');
+  await until(async () => (await scrapedHosts()) === twoHosts, 'each host is scraped once');
 
   const third = await client.register('api', { address: '127.0.0.3', port: 81 }, { id: 'b' });
-  const all = of('127.0.0.1', '127.0.0.2', '127.0.0.3');
-  await until(async () => (await machines()) === all, 'a new host is scraped');
+  const threeHosts = formatTargets('127.0.0.1', '127.0.0.2', '127.0.0.3');
+  await until(async () => (await scrapedHosts()) === threeHosts, 'a new host is scraped');
   await third.close();
-  await until(async () => (await machines()) === both, 'a deregistered host is no longer scraped');
+  await until(
+    async () => (await scrapedHosts()) === twoHosts,
+    'a deregistered host is no longer scraped',
+  );
 
   for (const name of others) await cluster.kill(name);
-  await sleep(WHILE_MS);
-  expect(await machines(), 'with one member of three').toBe(both);
+  await sleep(SETTLE_MS);
+  expect(await scrapedHosts(), 'with one member of three').toBe(twoHosts);
   await cluster.kill(first!);
-  await sleep(WHILE_MS);
-  expect(await machines(), 'without members').toBe(both);
+  await sleep(SETTLE_MS);
+  expect(await scrapedHosts(), 'without members').toBe(twoHosts);
 
   // The restarted member has its stored state, but no quorum to confirm that the state is current.
   cluster.start(first!);
@@ -114,5 +117,5 @@ test('Prometheus HTTP service discovery finds each service host once and keeps i
   );
   for (const path of ['/prometheus', '/prometheus?service=web', '/services/web'])
     expect((await fetch(`${base}${path}`)).status, path).toBe(503);
-  expect(await machines(), 'with a member that knows nothing yet').toBe(both);
+  expect(await scrapedHosts(), 'with a member that knows nothing yet').toBe(twoHosts);
 }, 180_000);

@@ -30,8 +30,8 @@ const QUIET_MINUTES = 12;
  * three instances.
  */
 const HOSTS = ['a', 'b', 'c'];
-const WEB = 8;
-const BATCH = 6;
+const WEB_INSTANCES = 8;
+const BATCH_INSTANCES = 6;
 
 async function startHost(endpoints: readonly string[], host: string): Promise<ChildProcess> {
   const ids = [1, 2, 3].map((i) => `${host}${i}`);
@@ -50,10 +50,10 @@ async function startHost(endpoints: readonly string[], host: string): Promise<Ch
 /**
  * A long session timeout, so that a temporarily busy test machine does not cause deregistrations.
  */
-const PATIENT = { sessionTimeoutMs: 120_000 };
+const LONG_TIMEOUT = { sessionTimeoutMs: 120_000 };
 
 const register = (client: Client, service: string, id: string): Promise<Registration> =>
-  client.register(service, { address: '127.0.0.1', port: 80 }, { id, ...PATIENT });
+  client.register(service, { address: '127.0.0.1', port: 80 }, { id, ...LONG_TIMEOUT });
 
 /** Restarts the members one at a time. Each restart makes the member miss one scrape. */
 async function restartMembers(cluster: TestCluster, recording: MetricsRecording): Promise<void> {
@@ -79,18 +79,18 @@ async function deploy(
   for (let i = 0; i < web.length; i += 2) {
     await Promise.all([web[i]!.close(), web[i + 1]!.close()]);
     await recording.sample();
-    for (const at of [i, i + 1]) web[at] = await register(client, 'web', `web-${at}`);
+    for (const index of [i, i + 1]) web[index] = await register(client, 'web', `web-${index}`);
   }
 }
 
 /**
  * Simulates a batch job whose instances are all deliberately deregistered when the work is done.
  */
-async function work(client: Client, recording: MetricsRecording): Promise<void> {
-  const ids = Array.from({ length: BATCH }, (_, i) => `${i}`);
-  const all = await Promise.all(ids.map((id) => register(client, 'batch', id)));
+async function runBatchJob(client: Client, recording: MetricsRecording): Promise<void> {
+  const ids = Array.from({ length: BATCH_INSTANCES }, (_, i) => `${i}`);
+  const registrations = await Promise.all(ids.map((id) => register(client, 'batch', id)));
   await recording.recordMinutes(1);
-  await Promise.all(all.map((one) => one.close()));
+  await Promise.all(registrations.map((registration) => registration.close()));
 }
 
 test('no alert fires in 45 minutes of rolling restarts, and one fires when a service goes down right afterwards', async (context) => {
@@ -99,9 +99,9 @@ test('no alert fires in 45 minutes of rolling restarts, and one fires when a ser
   const cluster = await startWithLongTimeout({ peerAddress: links.peerAddress });
   const recording = new MetricsRecording([toScrapeTarget('busy', cluster)]);
   const client = connectClient(cluster);
-  await client.admin.setService('web', { fields: { expected: String(WEB) } });
+  await client.admin.setService('web', { fields: { expected: String(WEB_INSTANCES) } });
   await client.admin.setService('scaled-to-zero', { minimumHealthy: 50 });
-  const ids = Array.from({ length: WEB }, (_, i) => `web-${i}`);
+  const ids = Array.from({ length: WEB_INSTANCES }, (_, i) => `web-${i}`);
   const web = await Promise.all(ids.map((id) => register(client, 'web', id)));
   const hosts = new Map<string, ChildProcess>();
   for (const host of HOSTS) hosts.set(host, await startHost(cluster.endpoints, host));
@@ -110,7 +110,7 @@ test('no alert fires in 45 minutes of rolling restarts, and one fires when a ser
   for (let round = 0; round < ROUNDS; round++) {
     await restartMembers(cluster, recording);
     await deploy(client, web, recording);
-    await work(client, recording);
+    await runBatchJob(client, recording);
     // One of the three hosts fails and comes back.
     const host = HOSTS[round % HOSTS.length]!;
     hosts.get(host)!.kill('SIGKILL');

@@ -12,8 +12,8 @@ test.for([22, 24])(
   { timeout: 15 * MINUTE_MS },
   async (version, context) => {
     skipIfMissing(context, hasCommand('micromamba') ? undefined : 'not here: micromamba');
-    const folders = ['test/unit/', 'test/protocol/', 'test/smoke/'];
-    const args = ['--node', version, '--tier', 'default', ...folders];
+    const testDirs = ['test/unit/', 'test/protocol/', 'test/smoke/'];
+    const args = ['--node', version, '--tier', 'default', ...testDirs];
     expect(await runTool('scripts/test.mjs', ...args)).toMatch(
       new RegExp(`^node +${version}\\.`, 'm'),
     );

@@ -17,47 +17,56 @@ import { skipIfMissing } from '../../support/needs.js';
 import { freeBasePort } from '../../support/ports.js';
 
 const run = promisify(execFile);
-const WITHIN_MS = 120_000;
-const PATIENCE = { timeout: 30_000, interval: 50 };
+const TIMEOUT_MS = 120_000;
+const WAIT_OPTIONS = { timeout: 30_000, interval: 50 };
 const INSTALL_MS = 600_000;
-const MEMBERS_ONLY = ['level', 'classic-level', 'hono', 'pino', 'commander', 'yaml', 'jose'];
+const SERVER_ONLY_PACKAGES = [
+  'level',
+  'classic-level',
+  'hono',
+  'pino',
+  'commander',
+  'yaml',
+  'jose',
+];
 const [MAJOR, MINOR] = process.versions.node.split('.').map(Number) as [number, number];
 /** The newest undici version that this Node.js version supports. */
 const UNDICI = MAJOR > 22 || (MAJOR === 22 && MINOR >= 19) ? 'undici@8.14.1' : 'undici@7.30.2';
 
-let folder: string;
+let dir: string;
 /** Directory of a project that has only `rollcall-client` and undici. */
-let application: string;
+let clientOnlyProject: string;
 /** Directory of a project that has both `rollcall` and `rollcall-client`. */
-let both: string;
+let fullProject: string;
 let endpoints: string;
-let missing: string | undefined;
+let skipReason: string | undefined;
 let stop = async (): Promise<void> => {};
 
-vi.setConfig({ testTimeout: WITHIN_MS });
+vi.setConfig({ testTimeout: TIMEOUT_MS });
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-installed-'));
-  const [client, whole] = packPackages(folder).map((name) => join(folder, name)) as [
+  dir = mkdtempSync(join(tmpdir(), 'rollcall-installed-'));
+  const [client, fullPackage] = packPackages(dir).map((name) => join(dir, name)) as [
     string,
     string,
   ];
-  application = project('application');
-  both = project('both');
-  missing =
-    (await install(application, [client, UNDICI])) ?? (await install(both, [client, whole]));
-  if (missing === undefined) await startCluster();
+  clientOnlyProject = createProject('application');
+  fullProject = createProject('both');
+  skipReason =
+    (await install(clientOnlyProject, [client, UNDICI])) ??
+    (await install(fullProject, [client, fullPackage]));
+  if (skipReason === undefined) await startCluster();
 }, INSTALL_MS);
 
 afterAll(async () => {
   await stop();
-  rmSync(folder, { recursive: true, force: true });
-}, WITHIN_MS);
+  rmSync(dir, { recursive: true, force: true });
+}, TIMEOUT_MS);
 
-beforeEach((context) => skipIfMissing(context, missing));
+beforeEach((context) => skipIfMissing(context, skipReason));
 
-function project(name: string): string {
-  const path = join(folder, name);
+function createProject(name: string): string {
+  const path = join(dir, name);
   mkdirSync(path);
   writeFileSync(join(path, 'package.json'), '{ "private": true, "type": "module" }');
   return path;
@@ -67,7 +76,10 @@ function project(name: string): string {
 async function startCluster(): Promise<void> {
   const base = await freeBasePort();
   const args = ['node_modules/.bin/rollcall', 'dev', '--base-port', String(base)];
-  const dev = spawn(process.execPath, args, { cwd: both, stdio: ['ignore', 'pipe', 'inherit'] });
+  const dev = spawn(process.execPath, args, {
+    cwd: fullProject,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   const ended = once(dev, 'exit');
   stop = async () => {
     dev.kill('SIGINT');
@@ -81,13 +93,13 @@ async function startCluster(): Promise<void> {
   expect(endpoints).not.toBe('');
 }
 
-interface Running {
+interface RunningProgram {
   readonly output: () => string;
   readonly ended: Promise<readonly [code: number | null, signal: string | null]>;
-  readonly end: (signal: NodeJS.Signals) => void;
+  readonly kill: (signal: NodeJS.Signals) => void;
 }
 
-function start(cwd: string, program: string): Running {
+function start(cwd: string, program: string): RunningProgram {
   const args = ['--input-type=module', '--eval', program];
   const env = { ...process.env, ROLLCALL_ENDPOINTS: endpoints, NODE_OPTIONS: '' };
   const child = spawn(process.execPath, args, { cwd, env });
@@ -98,11 +110,11 @@ function start(cwd: string, program: string): Running {
     });
   onTestFinished(() => void child.kill('SIGKILL'));
   const ended = once(child, 'close') as Promise<[number | null, string | null]>;
-  return { output: () => output, ended, end: (signal) => void child.kill(signal) };
+  return { output: () => output, ended, kill: (signal) => void child.kill(signal) };
 }
 
 /** Runs a program, expects exit code 0 and returns its output. */
-async function result(cwd: string, program: string): Promise<string> {
+async function runToCompletion(cwd: string, program: string): Promise<string> {
   const running = start(cwd, program);
   const [code] = await running.ended;
   expect(code, running.output()).toBe(0);
@@ -110,9 +122,15 @@ async function result(cwd: string, program: string): Promise<string> {
 }
 
 test('rollcall-client installs no server-only dependency and no native addon', async () => {
-  const found = MEMBERS_ONLY.filter((name) => existsSync(join(application, 'node_modules', name)));
+  const found = SERVER_ONLY_PACKAGES.filter((name) =>
+    existsSync(join(clientOnlyProject, 'node_modules', name)),
+  );
   expect(found).toEqual([]);
-  const { stdout } = await run('find', [join(application, 'node_modules'), '-name', '*.node']);
+  const { stdout } = await run('find', [
+    join(clientOnlyProject, 'node_modules'),
+    '-name',
+    '*.node',
+  ]);
   expect(stdout).toBe('');
 });
 
@@ -120,11 +138,11 @@ test("the rollcall-client README's server registers, its caller finds it, and it
   const [server, caller] = readCodeBlocks('scripts/release/client/README.md')
     .filter(({ language }) => language === 'js')
     .map(({ text }) => text) as [string, string];
-  const serving = start(application, server);
-  await vi.waitFor(() => expect(serving.output()).toContain(' http://'), PATIENCE);
-  expect(await result(application, caller)).toBe('hello');
-  serving.end('SIGTERM');
-  expect(await serving.ended).toEqual([0, null]);
+  const serverProcess = start(clientOnlyProject, server);
+  await vi.waitFor(() => expect(serverProcess.output()).toContain(' http://'), WAIT_OPTIONS);
+  expect(await runToCompletion(clientOnlyProject, caller)).toBe('hello');
+  serverProcess.kill('SIGTERM');
+  expect(await serverProcess.ended).toEqual([0, null]);
 });
 
 test('fetch with the dispatcher and a separately installed undici reaches services and ordinary hosts', async () => {
@@ -142,7 +160,7 @@ test('fetch with the dispatcher and a separately installed undici reaches servic
     await me.close();
     await roll.close();
     server.close();`;
-  expect(await result(application, program)).toBe('hello\nhello');
+  expect(await runToCompletion(clientOnlyProject, program)).toBe('hello\nhello');
 });
 
 test('a program that loads both packages installs one handler per signal, which closes the registrations of both', async () => {
@@ -152,10 +170,10 @@ test('a program that loads both packages installs one handler per signal, which 
     import * as whole from 'rollcall';
     for (const { connect } of [client, whole]) await connect().register('twice', createServer().listen(0));
     console.log(process.listenerCount('SIGTERM'), process.listenerCount('SIGINT'));`;
-  const serving = start(both, program);
-  await vi.waitFor(() => expect(serving.output()).toBe('1 1\n'), PATIENCE);
-  serving.end('SIGTERM');
-  expect(await serving.ended).toEqual([0, null]);
+  const serverProcess = start(fullProject, program);
+  await vi.waitFor(() => expect(serverProcess.output()).toBe('1 1\n'), WAIT_OPTIONS);
+  serverProcess.kill('SIGTERM');
+  expect(await serverProcess.ended).toEqual([0, null]);
 });
 
 test('isRollcallError of each package recognizes errors thrown by the other package', async () => {
@@ -167,31 +185,31 @@ test('isRollcallError of each package recognizes errors thrown by the other pack
       await roll.set('/nothing', 'x').catch((error) => console.log(other.isRollcallError(error, 'NO_NODE')));
       await roll.close();
     }`;
-  expect(await result(both, program)).toBe('true\ntrue');
+  expect(await runToCompletion(fullProject, program)).toBe('true\ntrue');
 });
 
 test('the documents in both packages have no broken file links', async () => {
-  const dead = ['rollcall', 'rollcall-client'].flatMap((name) => {
-    const place = join(both, 'node_modules', name);
+  const brokenLinks = ['rollcall', 'rollcall-client'].flatMap((name) => {
+    const packageDir = join(fullProject, 'node_modules', name);
     return [
       'README.md',
       'docs/guides/sdk.md',
       'docs/guides/balancing.md',
       'docs/guides/integrations.md',
     ]
-      .map((document) => join(place, document))
+      .map((document) => join(packageDir, document))
       .filter((document) => existsSync(document))
       .flatMap((document) =>
-        linksOf(readFileSync(document, 'utf8'))
+        extractFileLinks(readFileSync(document, 'utf8'))
           .filter((link) => !existsSync(join(dirname(document), link)))
           .map((link) => `${name}: ${link}`),
       );
   });
-  expect(dead).toEqual([]);
+  expect(brokenLinks).toEqual([]);
 });
 
 /** Returns the links in a Markdown text that point to local files. */
-const linksOf = (text: string): readonly string[] =>
+const extractFileLinks = (text: string): readonly string[] =>
   [...text.matchAll(/\]\(([^)\s]+)\)|\bsrc(?:set)?="([^"]+)"/g)]
     .map(([, link, source]) => (link ?? source)!.replace(/#.*/, ''))
     .filter((link) => link !== '' && !/^https?:/.test(link));

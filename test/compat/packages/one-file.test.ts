@@ -16,22 +16,22 @@ import {
 import { skipIfMissing } from '../../support/needs.js';
 import { freeBasePort } from '../../support/ports.js';
 
-const PATIENCE = { timeout: 30_000, interval: 50 };
-const missing = checkSeaPrerequisites();
+const WAIT_OPTIONS = { timeout: 30_000, interval: 50 };
+const skipReason = checkSeaPrerequisites();
 
-let folder: string;
+let dir: string;
 let program: string;
 
 vi.setConfig({ testTimeout: 90_000 });
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-one-file-'));
-  if (missing === undefined) program = join(folder, await buildSingleExecutable(folder, '0.0.0'));
+  dir = mkdtempSync(join(tmpdir(), 'rollcall-one-file-'));
+  if (skipReason === undefined) program = join(dir, await buildSingleExecutable(dir, '0.0.0'));
 }, 300_000);
 
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
-beforeEach((context) => skipIfMissing(context, missing));
+beforeEach((context) => skipIfMissing(context, skipReason));
 
 function start(cwd: string, ...args: string[]) {
   const child = spawn(program, args, { cwd, env: { TMPDIR: cwd, PATH: '/usr/bin:/bin' } });
@@ -42,7 +42,7 @@ function start(cwd: string, ...args: string[]) {
     });
   onTestFinished(() => void child.kill('SIGKILL'));
   const ended = once(child, 'close') as Promise<[number | null, string | null]>;
-  return { output: () => output, ended, end: () => void child.kill('SIGTERM') };
+  return { output: () => output, ended, terminate: () => void child.kill('SIGTERM') };
 }
 
 test('the single executable runs three members with the web UI, registers a wrapped program, and leaves no files', async () => {
@@ -50,28 +50,37 @@ test('the single executable runs three members with the web UI, registers a wrap
   onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
   const base = await freeBasePort();
   const dev = start(cwd, 'dev', '--base-port', String(base));
-  await vi.waitFor(() => expect(dev.output()).toContain('ready  '), PATIENCE);
+  await vi.waitFor(() => expect(dev.output()).toContain('ready  '), WAIT_OPTIONS);
 
-  const listening = createServer().listen(0, '127.0.0.1');
-  onTestFinished(() => void listening.close());
-  await once(listening, 'listening');
-  const { port } = listening.address() as AddressInfo;
-  const serving = start(cwd, 'register', 'hello', '--port', `${port}`, '--', 'sleep', '600');
-  await vi.waitFor(() => expect(serving.output()).toContain(' UP'), PATIENCE);
-  const asked = start(cwd, 'services');
-  expect(await asked.ended).toEqual([0, null]);
-  expect(asked.output()).toMatch(/^hello +1 +1 UP/m);
+  const tcpServer = createServer().listen(0, '127.0.0.1');
+  onTestFinished(() => void tcpServer.close());
+  await once(tcpServer, 'listening');
+  const { port } = tcpServer.address() as AddressInfo;
+  const registerProcess = start(
+    cwd,
+    'register',
+    'hello',
+    '--port',
+    `${port}`,
+    '--',
+    'sleep',
+    '600',
+  );
+  await vi.waitFor(() => expect(registerProcess.output()).toContain(' UP'), WAIT_OPTIONS);
+  const servicesCommand = start(cwd, 'services');
+  expect(await servicesCommand.ended).toEqual([0, null]);
+  expect(servicesCommand.output()).toMatch(/^hello +1 +1 UP/m);
 
-  const page = `http://127.0.0.1:${base + 2}/ui/`;
-  const document = await (await fetch(page)).text();
+  const uiUrl = `http://127.0.0.1:${base + 2}/ui/`;
+  const document = await (await fetch(uiUrl)).text();
   const [script] = /assets\/[\w-]+\.js/.exec(document) ?? [];
-  expect((await fetch(page + script)).status).toBe(200);
+  expect((await fetch(uiUrl + script)).status).toBe(200);
   const api = await (await fetch(`http://127.0.0.1:${base + 2}/api/v1/openapi.json`)).text();
   expect(api).toContain('"description"');
 
-  serving.end();
-  expect(await serving.ended).toEqual([null, 'SIGTERM']);
-  dev.end();
+  registerProcess.terminate();
+  expect(await registerProcess.ended).toEqual([null, 'SIGTERM']);
+  dev.terminate();
   expect(await dev.ended).toEqual([0, null]);
   expect(readdirSync(cwd)).toEqual([]);
 });

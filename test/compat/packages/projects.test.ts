@@ -33,31 +33,31 @@ const PACKAGES = [
   'rxjs@7.8.2',
 ];
 const INSTALL_MS = 600_000;
-const WITHIN_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 
 let project: string;
-let elsewhere: string;
+let bundleDir: string;
 let cluster: TestCluster;
-let missing: string | undefined;
+let skipReason: string | undefined;
 
 beforeAll(async () => {
   project = mkdtempSync(join(tmpdir(), 'rollcall-projects-'));
-  elsewhere = mkdtempSync(join(tmpdir(), 'rollcall-bundles-'));
+  bundleDir = mkdtempSync(join(tmpdir(), 'rollcall-bundles-'));
   writeFileSync(join(project, 'package.json'), '{ "name": "user", "private": true }');
   const { filename } = await pack(project);
-  missing = await install(project, [join(project, filename), ...PACKAGES]);
+  skipReason = await install(project, [join(project, filename), ...PACKAGES]);
   cluster = await startTestCluster({ members: 1 });
   for (const file of ['app.ts', 'nest.ts', 'discovery.test.js'])
     writeFileSync(join(project, file), findProgram(BLOCKS, file));
-  writeFileSync(join(project, 'grpc.ts'), GRPC);
+  writeFileSync(join(project, 'grpc.ts'), GRPC_PROGRAM);
 }, INSTALL_MS);
 
 afterAll(async () => {
   await cluster?.close();
-  for (const folder of [project, elsewhere]) rmSync(folder, { recursive: true, force: true });
-}, WITHIN_MS);
+  for (const dir of [project, bundleDir]) rmSync(dir, { recursive: true, force: true });
+}, TIMEOUT_MS);
 
-const GRPC = `
+const GRPC_PROGRAM = `
 import * as grpc from '@grpc/grpc-js';
 import { connect } from 'rollcall';
 import { installResolver } from 'rollcall/grpc';
@@ -89,7 +89,7 @@ async function main(): Promise<void> {
 void main();
 `;
 
-const PLAIN = `
+const COMMONJS_PROGRAM = `
 const { createServer } = require('node:http');
 const { connect } = require('rollcall');
 
@@ -107,8 +107,8 @@ async function main() {
 void main();
 `;
 
-beforeEach((context) => skipIfMissing(context, missing));
-vi.setConfig({ testTimeout: WITHIN_MS });
+beforeEach((context) => skipIfMissing(context, skipReason));
+vi.setConfig({ testTimeout: TIMEOUT_MS });
 
 /**
  * Runs a shell command from the guide with the project's tools on the PATH, and returns its output.
@@ -120,12 +120,12 @@ async function shell(line: string, cwd = project): Promise<string> {
     ROLLCALL_ENDPOINTS: cluster.endpoints.join(),
     NODE_ENV: undefined,
   };
-  const { stdout, stderr } = await run('bash', ['-c', line], { cwd, env, timeout: WITHIN_MS });
+  const { stdout, stderr } = await run('bash', ['-c', line], { cwd, env, timeout: TIMEOUT_MS });
   return `${stdout}${stderr}`.trim();
 }
 
-function configure(given: object, files = ['app.ts', 'grpc.ts']): void {
-  const compilerOptions = { types: ['node'], ...given };
+function writeTsconfig(overrides: object, files = ['app.ts', 'grpc.ts']): void {
+  const compilerOptions = { types: ['node'], ...overrides };
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files }));
 }
 
@@ -134,29 +134,32 @@ const BUNDLES = [
   ['ES modules', 'app.mjs'],
 ] as const;
 
-test.each(BUNDLES)('an esbuild bundle in %s format runs without any other file', async (_, file) => {
-  const build = findCommands(BLOCKS, `--outfile=${file}`);
-  for (const [source, said] of [
-    ['app', 'hello'],
-    ['grpc', 'hello by gRPC'],
-  ] as const) {
-    const output = join(elsewhere, file.replace('app', source));
-    await shell(build.replace('app.ts', `${source}.ts`).replace(`=${file}`, `=${output}`));
-    expect(await shell(`node ${output}`, elsewhere)).toBe(said);
-  }
-});
+test.each(BUNDLES)(
+  'an esbuild bundle in %s format runs without any other file',
+  async (_, file) => {
+    const build = findCommands(BLOCKS, `--outfile=${file}`);
+    for (const [source, expectedOutput] of [
+      ['app', 'hello'],
+      ['grpc', 'hello by gRPC'],
+    ] as const) {
+      const output = join(bundleDir, file.replace('app', source));
+      await shell(build.replace('app.ts', `${source}.ts`).replace(`=${file}`, `=${output}`));
+      expect(await shell(`node ${output}`, bundleDir)).toBe(expectedOutput);
+    }
+  },
+);
 
 test.each([
   ['commonjs', 'node10'],
   ['node16', 'node16'],
 ])('TypeScript 5 finds the types with module %s, resolution %s', async (module, resolution) => {
-  configure({ module, moduleResolution: resolution, target: 'es2022', strict: true });
+  writeTsconfig({ module, moduleResolution: resolution, target: 'es2022', strict: true });
   expect(await shell('tsc --noEmit -p .')).toBe('');
 });
 
 test('ts-node runs the example program in a CommonJS project', async () => {
   const settings = BLOCKS.find(({ language }) => language === 'json')!.text;
-  configure((JSON.parse(settings) as { compilerOptions: object }).compilerOptions);
+  writeTsconfig((JSON.parse(settings) as { compilerOptions: object }).compilerOptions);
   expect(await shell(findCommands(BLOCKS, 'ts-node'))).toBe('hello');
 });
 
@@ -165,8 +168,10 @@ test('Jest loads the package without extra configuration and starts a test clust
 });
 
 test('a NestJS application is registered while it serves', async () => {
-  const decorated = { experimentalDecorators: true, emitDecoratorMetadata: true };
-  configure({ module: 'commonjs', target: 'es2022', strict: true, ...decorated }, ['nest.ts']);
+  const decoratorOptions = { experimentalDecorators: true, emitDecoratorMetadata: true };
+  writeTsconfig({ module: 'commonjs', target: 'es2022', strict: true, ...decoratorOptions }, [
+    'nest.ts',
+  ]);
   await shell('tsc -p . --outDir nest');
   // The application serves until it receives SIGTERM, and then deregisters and exits on its own.
   const line =
@@ -179,11 +184,11 @@ test('a Vite SSR build of the example runs, both with external and with bundled 
   await shell(build);
   expect(await shell('node out/app.mjs || node out/app.js')).toBe('hello');
   writeFileSync(join(project, 'vite.config.mjs'), 'export default { ssr: { noExternal: true } };');
-  await shell(build.replace('--outDir out', `--outDir ${elsewhere}/vite`));
-  expect(await shell('node vite/app.mjs', elsewhere)).toBe('hello');
+  await shell(build.replace('--outDir out', `--outDir ${bundleDir}/vite`));
+  expect(await shell('node vite/app.mjs', bundleDir)).toBe('hello');
 });
 
 test("a plain CommonJS program can register and call a service with require('rollcall')", async () => {
-  writeFileSync(join(project, 'plain.js'), PLAIN);
+  writeFileSync(join(project, 'plain.js'), COMMONJS_PROGRAM);
   expect(await shell('node plain.js')).toBe('hello');
 });

@@ -6,18 +6,18 @@ import { checkImagePrerequisites } from '../../../scripts/release/image.mjs';
 import { mentioning } from '../../support/errors.js';
 
 test('a release skips the container image if debootstrap or micromamba is not installed', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
-  const asRoot = vi.spyOn(process as { getuid: () => number }, 'getuid').mockReturnValue(0);
-  vi.stubEnv('PATH', folder);
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+  const getuidSpy = vi.spyOn(process as { getuid: () => number }, 'getuid').mockReturnValue(0);
+  vi.stubEnv('PATH', dir);
   onTestFinished(() => {
     vi.unstubAllEnvs();
-    asRoot.mockRestore();
-    rmSync(folder, { recursive: true });
+    getuidSpy.mockRestore();
+    rmSync(dir, { recursive: true });
   });
-  const missing = mentioning('debootstrap', 'micromamba');
-  expect(checkImagePrerequisites()).toEqual(missing);
-  writeFileSync(join(folder, 'debootstrap'), '', { mode: 0o755 });
-  expect(checkImagePrerequisites()).toEqual(missing);
-  writeFileSync(join(folder, 'micromamba'), '', { mode: 0o755 });
+  const missingToolsMessage = mentioning('debootstrap', 'micromamba');
+  expect(checkImagePrerequisites()).toEqual(missingToolsMessage);
+  writeFileSync(join(dir, 'debootstrap'), '', { mode: 0o755 });
+  expect(checkImagePrerequisites()).toEqual(missingToolsMessage);
+  writeFileSync(join(dir, 'micromamba'), '', { mode: 0o755 });
   expect(checkImagePrerequisites()).toBeUndefined();
 });

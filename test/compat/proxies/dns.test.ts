@@ -25,7 +25,7 @@ const PROGRAM = fileURLToPath(new URL('../../support/programs/dns-served.mjs', i
  * Time for a change to reach the proxies: one TTL, plus the time HAProxy takes to query again and
  * accept the result.
  */
-const HEARD_MS = 4_000;
+const PROPAGATION_MS = 4_000;
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -35,8 +35,8 @@ test('proxies that use DNS discovery lose no request while servers and members c
   const [serverPort, ...ports] = (await freePorts(4)) as [number, number, number, number];
   const dnsPorts = cluster.members.map(({ dnsPort }) => dnsPort);
   const plan = { dir: cluster.dir, dnsPorts, serverPort };
-  const roll = connect(cluster.endpoints);
-  onTestFinished(() => roll.close());
+  const client = connect(cluster.endpoints);
+  onTestFinished(() => client.close());
   const start = async (i: number): Promise<ChildProcess> => {
     const args = [PROGRAM, cluster.endpoints.join(), `127.0.1.${i}`, String(serverPort)];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -45,8 +45,8 @@ test('proxies that use DNS discovery lose no request while servers and members c
     return child;
   };
   const servers = [await start(1), await start(2), await start(3)];
-  const proxies = [startHaproxy, startNginx, startCaddy].map((begin, i) =>
-    begin({ ...plan, port: ports[i]! }),
+  const proxies = [startHaproxy, startNginx, startCaddy].map((startProxy, i) =>
+    startProxy({ ...plan, port: ports[i]! }),
   );
   for (const { port, name } of proxies)
     await until(
@@ -59,24 +59,24 @@ test('proxies that use DNS discovery lose no request while servers and members c
     );
   let phase = 'at rest';
   const traffic = proxies.map((proxy) => new TrafficGenerator(proxy, () => phase));
-  const during = async (name: string, act: () => unknown): Promise<void> => {
+  const runPhase = async (name: string, action: () => unknown): Promise<void> => {
     phase = name;
-    await act();
-    await pause(HEARD_MS);
+    await action();
+    await pause(PROPAGATION_MS);
   };
-  await during('join', async () => servers.push(await start(4)));
-  await during('SIGTERM', () => servers[0]!.kill('SIGTERM'));
-  const { instances } = await roll.instances('web');
+  await runPhase('join', async () => servers.push(await start(4)));
+  await runPhase('SIGTERM', () => servers[0]!.kill('SIGTERM'));
+  const { instances } = await client.instances('web');
   const drained = instances.find(({ address }) => address === '127.0.1.2')!;
-  await during('drain', () => roll.admin.drain('web', drained.id));
-  await during('death', () => servers[2]!.kill('SIGKILL'));
-  await during('a member dies', () => cluster.kill('r3'));
-  await during('one member is left', () => cluster.kill('r2'));
-  await Promise.all(traffic.map((one) => one.end()));
+  await runPhase('drain', () => client.admin.drain('web', drained.id));
+  await runPhase('death', () => servers[2]!.kill('SIGKILL'));
+  await runPhase('a member dies', () => cluster.kill('r3'));
+  await runPhase('one member is left', () => cluster.kill('r2'));
+  await Promise.all(traffic.map((item) => item.end()));
   for (const [i, { responseCounts, failures }] of traffic.entries()) {
     recordMeasurement(
       `${proxies[i]!.name}: answered`,
-      [...responseCounts].map((one) => one.join(' ')).join(', '),
+      [...responseCounts].map((item) => item.join(' ')).join(', '),
     );
     expect(failures).toEqual([]);
     expect(responseCounts.get('127.0.1.4')).toBeGreaterThan(100);

@@ -35,16 +35,16 @@ test(
 test(
   'all operations of the C client work against the ZooKeeper adapter',
   async (context) => {
-    const isHere = hasCommand('gcc') && existsSync('/usr/include/zookeeper/zookeeper.h');
+    const isAvailable = hasCommand('gcc') && existsSync('/usr/include/zookeeper/zookeeper.h');
     skipIfMissing(
       context,
-      isHere ? undefined : 'not here: gcc, and the headers of libzookeeper-mt-dev',
+      isAvailable ? undefined : 'not here: gcc, and the headers of libzookeeper-mt-dev',
     );
-    const folder = createWorkDir();
-    onTestFinished(() => removeDir(folder));
+    const dir = createWorkDir();
+    onTestFinished(() => removeDir(dir));
     const flags = '-std=gnu11 -Wall -Werror -DTHREADED -I/usr/include/zookeeper';
-    runOrThrow(`gcc ${flags} -o client ${PROGRAMS}/c_client.c -lzookeeper_mt`, { cwd: folder });
-    await expectSteps('C', [`${folder}/client`]);
+    runOrThrow(`gcc ${flags} -o client ${PROGRAMS}/c_client.c -lzookeeper_mt`, { cwd: dir });
+    await expectSteps('C', [`${dir}/client`]);
   },
   TIMEOUT_MS,
 );
@@ -66,13 +66,16 @@ test(
     const shell = new Program(['bash', '-c', command], process.cwd());
     onTestFinished(() => shell.kill());
     await shell.until(/state:SyncConnected type:None/);
-    for (const [line, ...answers] of Object.values(TYPED).flat()) {
+    for (const [line, ...expectedPatterns] of Object.values(ZKCLI_COMMANDS).flat()) {
       const from = shell.lines.length;
       shell.writeLine(line);
-      for (const answer of answers) await shell.until(answer, from);
+      for (const pattern of expectedPatterns) await shell.until(pattern, from);
     }
     expect(await shell.ended).toBe(0);
-    expectDocumented('zkCli.sh', new Map(Object.keys(TYPED).map((feature) => [feature, []])));
+    expectDocumented(
+      'zkCli.sh',
+      new Map(Object.keys(ZKCLI_COMMANDS).map((feature) => [feature, []])),
+    );
   },
   TIMEOUT_MS,
 );
@@ -81,7 +84,7 @@ test(
  * The zkCli.sh commands to run, grouped by feature. Each entry is a command line followed by the
  * output patterns expected after it.
  */
-const TYPED: Readonly<Record<string, readonly (readonly [string, ...RegExp[]])[]>> = {
+const ZKCLI_COMMANDS: Readonly<Record<string, readonly (readonly [string, ...RegExp[]])[]>> = {
   'basic operations': [
     ['create /cli hello', /^Created \/cli$/],
     ['get /cli', /^hello$/],

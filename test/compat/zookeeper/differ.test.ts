@@ -8,12 +8,12 @@ import { printProgress, recordMeasurement, seed } from '../../support/drill.js';
 import { skipIfMissing } from '../../support/needs.js';
 import { CLIENTS } from '../../support/protocols/zookeeper/jute/said.js';
 import { findMissingJavaTools } from '../../support/zookeeper/java.js';
-import { ALLOWED } from './differ/allowed.js';
-import { AVOIDED } from './differ/avoided.js';
-import { Differ, explain } from './differ/differ.js';
-import { NULLS } from './differ/nulls.js';
-import { stepsSaid } from './differ/recorded.js';
-import { startSystems } from './differ/systems.js';
+import { ALLOWED_DIFFERENCES } from './differ/allowed.js';
+import { AVOIDED_CASES } from './differ/avoided.js';
+import { Differ, formatFinding } from './differ/differ.js';
+import { NULL_CASES } from './differ/nulls.js';
+import { loadRecordedSteps } from './differ/recorded.js';
+import { startServers } from './differ/systems.js';
 
 const REQUESTS = Number(process.env.ROLLCALL_DIFFER_REQUESTS ?? 4_000);
 /**
@@ -22,59 +22,67 @@ const REQUESTS = Number(process.env.ROLLCALL_DIFFER_REQUESTS ?? 4_000);
  */
 const MS_PER_REQUEST = 50;
 
-const missing = findMissingJavaTools();
-const ends: (() => Promise<void>)[] = [];
+const skipReason = findMissingJavaTools();
+const cleanups: (() => Promise<void>)[] = [];
 let differ: Differ;
 
 beforeAll(async () => {
-  if (missing === undefined) differ = new Differ(await startSystems((end) => void ends.push(end)));
+  if (skipReason === undefined)
+    differ = new Differ(await startServers((cleanup) => void cleanups.push(cleanup)));
 }, 120_000);
 
 afterAll(async () => {
-  await Promise.all(ends.map((end) => end()));
+  await Promise.all(cleanups.map((cleanup) => cleanup()));
 });
 
 describe('differential test of Rollcall against a real ZooKeeper', () => {
-  beforeEach((context) => skipIfMissing(context, missing));
+  beforeEach((context) => skipIfMissing(context, skipReason));
 
   test(
     'randomly drawn requests from several clients get the same responses as from ZooKeeper',
     async () => {
       const before = differ.requests;
-      for (let number = 0; differ.requests - before < REQUESTS; number++) {
-        const finding = await differ.draw(seed, number);
-        if (finding !== undefined) expect.fail(`sequence ${number}\n${explain(finding)}`);
-        printProgress(`sequence ${number}, ${differ.requests} requests, the same`);
+      for (let sequenceNumber = 0; differ.requests - before < REQUESTS; sequenceNumber++) {
+        const finding = await differ.runRandomSequence(seed, sequenceNumber);
+        if (finding !== undefined)
+          expect.fail(`sequence ${sequenceNumber}\n${formatFinding(finding)}`);
+        printProgress(`sequence ${sequenceNumber}, ${differ.requests} requests, the same`);
       }
       recordMeasurement('requests', differ.requests);
       recordMeasurement('interruptions by the machine', differ.interruptions);
-      for (const [name, count] of [...differ.heard].sort()) recordMeasurement(name, count);
+      for (const [name, count] of [...differ.messageCounts].sort()) recordMeasurement(name, count);
     },
     120_000 + REQUESTS * MS_PER_REQUEST,
   );
 
-  test.each(CLIENTS)('the recorded requests of a real %s client get the same responses as from ZooKeeper', async (client) => {
-    const finding = await differ.try(stepsSaid(client));
-    expect(finding && explain(finding)).toBeUndefined();
-  });
+  test.each(CLIENTS)(
+    'the recorded requests of a real %s client get the same responses as from ZooKeeper',
+    async (client) => {
+      const finding = await differ.runSequence(loadRecordedSteps(client));
+      expect(finding && formatFinding(finding)).toBeUndefined();
+    },
+  );
 
-  test.each(NULLS)(
+  test.each(NULL_CASES)(
     'a null field in $where gets the same response as from ZooKeeper',
     async ({ steps }) => {
-      const finding = await differ.try(steps);
-      expect(finding && explain(finding)).toBeUndefined();
+      const finding = await differ.runSequence(steps);
+      expect(finding && formatFinding(finding)).toBeUndefined();
     },
     120_000,
   );
 
-  test.each(AVOIDED)("the documented deviation $name still differs from ZooKeeper's behavior", async ({ steps }) => {
-    expect(await differ.compare(steps)).toBeDefined();
-  });
+  test.each(AVOIDED_CASES)(
+    "the documented deviation $name still differs from ZooKeeper's behavior",
+    async ({ steps }) => {
+      expect(await differ.compare(steps)).toBeDefined();
+    },
+  );
 });
 
 test('every allowed difference from ZooKeeper has a row in the compatibility document', () => {
   const text = readFileSync('docs/compatibility/zookeeper.md', 'utf8');
   const rows = [...text.matchAll(/^\| `([^`]+)` \|/gm)].map(([, name]) => name);
-  const names = [...ALLOWED, ...AVOIDED].map(({ name }) => name);
+  const names = [...ALLOWED_DIFFERENCES, ...AVOIDED_CASES].map(({ name }) => name);
   expect(rows.sort()).toEqual(names.sort());
 });

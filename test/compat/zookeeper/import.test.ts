@@ -19,8 +19,8 @@ import { RawClient } from '../../support/zookeeper/raw-client.js';
 import { startStandalone } from '../../support/zookeeper/standalone.js';
 
 const JOBS = 3_000;
-const OPEN: readonly ZkAclEntry[] = [{ perms: 31, scheme: 'world', id: 'anyone' }];
-const OWN: readonly ZkAclEntry[] = [{ perms: 31, scheme: 'auth', id: '' }];
+const OPEN_ACL: readonly ZkAclEntry[] = [{ perms: 31, scheme: 'world', id: 'anyone' }];
+const CREATOR_ACL: readonly ZkAclEntry[] = [{ perms: 31, scheme: 'auth', id: '' }];
 const SEQUENTIAL = 2;
 const EPHEMERAL = 1;
 const CONTAINER = 4;
@@ -28,28 +28,28 @@ const CONTAINER = 4;
 const create = (
   path: string,
   data: string | null = '',
-  more: { flags?: number; acl?: readonly ZkAclEntry[] } = {},
+  overrides: { flags?: number; acl?: readonly ZkAclEntry[] } = {},
 ): ZkRequest => ({
-  op: more.flags === CONTAINER ? 'createContainer' : 'create',
+  op: overrides.flags === CONTAINER ? 'createContainer' : 'create',
   path,
   data,
-  acl: OPEN,
+  acl: OPEN_ACL,
   flags: 0,
-  ...more,
+  ...overrides,
 });
 const remove = (path: string): ZkRequest => ({ op: 'delete', path, version: -1 });
-const number = (n: number): string => String(n).padStart(10, '0');
+const formatSequence = (n: number): string => String(n).padStart(10, '0');
 
 /**
  * Creates the test tree in ZooKeeper. The returned client stays connected, so that its ephemeral
  * node remains.
  */
-async function fill(port: number): Promise<RawClient> {
-  const failed: unknown[] = [];
+async function populateZooKeeper(port: number): Promise<RawClient> {
+  const failures: unknown[] = [];
   const client = new RawClient(port, {
     nameSession: String,
-    onObservation: (heard) =>
-      void (heard.what !== 'answer' || heard.kind !== 0 ? failed.push(heard) : 0),
+    onObservation: (message) =>
+      void (message.what !== 'answer' || message.kind !== 0 ? failures.push(message) : 0),
   });
   const password = Buffer.alloc(16);
   await client.sendHandshake({
@@ -59,21 +59,24 @@ async function fill(port: number): Promise<RawClient> {
     lastZxid: 0n,
     isReadOnly: false,
   });
-  const ask = (asks: readonly ZkRequest[]): Promise<void> => client.ask(asks, () => 0n);
-  await ask([{ op: 'auth', scheme: 'digest', credential: 'ann:secret' }]);
-  await ask(['/app', '/app/jobs', '/app/config'].map((path) => create(path, path)));
-  await ask(
+  const send = (requests: readonly ZkRequest[]): Promise<void> => client.ask(requests, () => 0n);
+  await send([{ op: 'auth', scheme: 'digest', credential: 'ann:secret' }]);
+  await send(['/app', '/app/jobs', '/app/config'].map((path) => create(path, path)));
+  await send(
     Array.from({ length: JOBS }, (_, i) => create('/app/jobs/job-', `${i}`, { flags: SEQUENTIAL })),
   );
-  await ask([0, 1, JOBS - 1].map((i) => remove(`/app/jobs/job-${number(i)}`)));
-  await ask([create('/app/config/none', null), create('/app/config/own', 'x', { acl: OWN })]);
-  await ask([create('/app/config/own/below', 'y', { acl: OWN })]);
-  await ask([1, 2, 3].map(() => ({ op: 'setData', path: '/app/config', data: '3', version: -1 })));
-  await ask([
+  await send([0, 1, JOBS - 1].map((i) => remove(`/app/jobs/job-${formatSequence(i)}`)));
+  await send([
+    create('/app/config/none', null),
+    create('/app/config/own', 'x', { acl: CREATOR_ACL }),
+  ]);
+  await send([create('/app/config/own/below', 'y', { acl: CREATOR_ACL })]);
+  await send([1, 2, 3].map(() => ({ op: 'setData', path: '/app/config', data: '3', version: -1 })));
+  await send([
     create('/app/box', '', { flags: CONTAINER }),
     create('/app/box/held', '', { flags: EPHEMERAL }),
   ]);
-  expect(failed).toEqual([]);
+  expect(failures).toEqual([]);
   return client;
 }
 
@@ -84,45 +87,55 @@ test('tree import copies a ZooKeeper tree, fails clearly when ZooKeeper is down,
     TestCluster.start({ members: 1 }),
   ]);
   onTestFinished(stop);
-  const filler = await fill(port);
-  onTestFinished(() => filler.abandon());
+  const zkClient = await populateZooKeeper(port);
+  onTestFinished(() => zkClient.abandon());
   const processes = new Processes();
   processes.endpoints = cluster.endpoints;
   onTestFinished(() => processes.stopAll());
   await using client = connect(cluster.endpoints);
 
-  const plain = await processes.run('tree', 'import', '--from', `zk://127.0.0.1:${port}/app`);
-  expect(plain.code).toBe(1);
-  expect(extractNumbers(plain.out)).toEqual([JOBS + 2, 1, 1]);
-  expect(plain.err).toContain('/app/config/own');
-  const whole = await processes.run(
+  const anonymousImport = await processes.run(
+    'tree',
+    'import',
+    '--from',
+    `zk://127.0.0.1:${port}/app`,
+  );
+  expect(anonymousImport.code).toBe(1);
+  expect(extractNumbers(anonymousImport.out)).toEqual([JOBS + 2, 1, 1]);
+  expect(anonymousImport.err).toContain('/app/config/own');
+  const authenticatedImport = await processes.run(
     'tree',
     'import',
     '--from',
     `zk://ann:secret@127.0.0.1:${port}/app`,
   );
-  expect(whole.code).toBe(0);
-  expect(extractNumbers(whole.out)).toEqual([2, JOBS + 2, 1]);
+  expect(authenticatedImport.code).toBe(0);
+  expect(extractNumbers(authenticatedImport.out)).toEqual([2, JOBS + 2, 1]);
   const { path } = await client.create('/app/jobs/job-', '', { sequential: true });
-  expect(path).toBe(`/app/jobs/job-${number(JOBS)}`);
+  expect(path).toBe(`/app/jobs/job-${formatSequence(JOBS)}`);
   expect(await client.get('/app/config')).toMatchObject({ stat: { version: 3 } });
   expect(await client.get('/app/config/none')).toMatchObject({ isNull: true });
 
   await stop();
-  const gone = await processes.run('tree', 'import', '--from', `zk://127.0.0.1:${port}/app`);
-  expect(gone).toMatchObject({
+  const failedImport = await processes.run(
+    'tree',
+    'import',
+    '--from',
+    `zk://127.0.0.1:${port}/app`,
+  );
+  expect(failedImport).toMatchObject({
     code: 1,
     err: mentioning(`127.0.0.1:${port}`),
   });
 
   const exported = await processes.run('tree', 'export', '/app/jobs');
   expect([exported.code, extractNumbers(exported.err)]).toEqual([0, [JOBS - 1]]);
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-import-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const file = join(folder, 'jobs.jsonl');
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-import-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const file = join(dir, 'jobs.jsonl');
   writeFileSync(file, exported.out);
   const copied = await processes.run('tree', 'import', file, '--to', '/copy');
   expect([copied.code, extractNumbers(copied.out)]).toEqual([0, [JOBS - 1]]);
-  const again = await processes.run('tree', 'export', '/copy');
-  expect(again.out.replaceAll('"/copy', '"/app/jobs')).toBe(exported.out);
+  const reexported = await processes.run('tree', 'export', '/copy');
+  expect(reexported.out.replaceAll('"/copy', '"/app/jobs')).toBe(exported.out);
 }, 120_000);

@@ -18,11 +18,11 @@ import {
 import { expectSteps, recordResult } from '../../support/zookeeper/table.js';
 
 const TIMEOUT_MS = 120_000;
-const missing = findMissingJavaTools();
+const skipReason = findMissingJavaTools();
 let compiled: ReturnType<typeof compilePrograms> | undefined;
 
 beforeAll(() => {
-  if (missing === undefined) compiled = compilePrograms();
+  if (skipReason === undefined) compiled = compilePrograms();
 }, TIMEOUT_MS);
 afterAll(() => compiled?.remove());
 
@@ -37,7 +37,7 @@ const java = (main: string): string[] => [
 test(
   "all operations of ZooKeeper's Java client work against the ZooKeeper adapter",
   async (context) => {
-    skipIfMissing(context, missing);
+    skipIfMissing(context, skipReason);
     await expectSteps('Java', java('JavaClient'));
   },
   TIMEOUT_MS,
@@ -46,7 +46,7 @@ test(
 test(
   'all Curator operations and recipes work against the ZooKeeper adapter',
   async (context) => {
-    skipIfMissing(context, missing);
+    skipIfMissing(context, skipReason);
     await expectSteps('Curator', java('CuratorClient'));
   },
   TIMEOUT_MS,
@@ -55,7 +55,7 @@ test(
 test(
   "Curator and the SDK discover each other's instances and see them disappear when killed",
   async (context) => {
-    skipIfMissing(context, missing);
+    skipIfMissing(context, skipReason);
     const ensemble = await startEnsemble();
     const { cluster } = ensemble;
     if (cluster === undefined) return context.skip('ZooKeeper itself has no SDK');
@@ -64,33 +64,38 @@ test(
     onTestFinished(() => processes.stopAll());
     const client = connect(cluster.endpoints);
     onTestFinished(() => client.close());
-    const seenBySdk = client.discover('web');
-    const curator = (...self: string[]): Program => {
-      const command = [...java('CuratorDiscovery'), connectString(ensemble), 'web', ...self];
+    const sdkDiscovery = client.discover('web');
+    const startCurator = (...instanceArgs: string[]): Program => {
+      const command = [
+        ...java('CuratorDiscovery'),
+        connectString(ensemble),
+        'web',
+        ...instanceArgs,
+      ];
       const program = new Program(command, process.cwd());
       onTestFinished(() => program.kill());
       return program;
     };
-    const seenByCurator = curator();
-    await seenByCurator.until(/^\{\}$/);
+    const curatorWatcher = startCurator();
+    await curatorWatcher.until(/^\{\}$/);
 
-    const registered = curator('of-curator', '8801');
-    await until(() => seenBySdk.instances.length === 1, 'the instance of Curator');
+    const curatorServer = startCurator('of-curator', '8801');
+    await until(() => sdkDiscovery.instances.length === 1, 'the instance of Curator');
     const expected = { id: 'of-curator', state: 'UP', url: 'http://127.0.0.1:8801' };
-    expect(seenBySdk.instances[0]).toMatchObject(expected);
+    expect(sdkDiscovery.instances[0]).toMatchObject(expected);
     const { out } = await processes.run('services', '-o', 'name');
     expect(out).toBe('web\n');
-    const holder = processes.start('register', 'web', '--id', 'of-sdk', '--port', '8802');
-    const both =
+    const sdkServer = processes.start('register', 'web', '--id', 'of-sdk', '--port', '8802');
+    const bothInstancesPattern =
       /^\{of-curator=127\.0\.0\.1:8801 .*, of-sdk=127\.0\.0\.1:8802 true http:\/\/127\.0\.0\.1:8802\}$/;
-    await seenByCurator.until(both);
+    await curatorWatcher.until(bothInstancesPattern);
 
-    const before = seenByCurator.lines.length;
-    holder.kill('SIGKILL');
-    await seenByCurator.until(/^\{of-curator=[^,]*\}$/, before);
-    await registered.kill();
-    await until(() => seenBySdk.instances.length === 0, 'the Curator instance is deregistered');
-    await seenByCurator.until(/^\{\}$/, before);
+    const before = curatorWatcher.lines.length;
+    sdkServer.kill('SIGKILL');
+    await curatorWatcher.until(/^\{of-curator=[^,]*\}$/, before);
+    await curatorServer.kill();
+    await until(() => sdkDiscovery.instances.length === 0, 'the Curator instance is deregistered');
+    await curatorWatcher.until(/^\{\}$/, before);
     recordResult('Curator', 'service discovery', true);
   },
   TIMEOUT_MS,

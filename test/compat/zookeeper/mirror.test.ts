@@ -18,12 +18,12 @@ import {
 import { startStandalone } from '../../support/zookeeper/standalone.js';
 
 const TIMEOUT_MS = 180_000;
-const PATIENCE_MS = 60_000;
-const missing = findMissingJavaTools();
+const WAIT_TIMEOUT_MS = 60_000;
+const skipReason = findMissingJavaTools();
 let compiled: ReturnType<typeof compilePrograms> | undefined;
 
 beforeAll(() => {
-  if (missing === undefined) compiled = compilePrograms();
+  if (skipReason === undefined) compiled = compilePrograms();
 }, TIMEOUT_MS);
 afterAll(() => compiled?.remove());
 
@@ -31,9 +31,12 @@ afterAll(() => compiled?.remove());
  * Starts a server that registers through Curator and prints the instances that Curator's discovery
  * sees.
  */
-function curator(port: number, id: string, at: number): Program {
+function startCuratorServer(port: number, id: string, serverPort: number): Program {
   const java = ['java', ...FAST_STARTUP_FLAGS, '-cp', classPath(compiled!.dir), 'CuratorDiscovery'];
-  const program = new Program([...java, `127.0.0.1:${port}`, 'web', id, `${at}`], process.cwd());
+  const program = new Program(
+    [...java, `127.0.0.1:${port}`, 'web', id, `${serverPort}`],
+    process.cwd(),
+  );
   onTestFinished(() => program.kill());
   return program;
 }
@@ -41,7 +44,7 @@ function curator(port: number, id: string, at: number): Program {
 test(
   'callers see both mirrored ZooKeeper instances and native ones, even while ZooKeeper is down',
   async (context) => {
-    skipIfMissing(context, missing);
+    skipIfMissing(context, skipReason);
     const [zookeeper, cluster] = await Promise.all([
       startStandalone(),
       TestCluster.start({ members: 1 }),
@@ -54,13 +57,17 @@ test(
     onTestFinished(() => client.close());
 
     const caller = client.discover('web');
-    const seen: string[] = [];
-    caller.subscribe(({ instances }) => seen.push(instances.map(({ id }) => id).join()));
-    const shows = async (wanted: string): Promise<string> => {
-      const begun = performance.now();
-      const isThere = () => seen.at(-1)?.split(',').sort().join() === wanted;
-      await until(isThere, `${wanted}, after ${seen.join(' | ')}`, PATIENCE_MS);
-      return formatSeconds(performance.now() - begun);
+    const observedLists: string[] = [];
+    caller.subscribe(({ instances }) => observedLists.push(instances.map(({ id }) => id).join()));
+    const waitForInstances = async (expectedIds: string): Promise<string> => {
+      const startedAtMs = performance.now();
+      const hasExpectedIds = () => observedLists.at(-1)?.split(',').sort().join() === expectedIds;
+      await until(
+        hasExpectedIds,
+        `${expectedIds}, after ${observedLists.join(' | ')}`,
+        WAIT_TIMEOUT_MS,
+      );
+      return formatSeconds(performance.now() - startedAtMs);
     };
     await client.register('web', { port: 9001, address: '127.0.0.1' }, { id: 'r1' });
     const leaving = await client.register(
@@ -68,38 +75,41 @@ test(
       { port: 9002, address: '127.0.0.1' },
       { id: 'r2' },
     );
-    const [one, two] = [curator(zookeeper.port, 'c1', 8801), curator(zookeeper.port, 'c2', 8802)];
-    await one.until(/^\{c1=.*, c2=.*\}$/);
+    const [firstCurator, secondCurator] = [
+      startCuratorServer(zookeeper.port, 'c1', 8801),
+      startCuratorServer(zookeeper.port, 'c2', 8802),
+    ];
+    await firstCurator.until(/^\{c1=.*, c2=.*\}$/);
     const source = `zk://127.0.0.1:${zookeeper.port}/services`;
     const mirror = processes.start('mirror', source, '--as', 'zk');
-    await shows('r1,r2,zk-c1,zk-c2');
+    await waitForInstances('r1,r2,zk-c1,zk-c2');
 
-    const before = seen.length;
-    const killed = performance.now();
+    const before = observedLists.length;
+    const killedAtMs = performance.now();
     await zookeeper.kill();
     await mirror.until(({ err }) => err.includes('its instances stay on the roll') || undefined);
     recordMeasurement(
       'the mirror says that ZooKeeper is gone, after',
-      formatSeconds(performance.now() - killed),
+      formatSeconds(performance.now() - killedAtMs),
     );
-    await two.kill();
+    await secondCurator.kill();
     await leaving.close();
     await client.register('web', { port: 9003, address: '127.0.0.1' }, { id: 'r3' });
     recordMeasurement(
       'a join and a leave here meanwhile, seen after',
-      await shows('r1,r3,zk-c1,zk-c2'),
+      await waitForInstances('r1,r3,zk-c1,zk-c2'),
     );
     await zookeeper.start();
     recordMeasurement(
       'an instance that died during the outage is removed, time since ZooKeeper restarted',
-      await shows('r1,r3,zk-c1'),
+      await waitForInstances('r1,r3,zk-c1'),
     );
     await mirror.until(({ err }) => err.includes('answers again') || undefined);
     // The mirror never drops c1. Curator's own callers briefly do, because the server recreates its
     // node when ZooKeeper is back.
-    expect(seen.slice(before).filter((ids) => !ids.includes('zk-c1'))).toEqual([]);
-    recordMeasurement('lists that callers here were shown', seen.join(' | '));
-    recordMeasurement("lists that Curator's callers were shown", one.lines.join(' | '));
+    expect(observedLists.slice(before).filter((ids) => !ids.includes('zk-c1'))).toEqual([]);
+    recordMeasurement('lists that callers here were shown', observedLists.join(' | '));
+    recordMeasurement("lists that Curator's callers were shown", firstCurator.lines.join(' | '));
   },
   TIMEOUT_MS,
 );

@@ -11,17 +11,21 @@ import { runSteps } from '../../support/zookeeper/steps.js';
 /** Test timeout. The first run downloads about 50 MB for each application. */
 const TIMEOUT_MS = 600_000;
 /** Timeout for each awaited condition. The applications start several JVMs on a busy machine. */
-const PATIENCE_MS = 90_000;
+const WAIT_TIMEOUT_MS = 90_000;
 
 test.for([
   ['Kafka', 'brokers discover each other and their controller', 'Messages'],
   ['Helix', 'the controller assigns shards to the live participants', 'Shards'],
   ['Dubbo', 'consumers track providers that join, crash and leave', 'Registry'],
-] as const)('%s works against the ZooKeeper adapter: %s', { timeout: TIMEOUT_MS }, async ([name, , main], context) => {
-  skipIfMissing(context, findMissingMavenTools());
-  const program = await fetchProgram(name.toLowerCase(), main, PATIENCE_MS);
-  if (typeof program === 'string') return context.skip(program);
-  onTestFinished(program.remove);
-  const steps = await runSteps(program.command, await startEnsemble(), 2 * PATIENCE_MS);
-  expect([...steps]).toEqual([[name, []]]);
-});
+] as const)(
+  '%s works against the ZooKeeper adapter: %s',
+  { timeout: TIMEOUT_MS },
+  async ([name, , main], context) => {
+    skipIfMissing(context, findMissingMavenTools());
+    const program = await fetchProgram(name.toLowerCase(), main, WAIT_TIMEOUT_MS);
+    if (typeof program === 'string') return context.skip(program);
+    onTestFinished(program.remove);
+    const steps = await runSteps(program.command, await startEnsemble(), 2 * WAIT_TIMEOUT_MS);
+    expect([...steps]).toEqual([[name, []]]);
+  },
+);

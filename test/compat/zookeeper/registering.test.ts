@@ -29,23 +29,23 @@ interface Server {
    * The line that the program prints when its instance is deregistered, or undefined if it prints
    * nothing.
    */
-  readonly told: RegExp | undefined;
+  readonly deregisteredPattern: RegExp | undefined;
 }
 
-const PATH = '/services/web-pay/a';
+const INSTANCE_PATH = '/services/web-pay/a';
 const SERVERS: Readonly<Record<string, Server>> = {
   kazoo: {
     missing: () =>
       hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`)
         ? undefined
         : 'not here: kazoo, of python3-kazoo',
-    command: (members) => [PYTHON, '-B', `${PROGRAMS}/registering.py`, members, PATH],
-    told: /^DELETED$/,
+    command: (members) => [PYTHON, '-B', `${PROGRAMS}/registering.py`, members, INSTANCE_PATH],
+    deregisteredPattern: /^DELETED$/,
   },
   Node: {
     missing: () => undefined,
-    command: (members) => [process.execPath, `${PROGRAMS}/registering.mjs`, members, PATH],
-    told: /^NODE_DELETED$/,
+    command: (members) => [process.execPath, `${PROGRAMS}/registering.mjs`, members, INSTANCE_PATH],
+    deregisteredPattern: /^NODE_DELETED$/,
   },
   Curator: {
     missing: findMissingJavaTools,
@@ -55,21 +55,21 @@ const SERVERS: Readonly<Record<string, Server>> = {
       const java = ['java', ...FAST_STARTUP_FLAGS, '-cp', classPath(compiled.dir)];
       return [...java, 'CuratorDiscovery', members, 'web-pay', 'a', '8801', 'alone'];
     },
-    told: undefined,
+    deregisteredPattern: undefined,
   },
 };
 
 test.for(Object.entries(SERVERS))(
   '%s registers a server with only the register permission, and an operator can deregister it',
   { timeout: TIMEOUT_MS },
-  async ([name, { missing, command, told }], context) => {
+  async ([name, { missing, command, deregisteredPattern }], context) => {
     skipIfMissing(context, missing());
     const ensemble = await startEnsemble();
     const { cluster } = ensemble;
     if (cluster === undefined) return context.skip('ZooKeeper itself has no roles');
-    const founder = connect(cluster.endpoints);
-    onTestFinished(() => founder.close());
-    const { access } = founder.admin;
+    const bootstrapClient = connect(cluster.endpoints);
+    onTestFinished(() => bootstrapClient.close());
+    const { access } = bootstrapClient.admin;
     const token = await access.createToken('ann', { roles: ['admin'] });
     await access.setRole('web', ['register web-*']);
     await access.setRoles('ip:127.0.0.1', ['web']);
@@ -82,8 +82,11 @@ test.for(Object.entries(SERVERS))(
     const { instances } = await admin.instances('web-pay');
     expect(instances).toMatchObject([{ id: 'a', address: '127.0.0.1', port: 8801 }]);
     await admin.deregister('web-pay', 'a');
-    if (told !== undefined) await program.until(told);
-    await until(async () => (await admin.instances('web-pay')).instances.length === 0, 'the instance is deregistered');
+    if (deregisteredPattern !== undefined) await program.until(deregisteredPattern);
+    await until(
+      async () => (await admin.instances('web-pay')).instances.length === 0,
+      'the instance is deregistered',
+    );
     recordResult(name, 'registering with `register` alone', true);
   },
 );

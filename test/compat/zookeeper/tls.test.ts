@@ -24,7 +24,7 @@ const NETTY = ['resolver', 'transport', 'buffer', 'common', 'codec', 'handler']
   .map((name) => `/usr/share/java/netty-${name}.jar`);
 const TIMEOUT_MS = 120_000;
 
-const KAZOO = `
+const KAZOO_SCRIPT = `
 import sys
 from kazoo.client import KazooClient
 from kazoo.security import ACL, Id
@@ -49,8 +49,8 @@ let cluster: TestCluster;
 let closeCluster: () => Promise<void>;
 
 beforeAll(async () => {
-  for (const made of [['init'], ['member', 'r1'], ['client', 'web']])
-    await processes.run('cert', ...made, '--dir', certs);
+  for (const certArgs of [['init'], ['member', 'r1'], ['client', 'web']])
+    await processes.run('cert', ...certArgs, '--dir', certs);
   const flags = ['--tls-dir', certs];
   const onEnd = (close: () => Promise<void>) => {
     closeCluster = close;
@@ -70,8 +70,10 @@ test(
   (context) => {
     const hasKazoo = hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
     skipIfMissing(context, hasKazoo ? undefined : 'not here: kazoo, of python3-kazoo');
-    const given = [server(), file('ca.crt'), file('web.crt'), file('web.key')];
-    const { stdout, stderr } = spawnSync(PYTHON, ['-c', KAZOO, ...given], { encoding: 'utf8' });
+    const scriptArgs = [server(), file('ca.crt'), file('web.crt'), file('web.key')];
+    const { stdout, stderr } = spawnSync(PYTHON, ['-c', KAZOO_SCRIPT, ...scriptArgs], {
+      encoding: 'utf8',
+    });
     expect(stdout, stderr).toBe('for web\nNoAuthError\n');
   },
   TIMEOUT_MS,
@@ -100,8 +102,8 @@ test(
       const args = [...FAST_STARTUP_FLAGS, ...flags, '-cp', classPath(...NETTY), ...main];
       return spawnSync('java', args, { encoding: 'utf8', timeout: TIMEOUT_MS / 2 });
     };
-    const made = run('create', '/of-java', 'x', 'auth::cdrwa');
-    expect(made.stderr).toContain('Created /of-java');
+    const createResult = run('create', '/of-java', 'x', 'auth::cdrwa');
+    expect(createResult.stderr).toContain('Created /of-java');
     expect(run('getAcl', '/of-java').stdout).toMatch(/'x509,'CN=web(,|%2C)O=rollcall/);
   },
   TIMEOUT_MS,

@@ -13,8 +13,8 @@ import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
 const processes = new Processes();
-const folder = mkdtempSync(join(tmpdir(), 'rollcall-bench-'));
-const scenario = join(folder, 'small.yaml');
+const dir = mkdtempSync(join(tmpdir(), 'rollcall-bench-'));
+const scenario = join(dir, 'small.yaml');
 let closeCluster: () => Promise<void>;
 let client: Client;
 
@@ -30,7 +30,7 @@ afterAll(async () => {
   await processes.stopAll();
   await client.close();
   await closeCluster();
-  rmSync(folder, { recursive: true });
+  rmSync(dir, { recursive: true });
 });
 
 async function expectNothingLeft(): Promise<void> {
@@ -66,9 +66,17 @@ test('`bench stress` reports progress, and cleans up when interrupted with Ctrl-
 });
 
 test('`bench load` finds the highest sustainable request rate and names the bottleneck', async () => {
-  const heavy = join(folder, 'heavy.yaml');
-  writeFileSync(heavy, 'services: 1\ninstances: 1\nbytes: 1000000\nmix: { set: 1 }\n');
-  const { code, out } = await processes.run('bench', 'load', heavy, '--rate', '5', '--every', '1s');
+  const heavyScenario = join(dir, 'heavy.yaml');
+  writeFileSync(heavyScenario, 'services: 1\ninstances: 1\nbytes: 1000000\nmix: { set: 1 }\n');
+  const { code, out } = await processes.run(
+    'bench',
+    'load',
+    heavyScenario,
+    '--rate',
+    '5',
+    '--every',
+    '1s',
+  );
   expect(code).toBe(0);
   const summary = out.trimEnd().split('\n').slice(-2);
   expect(normalizeOutput(summary[0], { rate: /\d+/g })).toMatchInlineSnapshot(
@@ -79,7 +87,7 @@ test('`bench load` finds the highest sustainable request rate and names the bott
 }, 120_000);
 
 test('`bench` exits with code 2 when the scenario file cannot be read', async () => {
-  const { code, err } = await processes.run('bench', 'load', join(folder, 'none.yaml'));
+  const { code, err } = await processes.run('bench', 'load', join(dir, 'none.yaml'));
   expect(code).toBe(2);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: <tmp>/none.yaml: ENOENT: no such file or directory, open '<tmp>/none.yaml'

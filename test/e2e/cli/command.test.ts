@@ -16,7 +16,7 @@ import { MEMBER_NAME, normalizeOutput } from '../../support/process-output.js';
 import { type Process, Processes } from '../../support/processes.js';
 
 const processes = new Processes();
-const SERVER = `
+const SERVER_SCRIPT = `
   const server = require('node:http').createServer((request, response) => {
     response.statusCode = request.url === '/missing' ? 404 : 200;
     response.end(process.pid + ' ' + request.url);
@@ -37,7 +37,7 @@ afterAll(async () => {
   await closeCluster();
 });
 
-async function linesWith(watch: Process, text: string): Promise<string> {
+async function waitForLine(watch: Process, text: string): Promise<string> {
   return watch.until(({ lines }) => lines.find((line) => line.includes(text)));
 }
 
@@ -53,15 +53,24 @@ function isAlive(pid: number): boolean {
 describe('a wrapped command', () => {
   it('a wrapped command goes through STARTING, UP, DRAINING and deregistration, and `register` returns its exit code', async () => {
     const watch = processes.start('watch', 'app');
-    await linesWith(watch, 'roll');
-    const registrar = processes.start('register', 'app', '--id', 'x', '--', 'node', '-e', SERVER);
-    await linesWith(watch, 'STARTING');
+    await waitForLine(watch, 'roll');
+    const registrar = processes.start(
+      'register',
+      'app',
+      '--id',
+      'x',
+      '--',
+      'node',
+      '-e',
+      SERVER_SCRIPT,
+    );
+    await waitForLine(watch, 'STARTING');
     expect((await processes.run('wait', 'app', '--timeout', '10s')).code).toBe(0);
-    await linesWith(watch, ' UP');
+    await waitForLine(watch, ' UP');
     registrar.kill('SIGTERM');
     expect((await registrar.ended).code).toBe(3);
-    await linesWith(watch, 'DRAINING');
-    await linesWith(watch, 'closed');
+    await waitForLine(watch, 'DRAINING');
+    await waitForLine(watch, 'closed');
     const types = watch.lines.map((line) => line.split(/ +/)[1]);
     expect(types).toEqual(['roll', 'join', 'change', 'change', 'leave']);
   });
@@ -69,7 +78,7 @@ describe('a wrapped command', () => {
   it('a wrapped command exits when its `rollcall register` process is killed', async () => {
     const script = 'echo pid $$; exec sleep 600';
     const registrar = processes.start('register', 'tmp', '--', 'sh', '-c', script);
-    const line = await linesWith(registrar, 'pid ');
+    const line = await waitForLine(registrar, 'pid ');
     const pid = Number(line.split(' ')[1]);
     expect(isAlive(pid)).toBe(true);
     registrar.kill('SIGKILL');
@@ -101,19 +110,19 @@ describe('output', () => {
   });
 
   it('the CLI names the endpoints from the local endpoint file when none of them responds', () => {
-    const folder = mkdtempSync(join(tmpdir(), 'rollcall-'));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
-    mkdirSync(join(folder, '.rollcall'));
-    writeFileSync(join(folder, '.rollcall', 'endpoint'), '127.0.0.1:1,127.0.0.1:2\n');
+    const dir = mkdtempSync(join(tmpdir(), 'rollcall-'));
+    onTestFinished(() => rmSync(dir, { recursive: true }));
+    mkdirSync(join(dir, '.rollcall'));
+    writeFileSync(join(dir, '.rollcall', 'endpoint'), '127.0.0.1:1,127.0.0.1:2\n');
     const env = { ...process.env, ROLLCALL_ENDPOINTS: '' };
-    const options = { cwd: folder, env, encoding: 'utf8' } as const;
+    const options = { cwd: dir, env, encoding: 'utf8' } as const;
     const { status, stderr } = spawnSync(process.execPath, [MAIN, 'services'], options);
     expect(status).toBe(3);
     expect(stderr).toEqual(mentioning('127.0.0.1:1', '127.0.0.1:2'));
   });
 
   it('a closed stderr pipe of `rollcall register` does not stop the wrapped command', async () => {
-    const registrar = processes.start('register', 'unheard', '--', 'node', '-e', SERVER);
+    const registrar = processes.start('register', 'unheard', '--', 'node', '-e', SERVER_SCRIPT);
     registrar.child.stderr!.destroy();
     const wait = await processes.run('wait', 'unheard', '--timeout', '10s');
     expect(wait.code).toBe(0);
@@ -124,17 +133,20 @@ describe('output', () => {
 
 describe('callers', () => {
   it('`url`, `call` and `wait` return the instance’s URL, its response and matching exit codes', async () => {
-    const registrar = processes.start('register', 'api', '--', 'node', '-e', SERVER);
+    const registrar = processes.start('register', 'api', '--', 'node', '-e', SERVER_SCRIPT);
     expect((await processes.run('wait', 'api', '--min', '1', '--timeout', '10s')).code).toBe(0);
     expect((await processes.run('url', 'api')).out).toMatch(/^http:\/\/127\.0\.0\.1:\d+\n$/);
-    const good = await processes.run('call', 'api', '/path?q=1');
-    expect(good).toMatchObject({ code: 0, out: expect.stringMatching(/^\d+ \/path\?q=1$/) });
+    const successfulCall = await processes.run('call', 'api', '/path?q=1');
+    expect(successfulCall).toMatchObject({
+      code: 0,
+      out: expect.stringMatching(/^\d+ \/path\?q=1$/),
+    });
     expect((await processes.run('call', 'api', '/missing')).code).toBe(1);
-    const gone = processes.start('wait', 'api', '--for', 'gone', '--timeout', '10s');
-    await gone.until(({ err }) => (err.includes('1 still registered') ? true : undefined));
+    const waitForGone = processes.start('wait', 'api', '--for', 'gone', '--timeout', '10s');
+    await waitForGone.until(({ err }) => (err.includes('1 still registered') ? true : undefined));
     registrar.kill('SIGTERM');
     await registrar.ended;
-    expect((await gone.ended).code).toBe(0);
+    expect((await waitForGone.ended).code).toBe(0);
   });
 
   it('`url` fails with NO_INSTANCE and `wait` times out when a service has no instances', async () => {
@@ -150,8 +162,8 @@ describe('callers', () => {
 describe('a call to an instance that does not listen', () => {
   it('`call` to an instance that is not listening names the instance, its URL and a follow-up command', async () => {
     const [port] = await freePorts(1);
-    const there = ['register', 'closed', '--id', 'a', '--port', String(port), '--static'];
-    expect((await processes.run(...there)).code).toBe(0);
+    const registerArgs = ['register', 'closed', '--id', 'a', '--port', String(port), '--static'];
+    expect((await processes.run(...registerArgs)).code).toBe(0);
     const { code, out, err } = await processes.run('call', 'closed', '/');
     expect([code, out]).toEqual([1, '']);
     expect(err).toEqual(mentioning('closed/a', `http://127.0.0.1:${port}`));
@@ -163,14 +175,26 @@ describe('a call to an instance that does not listen', () => {
 
 describe('waiting for and looking up instances', () => {
   it('`wait --id` waits for one instance to appear or leave, and a misspelled service gets a suggestion', async () => {
-    const words = ['register', 'store', '--id', 'one', '--port', '80', '--static'];
-    expect((await processes.run(...words)).code).toBe(0);
-    const one = ['wait', 'store', '--id', 'one', '--timeout', '2s'];
-    expect((await processes.run(...one)).code).toBe(0);
-    const stays = await processes.run(...one, '--for', 'gone');
-    expect(stays).toMatchObject({ code: 124, err: expect.stringMatching(/\bone\b.*\bUP\b/) });
-    const other = ['wait', 'store', '--id', 'two', '--for', 'gone', '--timeout', '10s'];
-    expect((await processes.run(...other)).code).toBe(0);
+    const registerArgs = ['register', 'store', '--id', 'one', '--port', '80', '--static'];
+    expect((await processes.run(...registerArgs)).code).toBe(0);
+    const waitArgs = ['wait', 'store', '--id', 'one', '--timeout', '2s'];
+    expect((await processes.run(...waitArgs)).code).toBe(0);
+    const timedOutWait = await processes.run(...waitArgs, '--for', 'gone');
+    expect(timedOutWait).toMatchObject({
+      code: 124,
+      err: expect.stringMatching(/\bone\b.*\bUP\b/),
+    });
+    const waitForMissingArgs = [
+      'wait',
+      'store',
+      '--id',
+      'two',
+      '--for',
+      'gone',
+      '--timeout',
+      '10s',
+    ];
+    expect((await processes.run(...waitForMissingArgs)).code).toBe(0);
     for (const command of ['instances', 'callers', 'url', 'call']) {
       expect((await processes.run(command, 'stoer')).err).toMatch(/stoer.*\bstore\b/s);
     }
@@ -199,10 +223,10 @@ describe('the cluster', () => {
     expect(code).toBe(124);
     expect(err).toMatch(/\br3\b/);
     cluster.start('r3');
-    const whole = await processes.run('status', '--wait');
-    expect(whole.code).toBe(0);
+    const healthyStatus = await processes.run('status', '--wait');
+    expect(healthyStatus.code).toBe(0);
     expect(
-      normalizeOutput(whole.out.split('\n')[0], { member: MEMBER_NAME }),
+      normalizeOutput(healthyStatus.out.split('\n')[0], { member: MEMBER_NAME }),
     ).toMatchInlineSnapshot(`"quorum      yes, 3 of 3 members follow <member>"`);
     const { out } = await processes.run('upgrade');
     expect(normalizeOutput(out, { version: MAX_SUPPORTED_VERSION })).toMatchInlineSnapshot(

@@ -10,12 +10,12 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { MAIN, TestCluster } from '../../support/cluster.js';
 
-const PATIENCE = { timeout: 15_000, interval: 50 };
+const POLL_OPTIONS = { timeout: 15_000, interval: 50 };
 /**
  * Bash script that sets up the variables that bash provides to a completion function, calls it, and
  * prints the candidates.
  */
-const TAB = `
+const COMPLETION_SCRIPT = `
 source <(rollcall completion bash)
 COMP_LINE="$1" COMP_POINT=\${#1}
 read -ra COMP_WORDS <<< "$1"
@@ -27,7 +27,7 @@ printf '%s\\n' "\${COMPREPLY[@]}"`;
 let closeCluster: () => Promise<void>;
 let endpoints: readonly string[];
 let client: Client;
-let bin: string;
+let binDir: string;
 
 beforeAll(async () => {
   const cluster = await TestCluster.start({
@@ -36,8 +36,8 @@ beforeAll(async () => {
   });
   endpoints = cluster.endpoints;
   client = connect(endpoints);
-  bin = mkdtempSync(join(tmpdir(), 'rollcall-bin-'));
-  symlinkSync(MAIN, join(bin, 'rollcall'));
+  binDir = mkdtempSync(join(tmpdir(), 'rollcall-bin-'));
+  symlinkSync(MAIN, join(binDir, 'rollcall'));
   for (const [service, id] of [
     ['web', 'blue'],
     ['web', 'green'],
@@ -50,29 +50,32 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  rmSync(bin, { recursive: true });
+  rmSync(binDir, { recursive: true });
   await client.close();
   await closeCluster();
 });
 
-interface Tab {
+interface CompletionResult {
   readonly candidates: readonly string[];
   readonly err: string;
 }
 
-function tab(line: string, asked: readonly string[] = endpoints): Promise<Tab> {
+function complete(
+  line: string,
+  clusterEndpoints: readonly string[] = endpoints,
+): Promise<CompletionResult> {
   const env = {
     ...process.env,
-    PATH: `${bin}${delimiter}${process.env.PATH}`,
-    ROLLCALL_ENDPOINTS: asked.join(','),
+    PATH: `${binDir}${delimiter}${process.env.PATH}`,
+    ROLLCALL_ENDPOINTS: clusterEndpoints.join(','),
   };
-  const child = spawn('bash', ['--norc', '-c', TAB, 'bash', line], { env });
+  const child = spawn('bash', ['--norc', '-c', COMPLETION_SCRIPT, 'bash', line], { env });
   let [out, err] = ['', ''];
   child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
   child.stderr.setEncoding('utf8').on('data', (text: string) => (err += text));
   return new Promise((resolve) => {
     child.once('close', () => {
-      resolve({ candidates: out.split('\n').filter((each) => each !== ''), err });
+      resolve({ candidates: out.split('\n').filter((candidate) => candidate !== ''), err });
     });
   });
 }
@@ -81,39 +84,47 @@ function tab(line: string, asked: readonly string[] = endpoints): Promise<Tab> {
  * Retries until the expected candidates appear, because completion can time out with no result on a
  * busy machine.
  */
-async function expectTab(line: string, candidates: readonly string[]): Promise<void> {
-  await expect.poll(async () => (await tab(line)).candidates, PATIENCE).toEqual(candidates);
+async function expectCompletions(line: string, candidates: readonly string[]): Promise<void> {
+  await expect
+    .poll(async () => (await complete(line)).candidates, POLL_OPTIONS)
+    .toEqual(candidates);
 }
 
 describe('bash completion', () => {
   it('tab completion offers commands and options without a reachable cluster', async () => {
-    const nowhere = ['127.0.0.1:1'];
-    expect((await tab('rollcall inst', nowhere)).candidates).toEqual(['instances']);
-    expect((await tab('rollcall wait web --ti', nowhere)).candidates).toEqual(['--timeout']);
-    expect((await tab('rollcall instances --output=y', nowhere)).candidates).toEqual(['yaml']);
+    const unreachableEndpoints = ['127.0.0.1:1'];
+    expect((await complete('rollcall inst', unreachableEndpoints)).candidates).toEqual([
+      'instances',
+    ]);
+    expect((await complete('rollcall wait web --ti', unreachableEndpoints)).candidates).toEqual([
+      '--timeout',
+    ]);
+    expect(
+      (await complete('rollcall instances --output=y', unreachableEndpoints)).candidates,
+    ).toEqual(['yaml']);
   });
 
   it('tab completion offers the cluster’s service names and instance IDs', async () => {
-    await expectTab('rollcall instances ', ['db', 'evil', 'web']);
-    await expectTab('rollcall why w', ['web/']);
-    await expectTab('rollcall why web/', ['web/blue', 'web/green']);
-    await expectTab('rollcall wait web --id g', ['green']);
+    await expectCompletions('rollcall instances ', ['db', 'evil', 'web']);
+    await expectCompletions('rollcall why w', ['web/']);
+    await expectCompletions('rollcall why web/', ['web/blue', 'web/green']);
+    await expectCompletions('rollcall wait web --id g', ['green']);
   });
 
   it('tab completion offers node paths and member endpoints', async () => {
-    await expectTab('rollcall tree ls /services/w', ['/services/web', '/services/web/']);
-    await expectTab('rollcall tree get /services/web/b', ['/services/web/blue']);
+    await expectCompletions('rollcall tree ls /services/w', ['/services/web', '/services/web/']);
+    await expectCompletions('rollcall tree get /services/web/b', ['/services/web/blue']);
     // Bash replaces only what follows the last colon.
     const [host, port] = endpoints[0]!.split(':');
-    await expectTab(`rollcall --endpoints ${host}:`, [port!]);
+    await expectCompletions(`rollcall --endpoints ${host}:`, [port!]);
   });
 
   it('tab completion omits names that contain shell command substitutions', async () => {
-    await expectTab('rollcall why evil/', ['evil/plain']);
+    await expectCompletions('rollcall why evil/', ['evil/plain']);
   });
 
   it('tab completion offers nothing and prints no error when no member responds', async () => {
-    const { candidates, err } = await tab('rollcall instances ', ['127.0.0.1:1']);
+    const { candidates, err } = await complete('rollcall instances ', ['127.0.0.1:1']);
     expect(candidates).toEqual([]);
     expect(err).toBe('');
   });

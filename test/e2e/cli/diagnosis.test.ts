@@ -41,7 +41,7 @@ afterAll(async () => {
   await closeCluster();
 });
 
-async function eventsOf(type: string): Promise<EventRow[]> {
+async function listEvents(type: string): Promise<EventRow[]> {
   const { out, code } = await processes.run('events', '-o', 'json');
   expect(code).toBe(0);
   return (JSON.parse(out) as EventRow[]).filter((event) => event.type === type);
@@ -58,24 +58,27 @@ test(
         return client.register(i < 40 ? 'web' : 'api', target, { id: `i${i}` });
       }),
     );
-    expect((await eventsOf('joined')).map(({ count }) => count)).toEqual([INSTANCES]);
+    expect((await listEvents('joined')).map(({ count }) => count)).toEqual([INSTANCES]);
     await client.close();
-    const [left, ...more] = await until(async () => {
-      const found = await eventsOf('left');
-      return found[0]?.count === INSTANCES && found;
+    const [departureEvent, ...otherEvents] = await until(async () => {
+      const events = await listEvents('left');
+      return events[0]?.count === INSTANCES && events;
     }, 'all instances are deregistered');
-    expect(more).toEqual([]);
+    expect(otherEvents).toEqual([]);
     expect(
-      normalizeOutput(left!.text, { member: MEMBER_NAME }).replace(/^(\d+ \w+).*?:/, '$1:'),
+      normalizeOutput(departureEvent!.text, { member: MEMBER_NAME }).replace(
+        /^(\d+ \w+).*?:/,
+        '$1:',
+      ),
     ).toMatchInlineSnapshot(
       `"60 instances: all of zone b; attached through <member>; closed; web 40, api 20"`,
     );
 
     await cluster.killAll();
     await cluster.startAll();
-    const recalled = await eventsOf('left');
-    expect(recalled.map(({ count }) => count)).toEqual([INSTANCES]);
-    expect(await eventsOf('start')).toHaveLength(3);
+    const eventsAfterRestart = await listEvents('left');
+    expect(eventsAfterRestart.map(({ count }) => count)).toEqual([INSTANCES]);
+    expect(await listEvents('start')).toHaveLength(3);
   },
   TIMEOUT_MS,
 );
@@ -92,7 +95,7 @@ test(
     expect(JSON.parse(slow.out)).toMatchObject({ byBytes: [{ path: '/large', bytes: 10_000 }] });
     await cluster.kill('r3');
     await until(async () => {
-      const warnings = await eventsOf('warning');
+      const warnings = await listEvents('warning');
       return warnings.some(({ text }) =>
         /^r[12](, r2)?: a member is unreachable \(peer r3\)/.test(text),
       );
@@ -108,8 +111,8 @@ test(
   async () => {
     await using client = connect(cluster.endpoints);
     await client.create('/secret', SECRET);
-    const folder = mkdtempSync(join(tmpdir(), 'rollcall-bundle-'));
-    const file = join(folder, 'trouble.json');
+    const dir = mkdtempSync(join(tmpdir(), 'rollcall-bundle-'));
+    const file = join(dir, 'trouble.json');
     try {
       expect((await processes.run('doctor', '--bundle', file)).err).toContain(file);
       const text = readFileSync(file, 'utf8');
@@ -118,11 +121,11 @@ test(
       const bundle = JSON.parse(text) as { members: { metrics: string[] }[] };
       for (const { metrics } of bundle.members)
         expect(metrics).toContainEqual(expect.stringContaining('rollcall_raft_term '));
-      const again = await processes.run('doctor', '--bundle', file);
-      expect(again.err).toContain('EEXIST');
-      expect(again.code).toBe(1);
+      const secondRun = await processes.run('doctor', '--bundle', file);
+      expect(secondRun.err).toContain('EEXIST');
+      expect(secondRun.code).toBe(1);
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(dir, { recursive: true });
     }
   },
   TIMEOUT_MS,
@@ -133,27 +136,32 @@ test(
   async (context) => {
     const { out, code } = await processes.run('status', '--watch', '500ms');
     expect(code).toBe(0);
-    const old = await processes.run('top', '--interval', '500ms');
+    const topOutput = await processes.run('top', '--interval', '500ms');
     const headline = (text: string) => normalizeOutput(text.split('\n')[0], { n: /\d+/g });
     expect(headline(out)).toMatchInlineSnapshot(
       `"r<n> leads, term <n>; survives 1 member failure   <n>:<n>:<n>"`,
     );
-    expect(headline(old.out)).toBe(headline(out));
+    expect(headline(topOutput.out)).toBe(headline(out));
     expect(
       normalizeOutput(/^callers .*/m.exec(out)?.[0], { n: /(?<=^callers +)\d+/g }),
     ).toMatchInlineSnapshot(`"callers  <n> current, 0 behind, 0 stale"`);
-    const isThere = spawnSync('script', ['--version']).status === 0;
-    skipIfMissing(context, isThere ? undefined : 'the `script` command is needed for a pseudo-terminal: apt install bsdutils');
+    const hasScriptCommand = spawnSync('script', ['--version']).status === 0;
+    skipIfMissing(
+      context,
+      hasScriptCommand
+        ? undefined
+        : 'the `script` command is needed for a pseudo-terminal: apt install bsdutils',
+    );
     const command = `${process.execPath} ${MAIN} --endpoints ${cluster.endpoints} status --watch`;
     const terminal = spawn('script', ['-qec', command, '/dev/null']);
-    let shown = '';
+    let screenOutput = '';
     terminal.stdout.on('data', (text) => {
-      const isFirst = !shown.includes('callers');
-      shown += text;
-      if (isFirst && shown.includes('callers')) terminal.stdin.write('q');
+      const isFirst = !screenOutput.includes('callers');
+      screenOutput += text;
+      if (isFirst && screenOutput.includes('callers')) terminal.stdin.write('q');
     });
     expect(await once(terminal, 'close')).toEqual([0, null]);
-    expect(shown.trimEnd().endsWith('\x1b[?1049l')).toBe(true);
+    expect(screenOutput.trimEnd().endsWith('\x1b[?1049l')).toBe(true);
   },
   TIMEOUT_MS,
 );

@@ -13,21 +13,21 @@ import type { Registration } from '../../../src/client/index.js';
 import { startHttpServer } from '../../support/cli/check/servers.js';
 import { useSingleMemberCluster } from '../../support/one-member.js';
 
-const PATIENCE = { timeout: 15_000, interval: 25 };
+const POLL_OPTIONS = { timeout: 15_000, interval: 25 };
 
-let folder: string;
+let dir: string;
 
 const rig = useSingleMemberCluster();
 const { processes } = rig;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-hooks-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  dir = mkdtempSync(join(tmpdir(), 'rollcall-hooks-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
 });
 
 /** Returns the lines that the hook command has recorded so far, one per run. */
-function runs(): string[] {
-  const file = join(folder, 'runs');
+function readRuns(): string[] {
+  const file = join(dir, 'runs');
   return existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(0, -1) : [];
 }
 
@@ -35,129 +35,140 @@ function runs(): string[] {
  * Returns a shell script that records the event, ID, reason and URLs, and then runs the given extra
  * script.
  */
-function noting(then = ''): string {
-  const what = '"$ROLLCALL_EVENT $ROLLCALL_ID $ROLLCALL_REASON [$ROLLCALL_URLS]"';
-  return `echo ${what} >> ${join(folder, 'runs')}; ${then}`;
+function recordingScript(extraScript = ''): string {
+  const fields = '"$ROLLCALL_EVENT $ROLLCALL_ID $ROLLCALL_REASON [$ROLLCALL_URLS]"';
+  return `echo ${fields} >> ${join(dir, 'runs')}; ${extraScript}`;
 }
 
 /** Returns a shell script that blocks until the test releases it. */
-const untilGo = (): string => `while [ ! -e ${join(folder, 'go')} ]; do sleep 0.02; done`;
-const go = (): void => writeFileSync(join(folder, 'go'), '');
+const waitForReleaseScript = (): string => `while [ ! -e ${join(dir, 'go')} ]; do sleep 0.02; done`;
+const release = (): void => writeFileSync(join(dir, 'go'), '');
 
-const place = (port: number) => ({ address: '10.0.0.1', port });
+const addressAt = (port: number) => ({ address: '10.0.0.1', port });
 const url = (port: number): string => `http://10.0.0.1:${port}`;
 
-async function join3(service: string): Promise<Registration[]> {
-  const made: Registration[] = [];
+async function registerThree(service: string): Promise<Registration[]> {
+  const registrations: Registration[] = [];
   for (const port of [1, 2, 3]) {
-    made.push(await rig.client.register(service, place(port), { id: `i${port}` }));
+    registrations.push(await rig.client.register(service, addressAt(port), { id: `i${port}` }));
   }
-  return made;
+  return registrations;
 }
 
 describe('an --exec hook', () => {
   it('`watch --exec` runs for the initial snapshot and then for each change, with the details in environment variables', async () => {
-    processes.start('watch', 'told', '--exec', '--', 'sh', '-c', noting());
-    await expect.poll(runs, PATIENCE).toEqual(['snapshot   []']);
-    const registration = await rig.client.register('told', place(1), { id: 'a' });
-    await expect.poll(runs, PATIENCE).toHaveLength(2);
+    processes.start('watch', 'told', '--exec', '--', 'sh', '-c', recordingScript());
+    await expect.poll(readRuns, POLL_OPTIONS).toEqual(['snapshot   []']);
+    const registration = await rig.client.register('told', addressAt(1), { id: 'a' });
+    await expect.poll(readRuns, POLL_OPTIONS).toHaveLength(2);
     await registration.setState('DRAINING');
-    await expect.poll(runs, PATIENCE).toHaveLength(3);
+    await expect.poll(readRuns, POLL_OPTIONS).toHaveLength(3);
     await registration.close();
-    await expect.poll(runs, PATIENCE).toHaveLength(4);
-    const then = [`join a  [${url(1)}]`, 'change a  []', 'leave a closed []'];
-    expect(runs().slice(1)).toEqual(then);
+    await expect.poll(readRuns, POLL_OPTIONS).toHaveLength(4);
+    const expectedRuns = [`join a  [${url(1)}]`, 'change a  []', 'leave a closed []'];
+    expect(readRuns().slice(1)).toEqual(expectedRuns);
   });
 
   it('`watch --exec` runs with the new URLs when a traffic split changes the list', async () => {
-    const tagged = (version: number) => ({ id: `v${version}`, tags: { version: `${version}` } });
+    const versionOptions = (version: number) => ({
+      id: `v${version}`,
+      tags: { version: `${version}` },
+    });
     for (const version of [7, 8])
-      await rig.client.register('split', place(version), tagged(version));
+      await rig.client.register('split', addressAt(version), versionOptions(version));
     const setWeight = (weight: number) => {
       const fields = toSplitFields({ tag: 'version', value: '8', weight, seed: 's' });
       return rig.client.admin.setService('split', { fields });
     };
     await setWeight(0);
-    processes.start('watch', 'split', '--exec', noting());
-    await expect.poll(runs, PATIENCE).toEqual([`snapshot   [${url(7)}]`]);
+    processes.start('watch', 'split', '--exec', recordingScript());
+    await expect.poll(readRuns, POLL_OPTIONS).toEqual([`snapshot   [${url(7)}]`]);
     // At 5 % the unweighted URL list stays the same, so the command does not run.
     await setWeight(5);
     await setWeight(100);
-    await expect.poll(runs, PATIENCE).toEqual([`snapshot   [${url(7)}]`, `split   [${url(8)}]`]);
+    await expect
+      .poll(readRuns, POLL_OPTIONS)
+      .toEqual([`snapshot   [${url(7)}]`, `split   [${url(8)}]`]);
   });
 
   it('`watch --exec` coalesces the changes that occur during a run into one run with the final list', async () => {
-    processes.start('watch', 'busy', '--exec', noting(untilGo()));
-    await expect.poll(runs, PATIENCE).toHaveLength(1);
-    await join3('busy');
+    processes.start('watch', 'busy', '--exec', recordingScript(waitForReleaseScript()));
+    await expect.poll(readRuns, POLL_OPTIONS).toHaveLength(1);
+    await registerThree('busy');
     // Once another client's watch has seen all three instances, this watch has seen them too or is
     // about to.
     await rig.client.discover('busy').ready({ min: 3 });
-    go();
-    await expect.poll(() => runs().at(-1), PATIENCE).toContain(`[${url(1)} ${url(2)} ${url(3)}]`);
-    expect(runs().length).toBeLessThanOrEqual(3);
-    expect(runs()[1]).toMatch(/^changes {3}\[|^join i\d {2}\[/);
+    release();
+    await expect
+      .poll(() => readRuns().at(-1), POLL_OPTIONS)
+      .toContain(`[${url(1)} ${url(2)} ${url(3)}]`);
+    expect(readRuns().length).toBeLessThanOrEqual(3);
+    expect(readRuns()[1]).toMatch(/^changes {3}\[|^join i\d {2}\[/);
   });
 
   it('`watch --each --exec` runs once per change, in order', async () => {
-    processes.start('watch', 'each', '--each', '--exec', noting(untilGo()));
-    await expect.poll(runs, PATIENCE).toHaveLength(1);
-    const [first] = await join3('each');
+    processes.start('watch', 'each', '--each', '--exec', recordingScript(waitForReleaseScript()));
+    await expect.poll(readRuns, POLL_OPTIONS).toHaveLength(1);
+    const [first] = await registerThree('each');
     await first!.close();
-    go();
-    await expect.poll(runs, PATIENCE).toHaveLength(5);
-    const events = runs().map((line) => line.split(' ').slice(0, 2).join(' '));
+    release();
+    await expect.poll(readRuns, POLL_OPTIONS).toHaveLength(5);
+    const events = readRuns().map((line) => line.split(' ').slice(0, 2).join(' '));
     expect(events).toEqual(['snapshot ', 'join i1', 'join i2', 'join i3', 'leave i1']);
   });
 
   it('`watch --exec` reports a failing command and keeps watching', async () => {
-    const watch = processes.start('watch', 'fails', '--exec', noting('exit 3'));
+    const watch = processes.start('watch', 'fails', '--exec', recordingScript('exit 3'));
     await watch.until(({ err }) => (err.includes('ended with 3') ? true : undefined));
-    await rig.client.register('fails', place(1), { id: 'a' });
+    await rig.client.register('fails', addressAt(1), { id: 'a' });
     await watch.until(({ err }) => (err.includes('join fails/a') ? true : undefined));
-    expect(runs()).toHaveLength(2);
+    expect(readRuns()).toHaveLength(2);
   });
 
   it('`watch --exec` lets a running command finish after SIGTERM', async () => {
-    const script = noting(`${untilGo()}; echo done >> ${join(folder, 'runs')}`);
+    const script = recordingScript(`${waitForReleaseScript()}; echo done >> ${join(dir, 'runs')}`);
     const watch = processes.start('watch', 'ends', '--exec', script);
-    await expect.poll(runs, PATIENCE).toHaveLength(1);
+    await expect.poll(readRuns, POLL_OPTIONS).toHaveLength(1);
     watch.kill('SIGTERM');
-    go();
+    release();
     expect((await watch.ended).code).toBe(143);
-    expect(runs().at(-1)).toBe('done');
+    expect(readRuns().at(-1)).toBe('done');
   });
 
   it.each([
     ['killed', ['SIGKILL']],
     ['sent a second SIGTERM', ['SIGTERM', 'SIGTERM']],
-  ] as const)('a running hook command is terminated when `watch` is %s', { timeout: 40_000 }, async (how, signals) => {
-    const script = noting(`echo $$ > ${join(folder, 'pid')}; exec sleep 600`);
-    const watch = processes.start('watch', 'cut-short', '--exec', script);
-    const file = join(folder, 'pid');
-    const pid = () => (existsSync(file) ? Number(readFileSync(file, 'utf8')) : 0);
-    await expect.poll(pid, { ...PATIENCE, message: how }).toBeGreaterThan(0);
-    for (const signal of signals) {
-      watch.kill(signal);
-      // Space the signals apart, because two in quick succession count as one Ctrl-C.
-      await sleep(600);
-    }
-    await watch.ended;
-    await expect.poll(() => existsSync(`/proc/${pid()}`), PATIENCE).toBe(false);
-  });
+  ] as const)(
+    'a running hook command is terminated when `watch` is %s',
+    { timeout: 40_000 },
+    async (description, signals) => {
+      const script = recordingScript(`echo $$ > ${join(dir, 'pid')}; exec sleep 600`);
+      const watch = processes.start('watch', 'cut-short', '--exec', script);
+      const file = join(dir, 'pid');
+      const pid = () => (existsSync(file) ? Number(readFileSync(file, 'utf8')) : 0);
+      await expect.poll(pid, { ...POLL_OPTIONS, message: description }).toBeGreaterThan(0);
+      for (const signal of signals) {
+        watch.kill(signal);
+        // Space the signals apart, because two in quick succession count as one Ctrl-C.
+        await sleep(600);
+      }
+      await watch.ended;
+      await expect.poll(() => existsSync(`/proc/${pid()}`), POLL_OPTIONS).toBe(false);
+    },
+  );
 
   it('`watch --exec` never runs with an empty list just because the connection was lost', async () => {
-    await rig.client.register('kept', place(1), { id: 'a', static: true });
-    processes.start('watch', 'kept', '--exec', noting());
-    await expect.poll(runs, PATIENCE).toEqual([`snapshot   [${url(1)}]`]);
+    await rig.client.register('kept', addressAt(1), { id: 'a', static: true });
+    processes.start('watch', 'kept', '--exec', recordingScript());
+    await expect.poll(readRuns, POLL_OPTIONS).toEqual([`snapshot   [${url(1)}]`]);
     await rig.cluster.kill('r1');
     // Wait until the discovery has turned STALE.
     await new Promise((resolve) => setTimeout(resolve, 2_500));
     rig.cluster.start('r1');
     await rig.cluster.untilReady('r1');
-    await rig.client.register('kept', place(2), { id: 'b', static: true });
-    await expect.poll(() => runs().at(-1), PATIENCE).toContain(`${url(1)} ${url(2)}`);
-    expect(runs().every((line) => line.includes(url(1)))).toBe(true);
+    await rig.client.register('kept', addressAt(2), { id: 'b', static: true });
+    await expect.poll(() => readRuns().at(-1), POLL_OPTIONS).toContain(`${url(1)} ${url(2)}`);
+    expect(readRuns().every((line) => line.includes(url(1)))).toBe(true);
   });
 });
 
@@ -169,28 +180,28 @@ interface Post {
 
 describe('a webhook', () => {
   it('`watch --webhook` delivers every change in order, retrying failed deliveries', async () => {
-    const taken: Post[] = [];
-    let asked = 0;
+    const accepted: Post[] = [];
+    let requestCount = 0;
     const port = await startHttpServer((request, response) => {
       let body = '';
       request.setEncoding('utf8').on('data', (text: string) => (body += text));
       request.on('end', () => {
-        if (++asked % 2 === 1) return void response.writeHead(503).end();
+        if (++requestCount % 2 === 1) return void response.writeHead(503).end();
         const { type } = JSON.parse(body) as Post;
         const key = String(request.headers['idempotency-key']);
-        taken.push({ type, key, revision: Number(request.headers['rollcall-revision']) });
+        accepted.push({ type, key, revision: Number(request.headers['rollcall-revision']) });
         response.end();
       });
     });
     processes.start('watch', 'hook', '--webhook', `http://127.0.0.1:${port}/roll`);
-    await expect.poll(() => taken.length, PATIENCE).toBe(1);
-    const [first] = await join3('hook');
+    await expect.poll(() => accepted.length, POLL_OPTIONS).toBe(1);
+    const [first] = await registerThree('hook');
     await first!.close();
-    await expect.poll(() => taken.length, PATIENCE).toBe(5);
-    expect(taken.map(({ type }) => type)).toEqual(['snapshot', 'join', 'join', 'join', 'leave']);
-    const revisions = taken.map(({ revision }) => revision);
+    await expect.poll(() => accepted.length, POLL_OPTIONS).toBe(5);
+    expect(accepted.map(({ type }) => type)).toEqual(['snapshot', 'join', 'join', 'join', 'leave']);
+    const revisions = accepted.map(({ revision }) => revision);
     expect(revisions).toEqual([...revisions].sort((a, b) => a - b));
-    expect(new Set(taken.map(({ key }) => key)).size).toBe(5);
+    expect(new Set(accepted.map(({ key }) => key)).size).toBe(5);
   });
 
   it('`watch --webhook` drops and reports a change that the receiver rejects with 410', async () => {

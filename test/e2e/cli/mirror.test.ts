@@ -10,49 +10,51 @@ import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
 test('a standby mirror takes over when the active one is killed, and no instance is deregistered', async () => {
-  const [there, here] = await Promise.all([
+  const [sourceCluster, targetCluster] = await Promise.all([
     startTestCluster({ members: 1 }),
     startTestCluster({ members: 1 }),
   ]);
-  onTestFinished(() => Promise.all([there.close(), here.close()]).then(() => undefined));
-  const [source, target] = [there.connect(), here.connect()];
+  onTestFinished(() =>
+    Promise.all([sourceCluster.close(), targetCluster.close()]).then(() => undefined),
+  );
+  const [source, target] = [sourceCluster.connect(), targetCluster.connect()];
   const processes = new Processes();
-  processes.endpoints = here.endpoints;
+  processes.endpoints = targetCluster.endpoints;
   onTestFinished(() => processes.stopAll());
-  const place = `rollcall://${there.endpoints[0]}`;
-  const one = { port: 8001, address: '10.0.0.1' };
-  await source.register('web', one, { id: 'one' });
+  const sourceUrl = `rollcall://${sourceCluster.endpoints[0]}`;
+  const serverAddress = { port: 8001, address: '10.0.0.1' };
+  await source.register('web', serverAddress, { id: 'one' });
 
-  const seen: string[] = [];
-  const watching = (async () => {
+  const events: string[] = [];
+  const watchTask = (async () => {
     for await (const event of target.watchInstances('web'))
-      if ('instance' in event) seen.push(`${event.type} ${event.instance.id}`);
+      if ('instance' in event) events.push(`${event.type} ${event.instance.id}`);
   })();
-  const first = processes.start('mirror', place, '--as', 'old');
+  const first = processes.start('mirror', sourceUrl, '--as', 'old');
   await first.until(({ lines }) => /^old\b\D*1\b/.test(lines[0] ?? '') || undefined);
-  const other = await processes.run('mirror', 'rollcall://127.0.0.1:1', '--as', 'old');
-  expect(other).toMatchObject({
+  const conflictingRun = await processes.run('mirror', 'rollcall://127.0.0.1:1', '--as', 'old');
+  expect(conflictingRun).toMatchObject({
     code: 1,
-    err: mentioning('old', place),
+    err: mentioning('old', sourceUrl),
   });
-  const second = processes.start('mirror', place, '--as', 'old');
+  const second = processes.start('mirror', sourceUrl, '--as', 'old');
   await second.until(({ err }) => err.includes('waiting to take its place') || undefined);
   first.kill('SIGKILL');
-  await source.register('web', { ...one, port: 8002 }, { id: 'two' });
-  await until(() => seen.includes('join old-two'), 'the second mirror takes over', 30_000);
+  await source.register('web', { ...serverAddress, port: 8002 }, { id: 'two' });
+  await until(() => events.includes('join old-two'), 'the second mirror takes over', 30_000);
   second.kill('SIGTERM');
   const { code, err } = await second.ended;
   expect(code).toBe(0);
   expect(normalizeOutput(err).split('\n').at(-1)).toMatchInlineSnapshot(
     `"rollcall: 2 instances of rollcall://127.0.0.1:<port>: on the roll for another 2m, or until another mirror takes over"`,
   );
-  const third = processes.start('mirror', place, '--as', 'old');
+  const third = processes.start('mirror', sourceUrl, '--as', 'old');
   await third.until(({ lines }) => /^old\b\D*2\b/.test(lines[0] ?? '') || undefined);
   // A takeover re-registers each instance in place, which shows only as a change event.
-  expect(seen.filter((event) => !event.startsWith('change '))).toEqual([
+  expect(events.filter((event) => !event.startsWith('change '))).toEqual([
     'join old-one',
     'join old-two',
   ]);
   await target.close();
-  await watching;
+  await watchTask;
 });

@@ -8,7 +8,7 @@ import { until } from '../../support/drill.js';
 import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
-const NO_QUORUM = 3;
+const NO_QUORUM_EXIT_CODE = 3;
 const processes = new Processes();
 let closeCluster: () => Promise<void>;
 
@@ -17,8 +17,8 @@ beforeAll(async () => {
   processes.endpoints = cluster.endpoints;
   await cluster.kill('r2');
   // For a moment r1 still believes that it has a quorum.
-  const ready = `http://${cluster.member('r1').httpAddress}/readyz`;
-  await until(async () => !(await fetch(ready)).ok, 'r1 knows that it has no quorum');
+  const readinessUrl = `http://${cluster.member('r1').httpAddress}/readyz`;
+  await until(async () => !(await fetch(readinessUrl)).ok, 'r1 knows that it has no quorum');
 });
 
 afterAll(async () => {
@@ -41,12 +41,16 @@ it.concurrent.for([
   ['namespace', 'list'],
   ['access', 'token', 'revoke', 'ci'],
   ['access', 'explain', 'me', 'read', '/'],
-])('without a quorum, the command %s %s %s reports the outage and exits with code 3', { timeout: 60_000 }, async (line, { expect }) => {
-  const { code, out, err } = await processes.run(...line);
-  // Compare only the error and its hint. The progress lines before them depend on timing.
-  expect(normalizeOutput(err).split('\n').slice(-2).join('\n')).toMatchSnapshot(line.join(' '));
-  expect([code, out]).toEqual([NO_QUORUM, '']);
-});
+])(
+  'without a quorum, the command %s %s %s reports the outage and exits with code 3',
+  { timeout: 60_000 },
+  async (args, { expect }) => {
+    const { code, out, err } = await processes.run(...args);
+    // Compare only the error and its hint. The progress lines before them depend on timing.
+    expect(normalizeOutput(err).split('\n').slice(-2).join('\n')).toMatchSnapshot(args.join(' '));
+    expect([code, out]).toEqual([NO_QUORUM_EXIT_CODE, '']);
+  },
+);
 
 it('without a quorum, `register` reports that the instance was never registered, not that it left', async () => {
   const { code, err } = await processes.run('register', 'web', '--port', '9', '--', 'sleep', '1');
@@ -59,21 +63,21 @@ it('without a quorum, `register` reports that the instance was never registered,
 it('without a quorum, `status` and `doctor` never advise restarting or wiping a member that may be healthy', async () => {
   for (const command of ['status', 'doctor']) {
     const { code, out, err } = await processes.run(command);
-    expect(code).toBe(NO_QUORUM);
+    expect(code).toBe(NO_QUORUM_EXIT_CODE);
     expect(out + err).not.toMatch(/restart|empty/);
   }
   expect(normalizeOutput((await processes.run('status')).err)).toMatchSnapshot('status');
   const { out } = await processes.run('doctor', '-o', 'json');
   const { findings } = JSON.parse(out) as { findings: { check: string; hint: string }[] };
-  const ofCluster = findings.filter(({ check }) => ['quorum', 'members'].includes(check));
-  expect(ofCluster.map(({ hint }) => hint)).toMatchSnapshot('doctor');
+  const clusterFindings = findings.filter(({ check }) => ['quorum', 'members'].includes(check));
+  expect(clusterFindings.map(({ hint }) => hint)).toMatchSnapshot('doctor');
 });
 
 it('without a quorum, `lock` with no timeout keeps waiting and reports that the cluster is not responding', async () => {
-  const waiting = processes.start('lock', 'nightly', '--', 'echo', 'never');
-  await waiting.until(({ err }) =>
+  const lockProcess = processes.start('lock', 'nightly', '--', 'echo', 'never');
+  await lockProcess.until(({ err }) =>
     /waiting .* cluster, which is not responding/.test(err) ? 1 : undefined,
   );
-  waiting.kill('SIGTERM');
-  expect(await waiting.ended).toMatchObject({ code: 143, out: '' });
+  lockProcess.kill('SIGTERM');
+  expect(await lockProcess.ended).toMatchObject({ code: 143, out: '' });
 });

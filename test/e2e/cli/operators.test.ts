@@ -31,7 +31,7 @@ let ports: number[];
 const IDS = ['closed', 'killed', 'hung', 'removed', 'taken-off', 'revoked', 'replaced', 'here'];
 
 /** Short grace period and session timeout for the instances whose expiry a test waits for. */
-const LIVENESS: Readonly<Record<string, readonly string[]>> = {
+const LIVENESS_FLAGS: Readonly<Record<string, readonly string[]>> = {
   killed: ['--grace', '300ms'],
   hung: ['--session-timeout', '4s'],
 };
@@ -42,7 +42,7 @@ beforeAll(async () => {
   ports = await freePorts(IDS.length + 1);
   // Start them one at a time, because processes that start together starve each other of CPU.
   for (const [i, id] of IDS.entries()) {
-    const registrar = register(id, ports[i]!, ...(LIVENESS[id] ?? []));
+    const registrar = register(id, ports[i]!, ...(LIVENESS_FLAGS[id] ?? []));
     registrars.set(id, registrar);
     await registrar.until(({ lines }) => lines.find((line) => line.startsWith('registered')));
   }
@@ -53,14 +53,14 @@ afterAll(async () => {
   await closeCluster();
 });
 
-function register(id: string, port: number, ...more: string[]): Process {
-  const place = ['--id', id, '--port', String(port), '--address', '127.0.0.1'];
-  return processes.start('register', 'web', ...place, ...more);
+function register(id: string, port: number, ...extraArgs: string[]): Process {
+  const instanceArgs = ['--id', id, '--port', String(port), '--address', '127.0.0.1'];
+  return processes.start('register', 'web', ...instanceArgs, ...extraArgs);
 }
 
 const run = (...args: string[]): Promise<ProcessResult> => processes.run(...args);
 
-async function lines(...args: string[]): Promise<string[]> {
+async function runForLines(...args: string[]): Promise<string[]> {
   const { code, out, err } = await run(...args);
   expect(err).toBe('');
   expect(code).toBe(0);
@@ -74,24 +74,26 @@ interface WhyRow {
 }
 
 /** The result of `why` once `isReady` accepts it. */
-function whyOnce(id: string, isReady: (row: WhyRow) => boolean): Promise<WhyRow> {
+function waitForWhy(id: string, isReady: (row: WhyRow) => boolean): Promise<WhyRow> {
   return until(async () => {
-    const row = JSON.parse((await lines('why', `web/${id}`, '-o', 'json')).join('\n')) as WhyRow;
+    const row = JSON.parse(
+      (await runForLines('why', `web/${id}`, '-o', 'json')).join('\n'),
+    ) as WhyRow;
     return isReady(row) && row;
   }, `the state of ${id}`);
 }
 
 /** Waits until the instance is deregistered, and returns the output of `rollcall why`. */
-async function whyGone(id: string): Promise<string[]> {
-  await whyOnce(id, ({ onRoll }) => !onRoll);
-  return lines('why', `web/${id}`);
+async function explainDeparture(id: string): Promise<string[]> {
+  await waitForWhy(id, ({ onRoll }) => !onRoll);
+  return runForLines('why', `web/${id}`);
 }
 
 /** Replaces what varies in an explanation: ages, members, and the user and host of the operator. */
-const explained = (line = ''): string =>
+const redactExplanation = (line = ''): string =>
   normalizeOutput(line, { operator: OPERATOR, member: MEMBER_NAME, duration: DURATION });
 
-async function sessionOf(id: string): Promise<string> {
+async function findSessionId(id: string): Promise<string> {
   const { out } = await run('why', `web/${id}`);
   return /session (0x[0-9a-f]+)/.exec(out)![1]!;
 }
@@ -106,28 +108,28 @@ it('`backup save` writes to stdout for both "-" and /dev/stdout, and prints its 
 });
 
 it('`backup save` exits on the first SIGTERM even when it is blocked on a full pipe', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'rollcall-pipe-'));
-  const pipe = join(folder, 'pipe');
+  const dir = await mkdtemp(join(tmpdir(), 'rollcall-pipe-'));
+  const pipe = join(dir, 'pipe');
   execFileSync('mkfifo', [pipe]);
   await using client = connect(processes.endpoints);
   // More data than a pipe buffer holds.
   await client.create('/large', randomBytes(500_000));
   const reader = await open(pipe, constants.O_RDWR);
-  const saving = processes.start('backup', 'save', pipe);
+  const backupProcess = processes.start('backup', 'save', pipe);
   await reader.read(Buffer.alloc(1), 0, 1);
-  saving.kill('SIGTERM');
-  expect((await saving.ended).code).toBe(143);
+  backupProcess.kill('SIGTERM');
+  expect((await backupProcess.ended).code).toBe(143);
   await reader.close();
   await client.delete('/large');
-  await rm(folder, { recursive: true });
+  await rm(dir, { recursive: true });
 });
 
 describe('rollcall why', () => {
   it('`why` explains a clean deregistration', async () => {
     registrars.get('closed')!.kill('SIGINT');
-    const said = await whyGone('closed');
-    expect(said[2]).toContain(`127.0.0.1:${ports[0]}`);
-    expect(explained(said.join('\n'))).toMatchInlineSnapshot(`
+    const explanationLines = await explainDeparture('closed');
+    expect(explanationLines[2]).toContain(`127.0.0.1:${ports[0]}`);
+    expect(redactExplanation(explanationLines.join('\n'))).toMatchInlineSnapshot(`
       "web/closed is not registered.
       It left <duration> ago (<time>), revision <revision>: it deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through <member>).
       It was at 127.0.0.1:<port>, and had joined at revision <revision>.
@@ -137,19 +139,19 @@ describe('rollcall why', () => {
 
   it('`why` explains a killed process by its closed connection and expired grace period', async () => {
     registrars.get('killed')!.kill('SIGKILL');
-    const [, left] = await whyGone('killed');
-    expect(left).toContain('300ms');
-    expect(explained(left)).toMatchInlineSnapshot(
+    const [, departureLine] = await explainDeparture('killed');
+    expect(departureLine).toContain('300ms');
+    expect(redactExplanation(departureLine)).toMatchInlineSnapshot(
       `"It left <duration> ago (<time>), revision <revision>: its connection closed and did not come back within its grace of <duration> (session <session>, last attached through <member>)."`,
     );
   });
 
   it('`why` explains a hung process by how long it missed heartbeats', async () => {
     registrars.get('hung')!.kill('SIGSTOP');
-    const [, left] = await whyGone('hung');
+    const [, departureLine] = await explainDeparture('hung');
     registrars.get('hung')!.kill('SIGKILL');
-    expect(left).toMatch(/\b4s\b/);
-    expect(explained(left)).toMatchInlineSnapshot(
+    expect(departureLine).toMatch(/\b4s\b/);
+    expect(redactExplanation(departureLine)).toMatchInlineSnapshot(
       `"It left <duration> ago (<time>), revision <revision>: its session <session> expired: no heartbeat for <duration>, last attached through <member>."`,
     );
   });
@@ -157,48 +159,48 @@ describe('rollcall why', () => {
   it('`why` explains a deregistration by another client', async () => {
     await using client = connect(processes.endpoints);
     await client.deregister('web', 'removed');
-    const [, left] = await whyGone('removed');
-    expect(explained(left)).toMatchInlineSnapshot(
+    const [, departureLine] = await explainDeparture('removed');
+    expect(redactExplanation(departureLine)).toMatchInlineSnapshot(
       `"It left <duration> ago (<time>), revision <revision>: a client deregistered it."`,
     );
   });
 
   it('`why` names the operator who deregistered an instance, the reason, and how long its ID is blocked', async () => {
-    const act = ['deregister', 'web/taken-off', '--for', '1h', '--reason', 'bad build'];
-    const [would] = await lines(...act, '--dry-run');
-    expect(would).toMatch(/\b1h\b/);
-    expect(explained(would)).toMatchInlineSnapshot(
+    const args = ['deregister', 'web/taken-off', '--for', '1h', '--reason', 'bad build'];
+    const [dryRunOutput] = await runForLines(...args, '--dry-run');
+    expect(dryRunOutput).toMatch(/\b1h\b/);
+    expect(redactExplanation(dryRunOutput)).toMatchInlineSnapshot(
       `"web/taken-off would be deregistered; its ID is blocked until <time> (<duration>)"`,
     );
-    await lines(...act);
-    const [, word, left] = await whyGone('taken-off');
-    expect(explained(word)).toMatchInlineSnapshot(
+    await runForLines(...args);
+    const [, overrideLine, departureLine] = await explainDeparture('taken-off');
+    expect(redactExplanation(overrideLine)).toMatchInlineSnapshot(
       `"An operator has blocked it from registering, until <time> (<duration>) (<operator>, "bad build", revision <revision>); undo it with \`rollcall undrain web/taken-off\`."`,
     );
-    expect(explained(left)).toMatchInlineSnapshot(
+    expect(redactExplanation(departureLine)).toMatchInlineSnapshot(
       `"It left <duration> ago (<time>), revision <revision>: <operator> deregistered it: "bad build"."`,
     );
     const { code } = await register('taken-off', ports[4]!).ended;
     expect(code).not.toBe(0);
-    const [lifted] = await lines('undrain', 'web/taken-off');
-    expect(explained(lifted)).toMatchInlineSnapshot(
+    const [undrainOutput] = await runForLines('undrain', 'web/taken-off');
+    expect(redactExplanation(undrainOutput)).toMatchInlineSnapshot(
       `"web/taken-off may register again; its ID was blocked by <operator>: "bad build", revision <revision>"`,
     );
   });
 
   it('`why` reports the revoked session and the operator’s reason', async () => {
-    const session = await sessionOf('revoked');
-    const act = ['sessions', 'revoke', session, '--reason', 'runaway'];
-    const [would, whom] = await lines(...act, '--dry-run');
-    expect(normalizeOutput(would, { label: /\(.*\)/g })).toMatchInlineSnapshot(
+    const session = await findSessionId('revoked');
+    const args = ['sessions', 'revoke', session, '--reason', 'runaway'];
+    const [dryRunOutput, impactLine] = await runForLines(...args, '--dry-run');
+    expect(normalizeOutput(dryRunOutput, { label: /\(.*\)/g })).toMatchInlineSnapshot(
       `"session <session> <label> would be revoked: 1 node goes, including 1 instance"`,
     );
-    expect(whom).toMatch(/^web: \D*\d\D+\d\b.*UP\D+\d+/);
-    const [done] = await lines(...act);
-    expect(done).toContain(session);
-    const [, left] = await whyGone('revoked');
-    expect(left).toEqual(mentioning(session, '"runaway"'));
-    expect(normalizeOutput((await run(...act)).err)).toMatchInlineSnapshot(`
+    expect(impactLine).toMatch(/^web: \D*\d\D+\d\b.*UP\D+\d+/);
+    const [resultLine] = await runForLines(...args);
+    expect(resultLine).toContain(session);
+    const [, departureLine] = await explainDeparture('revoked');
+    expect(departureLine).toEqual(mentioning(session, '"runaway"'));
+    expect(normalizeOutput((await run(...args)).err)).toMatchInlineSnapshot(`
       "error: session <session> not found: it has expired, was closed or never existed
         hint: list them with \`rollcall sessions\`"
     `);
@@ -206,14 +208,14 @@ describe('rollcall why', () => {
 
   it('`why` explains a takeover and notes that the instance kept its position', async () => {
     register('replaced', ports[IDS.length]!, '--takeover');
-    const said = await until(async () => {
-      const { departures, explanation } = await whyOnce('replaced', ({ onRoll }) => onRoll);
+    const explanationLines = await until(async () => {
+      const { departures, explanation } = await waitForWhy('replaced', ({ onRoll }) => onRoll);
       // On a busy machine the first process may have re-registered by itself, which also counts as
       // a replacement.
       const isTakenOver = explanation[0]!.includes(`127.0.0.1:${ports[IDS.length]}`);
       return isTakenOver && departures.at(-1)?.reason === 'replaced' && explanation;
     }, 'the takeover');
-    expect(explained(said.slice(0, 3).join('\n'))).toMatchInlineSnapshot(`
+    expect(redactExplanation(explanationLines.slice(0, 3).join('\n'))).toMatchInlineSnapshot(`
       "web/replaced is registered: UP at 127.0.0.1:<port>, for <duration> (since <time>), revision <revision>; session <session>.
       It was replaced <duration> ago (<time>), revision <revision>: another registration (at 127.0.0.1:<port>) took its id.
       It kept its position in the join order."
@@ -222,8 +224,8 @@ describe('rollcall why', () => {
 
   it('`why` reports that an instance came back, and lists its departures in JSON', async () => {
     registrars.set('closed', register('closed', ports[0]!));
-    const row = await whyOnce('closed', ({ onRoll }) => onRoll);
-    expect(explained(row.explanation[2])).toMatchInlineSnapshot(
+    const row = await waitForWhy('closed', ({ onRoll }) => onRoll);
+    expect(redactExplanation(row.explanation[2])).toMatchInlineSnapshot(
       `"It registered again <duration> later, at <time>."`,
     );
     expect(row.onRoll).toBe(true);
@@ -263,74 +265,84 @@ describe('rollcall why', () => {
 describe('drain', () => {
   it('`drain` reports its impact, is visible in `watch` and `why`, and is undone by `undrain`', async () => {
     const watch = processes.start('watch', 'web', '-o', 'json');
-    await watch.until(({ lines: shown }) => shown[0]);
-    const act = ['drain', 'web/here', '--reason', 'new disk', '--for', '10m'];
-    const [would, whom] = await lines(...act, '--dry-run');
-    expect(would).toMatch(/\b10m\b/);
-    expect(explained(would)).toMatchInlineSnapshot(
+    await watch.until(({ lines: outputLines }) => outputLines[0]);
+    const args = ['drain', 'web/here', '--reason', 'new disk', '--for', '10m'];
+    const [dryRunOutput, impactLine] = await runForLines(...args, '--dry-run');
+    expect(dryRunOutput).toMatch(/\b10m\b/);
+    expect(redactExplanation(dryRunOutput)).toMatchInlineSnapshot(
       `"web/here would be drained until <time> (<duration>)"`,
     );
-    expect(whom).toMatchInlineSnapshot(`"web: 2 of 3 remain UP; 1 subscriber"`);
-    const [done, then] = await lines(...act);
-    expect(done).toMatch(/\b10m\b/);
-    expect(explained(done)).toMatchInlineSnapshot(
+    expect(impactLine).toMatchInlineSnapshot(`"web: 2 of 3 remain UP; 1 subscriber"`);
+    const [resultLine, impactAfter] = await runForLines(...args);
+    expect(resultLine).toMatch(/\b10m\b/);
+    expect(redactExplanation(resultLine)).toMatchInlineSnapshot(
       `"web/here drained until <time> (<duration>), revision <revision>"`,
     );
-    expect(then).toBe(whom);
-    await watch.until(({ lines: shown }) => shown.find((line) => line.includes('DRAINING')));
-    expect(explained((await lines('why', 'web/here'))[0])).toMatchInlineSnapshot(
+    expect(impactAfter).toBe(impactLine);
+    await watch.until(({ lines: outputLines }) =>
+      outputLines.find((line) => line.includes('DRAINING')),
+    );
+    expect(redactExplanation((await runForLines('why', 'web/here'))[0])).toMatchInlineSnapshot(
       `"web/here is registered: DRAINING (set by an operator) at 127.0.0.1:<port>; its self-reported state is UP, for <duration> (since <time>), revision <revision>; session <session>."`,
     );
-    expect(explained((await lines('undrain', 'web/here'))[0])).toMatchInlineSnapshot(
+    expect(redactExplanation((await runForLines('undrain', 'web/here'))[0])).toMatchInlineSnapshot(
       `"web/here undrained; it was drained by <operator>: "new disk", revision <revision>"`,
     );
-    const again = await run('undrain', 'web/here');
-    expect(again.code).toBe(1);
-    expect(normalizeOutput(again.err)).toMatchInlineSnapshot(`
+    const secondUndrain = await run('undrain', 'web/here');
+    expect(secondUndrain.code).toBe(1);
+    expect(normalizeOutput(secondUndrain.err)).toMatchInlineSnapshot(`
       "error: web/here is not drained: nothing to undo
         hint: see \`rollcall services show web\`"
     `);
   });
 
   it('`drain` refuses to drain all UP instances without --force', async () => {
-    const all = ['web/here', 'web/closed', 'web/replaced'];
-    const { code, err } = await run('drain', ...all, '--reason', 'x');
+    const targets = ['web/here', 'web/closed', 'web/replaced'];
+    const { code, err } = await run('drain', ...targets, '--reason', 'x');
     expect(code).toBe(1);
     expect(normalizeOutput(err)).toMatchInlineSnapshot(`
       "error: this would drain all 3 instances that are UP: web: 0 of 3 remain UP; 1 subscriber
         hint: start other instances first, or add --force"
     `);
     expect(err).toContain('--force');
-    const forced = await lines('drain', ...all, '--reason', 'x', '--force');
-    expect(extractNumbers(forced.at(-1)).slice(0, 2)).toEqual([0, 3]);
-    await lines('undrain', ...all);
+    const forcedOutput = await runForLines('drain', ...targets, '--reason', 'x', '--force');
+    expect(extractNumbers(forcedOutput.at(-1)).slice(0, 2)).toEqual([0, 3]);
+    await runForLines('undrain', ...targets);
   });
 
   it('`drain` changes nothing when one of its targets is unknown', async () => {
     const { code, err } = await run('drain', 'web/here', 'web/her', '--reason', 'x');
     expect(code).toBe(1);
     expect(err).toMatch(/web\/her\b.*web\/here\b/);
-    const why = await whyOnce('here', () => true);
+    const why = await waitForWhy('here', () => true);
     expect(why).toMatchObject({ instance: { state: 'UP' }, override: null });
   });
 });
 
 describe('services and sessions', () => {
   it('`services set` shows a diff, skips unchanged settings and checks --version', async () => {
-    const set = ['services', 'set', 'web', '--minimum-healthy', '50%', '--field', 'x-owner=ann'];
-    const would = await lines(...set, '--dry-run');
-    expect(would.slice(0, 2)).toMatchInlineSnapshot(`
+    const setArgs = [
+      'services',
+      'set',
+      'web',
+      '--minimum-healthy',
+      '50%',
+      '--field',
+      'x-owner=ann',
+    ];
+    const dryRunOutput = await runForLines(...setArgs, '--dry-run');
+    expect(dryRunOutput.slice(0, 2)).toMatchInlineSnapshot(`
       [
         "minimum healthy: none -> 50%",
         "field x-owner: unset -> "ann"",
       ]
     `);
     // The watch of an earlier test is the subscriber.
-    expect(normalizeOutput((await lines(...set)).at(-1))).toMatchInlineSnapshot(
+    expect(normalizeOutput((await runForLines(...setArgs)).at(-1))).toMatchInlineSnapshot(
       `"web: 1 subscriber is told; version 1, revision <revision>"`,
     );
     // Unchanged settings are not written again: no new version, no audit entry and no notification.
-    expect(await lines(...set)).toMatchInlineSnapshot(`
+    expect(await runForLines(...setArgs)).toMatchInlineSnapshot(`
       [
         "web: nothing to change; still version 1",
       ]
@@ -346,12 +358,12 @@ describe('services and sessions', () => {
     );
     expect(code).toBe(1);
     expect(err).toContain('BAD_VERSION');
-    await lines('services', 'set', 'web', '--unset', 'x-owner');
-    const shown = await lines('services', 'show', 'web');
-    expect(shown.find((line) => line.includes('50%'))?.replace(/ +/g, ' ')).toMatchInlineSnapshot(
-      `"minimum healthy 50%"`,
-    );
-    expect(shown.join('\n')).toMatch(/\d+ closed/);
+    await runForLines('services', 'set', 'web', '--unset', 'x-owner');
+    const outputLines = await runForLines('services', 'show', 'web');
+    expect(
+      outputLines.find((line) => line.includes('50%'))?.replace(/ +/g, ' '),
+    ).toMatchInlineSnapshot(`"minimum healthy 50%"`);
+    expect(outputLines.join('\n')).toMatch(/\d+ closed/);
   });
 
   it('concurrent `services set` commands on different fields all take effect', async () => {
@@ -363,19 +375,21 @@ describe('services and sessions', () => {
   });
 
   it('`sessions` filters by service and label, and `sessions show` lists the session’s ephemeral nodes', async () => {
-    const ids = await lines('sessions', '--service', 'web', '-o', 'name');
+    const ids = await runForLines('sessions', '--service', 'web', '-o', 'name');
     expect(ids).toHaveLength(3);
     const decimal = String(Number(ids[0]));
-    const shown = await lines('sessions', 'show', decimal);
-    expect(shown[0]).toMatch(new RegExp(`^session +${ids[0]}$`));
-    expect(shown.at(-1)).toMatch(/^ {2}\/services\/web\//);
-    expect(await lines('sessions', '--label', 'nobody of that name', '-o', 'json')).toEqual(['[]']);
+    const outputLines = await runForLines('sessions', 'show', decimal);
+    expect(outputLines[0]).toMatch(new RegExp(`^session +${ids[0]}$`));
+    expect(outputLines.at(-1)).toMatch(/^ {2}\/services\/web\//);
+    expect(await runForLines('sessions', '--label', 'nobody of that name', '-o', 'json')).toEqual([
+      '[]',
+    ]);
   });
 
   it('`events audit` lists all operator actions, newest first', async () => {
     const { out } = await run('events', 'audit', '-o', 'json');
-    const acts = (JSON.parse(out) as { action: string; reason: string }[]).reverse();
-    expect(acts.map(({ action }) => action)).toEqual([
+    const auditEntries = (JSON.parse(out) as { action: string; reason: string }[]).reverse();
+    expect(auditEntries.map(({ action }) => action)).toEqual([
       'deregister',
       'undrain',
       'revoke',
@@ -389,7 +403,7 @@ describe('services and sessions', () => {
       'undrain',
       ...Array.from({ length: 5 }, () => 'settings'),
     ]);
-    expect(acts[0]!.reason).toBe('bad build');
-    expect(await lines('events', 'audit', '--limit', '1')).toHaveLength(2);
+    expect(auditEntries[0]!.reason).toBe('bad build');
+    expect(await runForLines('events', 'audit', '--limit', '1')).toHaveLength(2);
   });
 });

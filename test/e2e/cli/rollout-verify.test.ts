@@ -21,15 +21,15 @@ import { startTestCluster, type TestCluster } from '../../../src/testing/index.j
 import { mentioning } from '../../support/errors.js';
 
 const PLAN = { version: 'version=8', steps: [50, 100], everyMs: 1, requiresVerify: true };
-const WAIT = { timeout: 10_000 };
+const POLL_OPTIONS = { timeout: 10_000 };
 
 let cluster: TestCluster;
 let client: Client;
 let directory: string;
 let service: string;
 let file: string;
-let printed: string;
-let services = 0;
+let output: string;
+let serviceCount = 0;
 
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'rollcall-verify-'));
@@ -43,9 +43,9 @@ afterAll(async () => {
 });
 
 beforeEach(async () => {
-  service = `web-${++services}`;
+  service = `web-${++serviceCount}`;
   file = join(directory, service);
-  printed = '';
+  output = '';
   for (const id of ['7', '8'])
     await client.register(
       service,
@@ -54,23 +54,23 @@ beforeEach(async () => {
     );
   for (const stream of [process.stdout, process.stderr])
     vi.spyOn(stream, 'write').mockImplementation((text, ...rest) => {
-      printed += text;
-      (rest.find((each) => typeof each === 'function') as (() => void) | undefined)?.();
+      output += text;
+      (rest.find((arg) => typeof arg === 'function') as (() => void) | undefined)?.();
       return true;
     });
 });
 
 afterEach(() => void vi.restoreAllMocks());
 
-async function cli(command: string, ...args: string[]): Promise<void> {
-  const words = ['--endpoints', cluster.endpoints.join(), 'rollout', command, service, ...args];
-  await (await createProgram(words)).parseAsync(words, { from: 'user' });
+async function runRolloutCommand(command: string, ...args: string[]): Promise<void> {
+  const argv = ['--endpoints', cluster.endpoints.join(), 'rollout', command, service, ...args];
+  await (await createProgram(argv)).parseAsync(argv, { from: 'user' });
 }
 
 const start = (...args: string[]) =>
-  cli('start', 'version=8', '--steps', '50,100', '--every', '1ms', ...args);
-const settings = async () => (await client.admin.service(service)).settings;
-const stored = async () => requireRollout(service, await settings());
+  runRolloutCommand('start', 'version=8', '--steps', '50,100', '--every', '1ms', ...args);
+const readSettings = async () => (await client.admin.service(service)).settings;
+const readRollout = async () => requireRollout(service, await readSettings());
 
 function lead(command: string, signal = AbortSignal.timeout(20_000)) {
   const verify = createCommandVerifier(service, command, 60_000);
@@ -78,16 +78,16 @@ function lead(command: string, signal = AbortSignal.timeout(20_000)) {
 }
 
 /** Starts a rollout driver whose verify command never exits, and returns the command's PID. */
-async function leadWithHangingCommand(signal?: AbortSignal) {
-  const end = lead(`echo $$ > ${file}.tmp; mv ${file}.tmp ${file}; exec sleep 60`, signal);
-  await expect.poll(() => existsSync(file), WAIT).toBe(true);
-  return { end, pid: Number(readFileSync(file, 'utf8')) };
+async function driveWithHangingCommand(signal?: AbortSignal) {
+  const result = lead(`echo $$ > ${file}.tmp; mv ${file}.tmp ${file}; exec sleep 60`, signal);
+  await expect.poll(() => existsSync(file), POLL_OPTIONS).toBe(true);
+  return { result, pid: Number(readFileSync(file, 'utf8')) };
 }
 
 test('without call reports, a successful --verify command advances each rollout step and receives the step’s details', async () => {
   const command = `echo $ROLLCALL_SERVICE $ROLLCALL_VERSION $ROLLCALL_WEIGHT $ROLLCALL_URLS >> ${file}`;
   await expect(start('--verify', command)).rejects.toMatchObject({ code: 0 });
-  expect(await stored()).toMatchObject({ state: 'done', split: { weight: 100 } });
+  expect(await readRollout()).toMatchObject({ state: 'done', split: { weight: 100 } });
   expect(readFileSync(file, 'utf8').trim().split('\n')).toEqual(
     [50, 100].map((weight) => `${service} version=8 ${weight} http://10.0.0.8:8000`),
   );
@@ -96,14 +96,17 @@ test('without call reports, a successful --verify command advances each rollout 
 test.each([
   ['fails at the last step', ['test $ROLLCALL_WEIGHT = 50 || exit 3 # marker'], 'code 3 at 100 %'],
   ['times out', ['sleep 60 # marker', '--verify-timeout', '100ms'], '--verify-timeout'],
-])('a --verify command that %s rolls the rollout back, and the command is not stored', async (_, args, reason) => {
-  await expect(start('--verify', ...args)).rejects.toMatchObject({
-    code: 1,
-    message: mentioning(reason),
-  });
-  expect(await stored()).toMatchObject({ state: 'returned', split: { weight: 0 } });
-  expect(JSON.stringify(await settings())).not.toContain('marker');
-});
+])(
+  'a --verify command that %s rolls the rollout back, and the command is not stored',
+  async (_, args, reason) => {
+    await expect(start('--verify', ...args)).rejects.toMatchObject({
+      code: 1,
+      message: mentioning(reason),
+    });
+    expect(await readRollout()).toMatchObject({ state: 'returned', split: { weight: 0 } });
+    expect(JSON.stringify(await readSettings())).not.toContain('marker');
+  },
+);
 
 test('a --verify command that fails while the rollout is paused rolls it back', async () => {
   await startRollout(client, service, PLAN);
@@ -113,27 +116,27 @@ test('a --verify command that fails while the rollout is paused rolls it back', 
 
 test('failing call reports roll back a rollout during its --verify command, and the command is terminated', async () => {
   await startRollout(client, service, PLAN);
-  const { end, pid } = await leadWithHangingCommand();
+  const { result, pid } = await driveWithHangingCommand();
   const caller = cluster.connect();
   const discovery = await caller.discover(service).ready({ min: 2 });
-  await expect.poll(() => discovery.settings?.fields['split.weight'], WAIT).toBe('50');
+  await expect.poll(() => discovery.settings?.fields['split.weight'], POLL_OPTIONS).toBe('50');
   for (let i = 0, calls = 0; i < 400; i++) {
     const picked = discovery.acquire();
     picked.report(picked.instance.id === '8' && ++calls % 3 === 0 ? 'error' : 'ok', 1);
   }
   await caller.close();
-  expect(await end).toMatchObject({ state: 'returned', reason: mentioning('4xx', 'median') });
+  expect(await result).toMatchObject({ state: 'returned', reason: mentioning('4xx', 'median') });
   expect(() => process.kill(pid, 0)).toThrow();
 });
 
 test('an interrupted rollout driver terminates its --verify command without a rollback, and its successor verifies again', async () => {
   await startRollout(client, service, PLAN);
   const interrupt = new AbortController();
-  const { end, pid } = await leadWithHangingCommand(interrupt.signal);
+  const { result, pid } = await driveWithHangingCommand(interrupt.signal);
   interrupt.abort();
-  await expect(end).rejects.toMatchObject({ code: 'ABORTED' });
+  await expect(result).rejects.toMatchObject({ code: 'ABORTED' });
   expect(() => process.kill(pid, 0)).toThrow();
-  expect(await stored()).toMatchObject({ state: 'running', split: { weight: 50 } });
+  expect(await readRollout()).toMatchObject({ state: 'running', split: { weight: 50 } });
   expect(await lead('exit 4')).toMatchObject({ reason: mentioning('code 4 at 50 %') });
 });
 
@@ -141,20 +144,22 @@ test('a rollout started with --verify cannot be resumed, joined or driven withou
   await startRollout(client, service, PLAN);
   await updateRollout(client, service, transitionTo('paused'));
   const rejection = { code: 1, message: mentioning('with --verify') };
-  await expect(cli('resume')).rejects.toMatchObject(rejection);
+  await expect(runRolloutCommand('resume')).rejects.toMatchObject(rejection);
   await expect(start()).rejects.toMatchObject(rejection);
-  const leader = { client, service, time: systemTime, onProgress: () => {} };
-  await expect(driveRollout(leader, AbortSignal.timeout(10_000))).rejects.toMatchObject(rejection);
-  expect(await stored()).toMatchObject({ state: 'paused' });
-  await cli('status');
-  expect(printed).toEqual(mentioning('promotion waits', 'paused', `resume ${service} --verify`));
-  await expect(cli('resume', '--verify', 'true')).rejects.toMatchObject({ code: 0 });
-  expect(await stored()).toMatchObject({ state: 'done' });
+  const driverDeps = { client, service, time: systemTime, onProgress: () => {} };
+  await expect(driveRollout(driverDeps, AbortSignal.timeout(10_000))).rejects.toMatchObject(
+    rejection,
+  );
+  expect(await readRollout()).toMatchObject({ state: 'paused' });
+  await runRolloutCommand('status');
+  expect(output).toEqual(mentioning('promotion waits', 'paused', `resume ${service} --verify`));
+  await expect(runRolloutCommand('resume', '--verify', 'true')).rejects.toMatchObject({ code: 0 });
+  expect(await readRollout()).toMatchObject({ state: 'done' });
 });
 
 test('--verify is rejected for a rollout that was started without it', async () => {
   await startRollout(client, service, { ...PLAN, requiresVerify: false });
-  await expect(cli('resume', '--verify', 'true')).rejects.toThrow('without --verify');
+  await expect(runRolloutCommand('resume', '--verify', 'true')).rejects.toThrow('without --verify');
 });
 
 test('the limits of `rollout start` are stored with the rollout', async () => {
@@ -167,7 +172,7 @@ test('the limits of `rollout start` are stored with the rollout', async () => {
     '7.5',
   ];
   await expect(start(...limits, '--verify', 'false')).rejects.toMatchObject({ code: 1 });
-  expect((await stored()).limits).toEqual({
+  expect((await readRollout()).limits).toEqual({
     latencyRatio: 'off',
     latencyIncreaseMs: 1_000,
     clientErrorPoints: 7.5,

@@ -21,7 +21,7 @@ interface Row {
   readonly reason: string;
 }
 
-const line = (service: string, { health, reason }: Row) => `${service} ${health} ${reason}`;
+const formatRow = (service: string, { health, reason }: Row) => `${service} ${health} ${reason}`;
 
 async function reportCalls(endpoint: string, service: string, ok: number, failed: number) {
   const caller = connect(endpoint, { tls: false, learnMembers: false });
@@ -73,17 +73,19 @@ test('services at 0 UP, at 30 % errors and at 5 of 6 are unhealthy in the UI, th
       const { rows } = (await (
         await get('ui/views/services?problems=true')
       ).json()) as ServicesView;
-      expect(rows.map((row) => line(row.name, row))).toEqual(UNHEALTHY);
+      expect(rows.map((row) => formatRow(row.name, row))).toEqual(UNHEALTHY);
       const { problems } = (await (await get('ui/views/now')).json()) as OverviewView;
       expect(problems.map(({ word }) => word)).toEqual(['NOBODY UP', 'FAILING', 'SHORT']);
     }, WAIT_TIMEOUT_MS);
 
   const { unhealthy } = JSON.parse((await processes.run('status', '-o', 'json')).out);
-  expect(unhealthy.map((row: Row & { service: string }) => line(row.service, row))).toEqual(
+  expect(unhealthy.map((row: Row & { service: string }) => formatRow(row.service, row))).toEqual(
     UNHEALTHY,
   );
   const { out } = await processes.run('status');
-  expect(out.split('\n').filter((one) => / is (down|degraded)/.test(one))).toMatchInlineSnapshot(`
+  expect(
+    out.split('\n').filter((outputLine) => / is (down|degraded)/.test(outputLine)),
+  ).toMatchInlineSnapshot(`
     [
       "unhealthy   dead is down, no instance is UP (0 UP, 1 DOWN)",
       "            failing is degraded, 30 % of the calls fail (1 UP)",

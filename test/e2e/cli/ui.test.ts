@@ -33,31 +33,31 @@ test(
     const ui = processes.start('ui');
     const address = await ui.until(({ lines }) => lines.find((line) => line.includes('/open/')));
     const { origin } = new URL(address);
-    const opened = await fetch(address);
+    const loginResponse = await fetch(address);
     const headers = {
-      cookie: opened.headers.get('set-cookie')!.split(';')[0]!,
-      'rollcall-relay-key': /'([\w-]{43})'/.exec(await opened.text())![1]!,
+      cookie: loginResponse.headers.get('set-cookie')!.split(';')[0]!,
+      'rollcall-relay-key': /'([\w-]{43})'/.exec(await loginResponse.text())![1]!,
     };
-    const see = async <View>(name: string): Promise<View> => {
-      const answer = await fetch(`${origin}/ui/views/${name}`, { headers });
-      return (await answer.json()) as View;
+    const fetchView = async <View>(name: string): Promise<View> => {
+      const response = await fetch(`${origin}/ui/views/${name}`, { headers });
+      return (await response.json()) as View;
     };
-    const troubles = async () => (await see<OverviewView>('now')).problems;
+    const fetchAlerts = async () => (await fetchView<OverviewView>('now')).problems;
 
-    const server = createServer((_, answer) => answer.end());
+    const server = createServer((_, response) => response.end());
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const port = String((server.address() as AddressInfo).port);
     const register = (id: string) => processes.start('register', 'web', '--port', port, '--id', id);
     const [, b] = [register('a'), register('b')];
     await vi.waitFor(async () => {
-      expect((await see<OverviewView>('now')).counts.up).toBe(2);
+      expect((await fetchView<OverviewView>('now')).counts.up).toBe(2);
     }, WAIT_TIMEOUT_MS);
-    expect(await troubles()).toEqual([]);
+    expect(await fetchAlerts()).toEqual([]);
 
     const killedAt = Date.now();
     b.kill('SIGKILL');
     await vi.waitFor(async () => {
-      expect(await troubles()).toMatchObject([
+      expect(await fetchAlerts()).toMatchObject([
         {
           word: 'LOST',
           text: mentioning('web', '1 UP', '1 LOST'),
@@ -65,40 +65,40 @@ test(
         },
       ]);
     }, WAIT_TIMEOUT_MS);
-    const [lost] = await troubles();
-    expect(lost!.since).toBeGreaterThanOrEqual(killedAt);
-    const { gone } = await see<ServiceView>('service?name=web');
-    expect(gone).toMatchObject([{ id: 'b', reason: 'disconnected' }]);
+    const [lostAlert] = await fetchAlerts();
+    expect(lostAlert!.since).toBeGreaterThanOrEqual(killedAt);
+    const { gone: departures } = await fetchView<ServiceView>('service?name=web');
+    expect(departures).toMatchObject([{ id: 'b', reason: 'disconnected' }]);
     await processes.run('services', 'set', 'web', '--expect', '3');
     await vi.waitFor(async () => {
-      expect(await troubles()).toMatchObject([
+      expect(await fetchAlerts()).toMatchObject([
         { word: 'SHORT', text: expect.stringMatching(/\bweb\b\D*1\D+3\b/) },
       ]);
     }, WAIT_TIMEOUT_MS);
 
-    const { member } = (await see<OverviewView>('now')).frame;
+    const { member } = (await fetchView<OverviewView>('now')).frame;
     cluster.signal(member, 'SIGSTOP');
     await vi.waitFor(async () => {
-      const now = await see<OverviewView>('now');
-      expect(now.frame.member).not.toBe(member);
-      expect(now.problems).toMatchObject([
+      const overview = await fetchView<OverviewView>('now');
+      expect(overview.frame.member).not.toBe(member);
+      expect(overview.problems).toMatchObject([
         { word: 'SHORT' },
         { word: 'RISK', text: mentioning(member) },
       ]);
     }, WAIT_TIMEOUT_MS);
-    const { members } = await see<ClusterView>('cluster');
+    const { members } = await fetchView<ClusterView>('cluster');
     expect(members.filter(({ isWell }) => !isWell).map(({ name }) => name)).toEqual([member]);
 
-    const second = (await see<OverviewView>('now')).frame.member;
-    await cluster.kill(second);
+    const secondMember = (await fetchView<OverviewView>('now')).frame.member;
+    await cluster.kill(secondMember);
     await vi.waitFor(async () => {
-      const now = await see<OverviewView>('now');
-      expect(now.problems[0]).toMatchObject({ word: 'NO LEADER', level: 'broken' });
-      expect(now.counts.up).toBe(1);
+      const overview = await fetchView<OverviewView>('now');
+      expect(overview.problems[0]).toMatchObject({ word: 'NO LEADER', level: 'broken' });
+      expect(overview.counts.up).toBe(1);
     }, WAIT_TIMEOUT_MS);
     cluster.signal(member, 'SIGCONT');
     await vi.waitFor(async () => {
-      expect((await troubles()).map(({ word }) => word)).toEqual(['SHORT', 'RISK']);
+      expect((await fetchAlerts()).map(({ word }) => word)).toEqual(['SHORT', 'RISK']);
     }, WAIT_TIMEOUT_MS);
     server.close();
     server.closeAllConnections();

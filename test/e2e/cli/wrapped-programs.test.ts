@@ -22,15 +22,23 @@ import { type Process, Processes } from '../../support/processes.js';
  * Interval between the requests of a polling client. It is much longer than the time that watchers
  * need to see a change.
  */
-const POLLED_MS = 2_000;
-const PATIENCE = { timeout: 15_000, interval: 25 };
+const POLL_INTERVAL_MS = 2_000;
+const POLL_OPTIONS = { timeout: 15_000, interval: 25 };
 /**
  * Signals that a server may handle itself: to reload, reopen its log, add a worker or dump its
  * threads.
  */
-const OWN = ['SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGQUIT', 'SIGWINCH', 'SIGALRM', 'SIGTTIN'] as const;
-const SERVER = `
-  for (const name of ${JSON.stringify(OWN)}) process.on(name, () => console.log('got', name));
+const FORWARDED_SIGNALS = [
+  'SIGHUP',
+  'SIGUSR1',
+  'SIGUSR2',
+  'SIGQUIT',
+  'SIGWINCH',
+  'SIGALRM',
+  'SIGTTIN',
+] as const;
+const SERVER_SCRIPT = `
+  for (const name of ${JSON.stringify(FORWARDED_SIGNALS)}) process.on(name, () => console.log('got', name));
   require('node:http').createServer((request, response) => response.end('hi'))
     .listen(process.env.PORT, '127.0.0.1', () => console.log('listening', process.pid));`;
 
@@ -58,29 +66,29 @@ afterAll(async () => {
 const wrap = (service: string, ...command: string[]): Process =>
   processes.start('register', service, '--id', 'a', '--', ...command);
 
-const said = (process: Process, text: string): Promise<string> =>
+const waitForLine = (process: Process, text: string): Promise<string> =>
   process.until(({ lines }) => lines.find((line) => line.includes(text)));
 
-const stateOf = async (service: string): Promise<string | undefined> =>
+const getInstanceState = async (service: string): Promise<string | undefined> =>
   (await client.instances(service)).instances[0]?.state;
 
 /** Collects the instance's state changes, followed by its leave reason. */
-async function tellingOf(service: string): Promise<readonly string[]> {
-  const told: string[] = [];
+async function collectEvents(service: string): Promise<readonly string[]> {
+  const events: string[] = [];
   for await (const event of client.watchInstances(service)) {
-    if (event.type === 'change') told.push(event.instance.state);
+    if (event.type === 'change') events.push(event.instance.state);
     if (event.type !== 'leave') continue;
-    told.push(event.reason);
+    events.push(event.reason);
     break;
   }
-  return told;
+  return events;
 }
 
 /** Returns the process state letter from /proc. T means stopped. */
-const stateOfProcess = (pid: number): string | undefined =>
+const getProcessState = (pid: number): string | undefined =>
   /^State:\s+(\S)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
 
-const accepts = (port: number): Promise<boolean> =>
+const acceptsConnections = (port: number): Promise<boolean> =>
   new Promise((resolve) => {
     const socket = dial({ port, host: '127.0.0.1' });
     socket.once('connect', () => resolve(true)).once('error', () => resolve(false));
@@ -89,12 +97,12 @@ const accepts = (port: number): Promise<boolean> =>
 
 describe('signals', () => {
   it('`register` forwards application signals to the wrapped program, which stays UP, without opening a debugger', async () => {
-    const registrar = wrap('own', 'node', '-e', SERVER);
-    await expect.poll(() => stateOf('own'), PATIENCE).toBe('UP');
+    const registrar = wrap('own', 'node', '-e', SERVER_SCRIPT);
+    await expect.poll(() => getInstanceState('own'), POLL_OPTIONS).toBe('UP');
     const { instances, revision } = await client.instances('own');
-    for (const name of OWN) {
+    for (const name of FORWARDED_SIGNALS) {
       registrar.kill(name);
-      await said(registrar, `got ${name}`);
+      await waitForLine(registrar, `got ${name}`);
     }
     expect((await client.instances('own')).instances).toEqual(instances);
     expect(revision).toBeGreaterThan(0);
@@ -109,11 +117,11 @@ describe('signals', () => {
       const service = name.toLowerCase();
       const script = "require('node:http').createServer().listen(process.env.PORT, '127.0.0.1')";
       const registrar = wrap(service, 'node', '-e', script);
-      const told = tellingOf(service);
-      await expect.poll(() => stateOf(service), PATIENCE).toBe('UP');
+      const events = collectEvents(service);
+      await expect.poll(() => getInstanceState(service), POLL_OPTIONS).toBe('UP');
       registrar.kill(name);
       await registrar.ended;
-      expect((await told).slice(-2)).toEqual(['DRAINING', 'closed']);
+      expect((await events).slice(-2)).toEqual(['DRAINING', 'closed']);
     },
     30_000,
   );
@@ -121,39 +129,39 @@ describe('signals', () => {
   it('on SIGTERM, `register` drains long enough for polling callers to notice', async () => {
     const script = "require('node:http').createServer().listen(process.env.PORT, '127.0.0.1')";
     const registrar = wrap('polled', 'node', '-e', script);
-    await expect.poll(() => stateOf('polled'), PATIENCE).toBe('UP');
+    await expect.poll(() => getInstanceState('polled'), POLL_OPTIONS).toBe('UP');
     const poll = () => fetch(`http://${httpAddress}/api/v1/services/polled`);
     await poll();
-    await sleep(POLLED_MS);
+    await sleep(POLL_INTERVAL_MS);
     await poll();
     registrar.kill('SIGTERM');
-    await expect.poll(() => stateOf('polled'), PATIENCE).toBe('DRAINING');
+    await expect.poll(() => getInstanceState('polled'), POLL_OPTIONS).toBe('DRAINING');
     const drainsAtMs = performance.now();
     await registrar.ended;
-    expect(performance.now() - drainsAtMs).toBeGreaterThan(POLLED_MS / 2);
+    expect(performance.now() - drainsAtMs).toBeGreaterThan(POLL_INTERVAL_MS / 2);
   });
 
   it('SIGTSTP stops both `register` and the wrapped program, and SIGCONT resumes both', async () => {
     const registrar = wrap('stops', 'sh', '-c', 'echo pid $$; while :; do sleep 0.1; done');
-    const pid = Number((await said(registrar, 'pid ')).split(' ')[1]);
-    const states = () => [stateOfProcess(registrar.pid), stateOfProcess(pid)];
+    const pid = Number((await waitForLine(registrar, 'pid ')).split(' ')[1]);
+    const states = () => [getProcessState(registrar.pid), getProcessState(pid)];
     registrar.kill('SIGTSTP');
-    await expect.poll(states, PATIENCE).toEqual(['T', 'T']);
+    await expect.poll(states, POLL_OPTIONS).toEqual(['T', 'T']);
     registrar.kill('SIGCONT');
-    await expect.poll(() => states().includes('T'), PATIENCE).toBe(false);
+    await expect.poll(() => states().includes('T'), POLL_OPTIONS).toBe(false);
     registrar.kill('SIGKILL');
     await registrar.ended;
   });
 });
 
 /** Launch scripts that ignore SIGHUP. `$0` and the following arguments are the command line. */
-const OUTLIVING = [
+const NOHUP_LAUNCHERS = [
   ['nohup', 'nohup "$0" "$@"'],
   ['a script that ignores SIGHUP', 'trap "" HUP; "$0" "$@"; exit $?'],
   ['nohup at a terminal', 'unset _; exec env -u _ nohup "$0" "$@" 0>/dev/null'],
 ] as const;
 
-it.each(OUTLIVING)(
+it.each(NOHUP_LAUNCHERS)(
   'when started by %s, `register` and the wrapped program survive SIGHUP',
   async (_, script) => {
     const server = `process.on('SIGWINCH', () => console.log('still here'));
@@ -164,20 +172,20 @@ it.each(OUTLIVING)(
       env: { ...process.env, ROLLCALL_ENDPOINTS: processes.endpoints.join() },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
-    let said = '';
+    let output = '';
     for (const stream of [shell.stdout, shell.stderr])
-      stream.on('data', (text: Buffer) => (said += text));
-    await expect.poll(() => said, PATIENCE).toMatch(/below \d+/);
-    const registrar = Number(/below (\d+)/.exec(said)![1]);
+      stream.on('data', (text: Buffer) => (output += text));
+    await expect.poll(() => output, POLL_OPTIONS).toMatch(/below \d+/);
+    const registrar = Number(/below (\d+)/.exec(output)![1]);
     const hasEnded = () => shell.exitCode !== null || shell.signalCode !== null;
     onTestFinished(() => void (hasEnded() || process.kill(registrar, 'SIGKILL')));
     process.kill(registrar, 'SIGHUP');
     process.kill(registrar, 'SIGWINCH');
-    await expect.poll(() => said, PATIENCE).toContain('still here');
-    expect(said).not.toMatch(/SIGHUP|draining/i);
+    await expect.poll(() => output, POLL_OPTIONS).toContain('still here');
+    expect(output).not.toMatch(/SIGHUP|draining/i);
     process.kill(registrar, 'SIGTERM');
     await once(shell, 'exit');
-    expect(said).toMatch(/SIGTERM.*draining/i);
+    expect(output).toMatch(/SIGTERM.*draining/i);
   },
   30_000,
 );
@@ -197,8 +205,8 @@ describe('exit status of the wrapped program', () => {
 });
 
 describe('as PID 1 of a container', () => {
-  const isolated = ['--pid', '--fork', '--mount-proc'];
-  const canIsolate = spawnSync('unshare', [...isolated, 'true']).status === 0;
+  const unshareFlags = ['--pid', '--fork', '--mount-proc'];
+  const canIsolate = spawnSync('unshare', [...unshareFlags, 'true']).status === 0;
   /**
    * Creates two orphaned processes, prints how many zombies remain, and then waits for SIGHUP,
    * which it handles itself.
@@ -213,7 +221,7 @@ describe('as PID 1 of a container', () => {
       context,
       canIsolate ? undefined : 'unshare is not permitted to create a PID namespace here',
     );
-    const words = [
+    const args = [
       MAIN,
       'register',
       'first',
@@ -224,39 +232,56 @@ describe('as PID 1 of a container', () => {
       '-c',
       script,
     ];
-    const outer = spawn('unshare', [...isolated, '--kill-child', process.execPath, ...words]);
-    onTestFinished(() => void outer.kill('SIGKILL'));
-    const said = { out: '', err: '' };
-    outer.stdout.on('data', (text) => (said.out += text));
-    outer.stderr.on('data', (text) => (said.err += text));
-    await expect.poll(() => said.out, PATIENCE).toMatch(/zombies \d+\n/);
+    const unshareProcess = spawn('unshare', [
+      ...unshareFlags,
+      '--kill-child',
+      process.execPath,
+      ...args,
+    ]);
+    onTestFinished(() => void unshareProcess.kill('SIGKILL'));
+    const output = { out: '', err: '' };
+    unshareProcess.stdout.on('data', (text) => (output.out += text));
+    unshareProcess.stderr.on('data', (text) => (output.err += text));
+    await expect.poll(() => output.out, POLL_OPTIONS).toMatch(/zombies \d+\n/);
     const canReplaceItself = 'execve' in process;
-    expect(said.out).toBe(canReplaceItself ? 'zombies 0\n' : 'zombies 2\n');
-    expect(said.err.includes('docker run --init')).toBe(!canReplaceItself);
-    const children = readFileSync(`/proc/${outer.pid}/task/${outer.pid}/children`, 'utf8');
+    expect(output.out).toBe(canReplaceItself ? 'zombies 0\n' : 'zombies 2\n');
+    expect(output.err.includes('docker run --init')).toBe(!canReplaceItself);
+    const children = readFileSync(
+      `/proc/${unshareProcess.pid}/task/${unshareProcess.pid}/children`,
+      'utf8',
+    );
     process.kill(Number(children), 'SIGHUP');
-    const [code] = await once(outer, 'exit');
+    const [code] = await once(unshareProcess, 'exit');
     expect(code).toBe(5);
   });
 });
 
 describe('without a cluster', () => {
   it('without a cluster, the wrapped program starts immediately and registers once a cluster is up', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'rollcall-wrap-'));
+    const dir = mkdtempSync(join(tmpdir(), 'rollcall-wrap-'));
     const [base, port] = (await freePorts(2)) as [number, number];
     const endpoint = `127.0.0.1:${base}`;
-    const words = ['--endpoints', endpoint, '--port', String(port), '--', 'node', '-e', SERVER];
-    const registrar = processes.start('register', 'early', ...words);
-    await said(registrar, 'listening');
-    expect(await accepts(port)).toBe(true);
-    const others = (await freePorts(2)).map(String) as [string, string];
-    const [peer, http] = others;
+    const args = [
+      '--endpoints',
+      endpoint,
+      '--port',
+      String(port),
+      '--',
+      'node',
+      '-e',
+      SERVER_SCRIPT,
+    ];
+    const registrar = processes.start('register', 'early', ...args);
+    await waitForLine(registrar, 'listening');
+    expect(await acceptsConnections(port)).toBe(true);
+    const otherPorts = (await freePorts(2)).map(String) as [string, string];
+    const [peer, http] = otherPorts;
     const member = processes.start(
       'serve',
       '--name',
       'r1',
       '--data-dir',
-      folder,
+      dir,
       '--initial-members',
       `r1=127.0.0.1:${peer}`,
       '--client-port',
@@ -264,51 +289,53 @@ describe('without a cluster', () => {
       '--http-port',
       http,
     );
-    await said(member, 'ready');
-    const own = connect([endpoint]);
-    const state = async () => (await own.instances('early')).instances[0]?.state;
-    await expect.poll(state, PATIENCE).toBe('UP');
-    await own.close();
+    await waitForLine(member, 'ready');
+    const dedicatedClient = connect([endpoint]);
+    const state = async () => (await dedicatedClient.instances('early')).instances[0]?.state;
+    await expect.poll(state, POLL_OPTIONS).toBe('UP');
+    await dedicatedClient.close();
     registrar.kill('SIGTERM');
     expect((await registrar.ended).code).toBe(143);
     member.kill('SIGTERM');
     await member.ended;
-    rmSync(folder, { recursive: true });
+    rmSync(dir, { recursive: true });
   });
 
   it('without a cluster, `register` exits as soon as the wrapped program does', async () => {
     const [port] = await freePorts(1);
-    const words = ['--endpoints', `127.0.0.1:${port}`, '--', 'sh', '-c', 'exit 4'];
-    const registrar = processes.start('register', 'alone', ...words);
+    const args = ['--endpoints', `127.0.0.1:${port}`, '--', 'sh', '-c', 'exit 4'];
+    const registrar = processes.start('register', 'alone', ...args);
     expect((await registrar.ended).code).toBe(4);
   });
 });
 
 describe('address of the wrapped program', () => {
-  const on = (host: string): string =>
+  const serverScriptOn = (host: string): string =>
     `require('node:http').createServer().listen(process.env.PORT, '${host}')`;
 
   it('`register` advertises the loopback address that the program listens on, including IPv6', async (context) => {
-    const all = Object.values(networkInterfaces()).flat();
-    const hasIpv6 = all.some((each) => each?.address === '::1');
+    const addresses = Object.values(networkInterfaces()).flat();
+    const hasIpv6 = addresses.some((networkAddress) => networkAddress?.address === '::1');
     skipIfMissing(context, hasIpv6 ? undefined : 'needs IPv6');
-    wrap('six', 'node', '-e', on('::1'));
-    await expect.poll(() => stateOf('six'), PATIENCE).toBe('UP');
+    wrap('six', 'node', '-e', serverScriptOn('::1'));
+    await expect.poll(() => getInstanceState('six'), POLL_OPTIONS).toBe('UP');
     expect((await client.instances('six')).instances[0]?.url).toMatch(/^http:\/\/\[::1\]:\d+/);
   });
 
   it('`register` suggests --address and lists the addresses it tried when the program is not reachable', async (context) => {
     skipIfMissing(context, describeMissingLoopbackRange());
-    const waiting = wrap('elsewhere', 'node', '-e', on('127.0.0.2'));
-    const line = await waiting.until(({ err }) => /^.*STARTING.*--address.*$/m.exec(err)?.[0]);
+    const registerProcess = wrap('elsewhere', 'node', '-e', serverScriptOn('127.0.0.2'));
+    const line = await registerProcess.until(
+      ({ err }) => /^.*STARTING.*--address.*$/m.exec(err)?.[0],
+    );
     expect(line).toMatch(/127\.0\.0\.1\b[^,)]*refused/i);
     expect(line).toContain('--address');
   });
 
   it('`register` uses the address given with --address', async (context) => {
     skipIfMissing(context, describeMissingLoopbackRange());
-    const command = ['--address', '127.0.0.2', '--', 'node', '-e', on('127.0.0.2')];
+    const command = ['--address', '127.0.0.2', '--', 'node', '-e', serverScriptOn('127.0.0.2')];
     processes.start('register', 'said', ...command);
-    await expect.poll(() => stateOf('said'), PATIENCE).toBe('UP');
+    await expect.poll(() => getInstanceState('said'), POLL_OPTIONS).toBe('UP');
   });
 });

@@ -22,66 +22,71 @@ const START_MS = 60_000;
 
 test('a rolling TLS migration from accept through prefer to require loses no write and no registration', async () => {
   const onEnd = (close: () => unknown) => onTestFinished(async () => void (await close()));
-  const certs = mkdtempSync(join(tmpdir(), 'rollcall-certs-'));
-  onEnd(() => rmSync(certs, { recursive: true }));
+  const certDir = mkdtempSync(join(tmpdir(), 'rollcall-certs-'));
+  onEnd(() => rmSync(certDir, { recursive: true }));
   const processes = new Processes();
-  await processes.run('cert', 'init', '--dir', certs);
-  for (const name of MEMBERS) await processes.run('cert', 'member', name, '--dir', certs);
+  await processes.run('cert', 'init', '--dir', certDir);
+  for (const name of MEMBERS) await processes.run('cert', 'member', name, '--dir', certDir);
 
   const cluster = await TestCluster.start();
   const { endpoints } = cluster;
-  const change = async (mode: string) => {
+  const restartWithTlsMode = async (mode: string) => {
     for (const name of MEMBERS) {
       await cluster.stop(name);
-      cluster.start(name, { env: { ROLLCALL_TLS_DIR: certs, ROLLCALL_TLS: mode } });
+      cluster.start(name, { env: { ROLLCALL_TLS_DIR: certDir, ROLLCALL_TLS: mode } });
       await cluster.untilReady(name, START_MS);
     }
   };
-  const late = connect(endpoints, { tls: false });
-  onEnd(() => late.close());
-  await late.ready();
-  await change('accept');
+  const plaintextClient = connect(endpoints, { tls: false });
+  onEnd(() => plaintextClient.close());
+  await plaintextClient.ready();
+  await restartWithTlsMode('accept');
 
-  const ca = join(certs, 'ca.crt');
+  const ca = join(certDir, 'ca.crt');
   vi.stubEnv('ROLLCALL_CA', ca);
   onEnd(() => vi.unstubAllEnvs());
   const client = connect(endpoints);
   onEnd(() => client.close());
-  const roll = await LiveInstances.start({ endpoints, clients: 4, onEnd });
-  await until(() => roll.size === 4, 'the watcher sees all instances');
+  const liveCatalog = await LiveInstances.start({ endpoints, clients: 4, onEnd });
+  await until(() => liveCatalog.size === 4, 'the watcher sees all instances');
   const load = await WriteLoad.start(client, { parent: '/through-the-change' });
   onEnd(() => load.stop());
 
-  const plaintext = async () => {
+  const countPlaintextConnections = async () => {
     const secureContext = loadSecureContext({ ca });
-    const texts = cluster.members.map(async ({ httpAddress }) => {
+    const counts = cluster.members.map(async ({ httpAddress }) => {
       const signal = AbortSignal.timeout(5_000);
-      const answer = await fetchDirectly(`https://${httpAddress}/metrics`, {
+      const response = await fetchDirectly(`https://${httpAddress}/metrics`, {
         signal,
         secureContext,
       });
       return Number(
         /^rollcall_listener_plaintext_connections\{protocol="client"\} (\d+)/m.exec(
-          await answer.text(),
+          await response.text(),
         )?.[1],
       );
     });
-    return (await Promise.all(texts)).reduce((sum, count) => sum + (count || 0), 0);
+    return (await Promise.all(counts)).reduce((sum, count) => sum + (count || 0), 0);
   };
-  await late.get('/');
-  expect(await plaintext()).toBeGreaterThan(0);
-  await change('prefer');
-  await late.close();
-  await until(async () => (await plaintext()) === 0, 'no plaintext connection is left');
-  await change('require');
+  await plaintextClient.get('/');
+  expect(await countPlaintextConnections()).toBeGreaterThan(0);
+  await restartWithTlsMode('prefer');
+  await plaintextClient.close();
+  await until(
+    async () => (await countPlaintextConnections()) === 0,
+    'no plaintext connection is left',
+  );
+  await restartWithTlsMode('require');
 
   const { count } = load;
   await until(() => load.count > count, 'writes continue');
   await load.stop();
   expect(load.failures).toEqual([]);
-  expect([roll.leaves, roll.disruptions]).toEqual([[], []]);
+  expect([liveCatalog.leaves, liveCatalog.disruptions]).toEqual([[], []]);
   recordMeasurement('writes acknowledged while members changed to TLS', load.count);
-  const forgotten = connect(endpoints, { tls: false, failFast: true });
-  onEnd(() => forgotten.close());
-  await expect(forgotten.get('/')).rejects.toThrow(errorWith('UNAUTHENTICATED', 'ROLLCALL_CA'));
+  const unmigratedClient = connect(endpoints, { tls: false, failFast: true });
+  onEnd(() => unmigratedClient.close());
+  await expect(unmigratedClient.get('/')).rejects.toThrow(
+    errorWith('UNAUTHENTICATED', 'ROLLCALL_CA'),
+  );
 }, 300_000);

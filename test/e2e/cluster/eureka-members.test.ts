@@ -12,13 +12,22 @@ const IDS = Array.from({ length: 10 }, (_, i) => `orders:${8080 + i}`);
  * Most Eureka clients time out after five seconds, and some never retry if they are rejected at
  * startup.
  */
-const PATIENCE_MS = 5_000;
+const CLIENT_TIMEOUT_MS = 5_000;
 /** Longer than a leader election takes. */
 const WITHOUT_LEADER_MS = 2_000;
 
-function ask(cluster: TestCluster, member: string, path: string, options: RequestInit = {}) {
+function sendRequest(
+  cluster: TestCluster,
+  member: string,
+  path: string,
+  options: RequestInit = {},
+) {
   const url = `http://127.0.0.1:${cluster.member(member).eurekaPort}/eureka/apps${path}`;
-  return fetch(url, { headers: HEADERS, signal: AbortSignal.timeout(PATIENCE_MS), ...options });
+  return fetch(url, {
+    headers: HEADERS,
+    signal: AbortSignal.timeout(CLIENT_TIMEOUT_MS),
+    ...options,
+  });
 }
 
 function register(cluster: TestCluster, member: string, id: string): Promise<Response> {
@@ -30,16 +39,22 @@ function register(cluster: TestCluster, member: string, id: string): Promise<Res
     hostName: '10.0.0.1',
     port,
   };
-  return ask(cluster, member, '/orders', { method: 'POST', body: JSON.stringify({ instance }) });
+  return sendRequest(cluster, member, '/orders', {
+    method: 'POST',
+    body: JSON.stringify({ instance }),
+  });
 }
 
 const renew = (cluster: TestCluster, member: string, id: string) =>
-  ask(cluster, member, `/orders/${id}`, { method: 'PUT' });
+  sendRequest(cluster, member, `/orders/${id}`, { method: 'PUT' });
 
-async function listedAt(cluster: TestCluster, member: string): Promise<readonly string[] | number> {
-  const answer = await ask(cluster, member, '');
-  if (!answer.ok) return answer.status;
-  const { applications } = (await answer.json()) as {
+async function listInstanceIds(
+  cluster: TestCluster,
+  member: string,
+): Promise<readonly string[] | number> {
+  const response = await sendRequest(cluster, member, '');
+  if (!response.ok) return response.status;
+  const { applications } = (await response.json()) as {
     readonly applications: {
       readonly application: { readonly instance: { readonly instanceId: string }[] }[];
     };
@@ -53,27 +68,30 @@ test('Eureka registrations survive the member that accepted them, and a request 
   const leader = await cluster.untilLeader();
   for (const id of IDS) expect((await register(cluster, leader, id)).status).toBe(204);
   await cluster.kill(leader);
-  const [one, other] = ['r1', 'r2', 'r3'].filter((name) => name !== leader) as [string, string];
+  const [firstFollower, secondFollower] = ['r1', 'r2', 'r3'].filter((name) => name !== leader) as [
+    string,
+    string,
+  ];
 
   // The cluster has no leader at this point.
-  expect((await register(cluster, one, 'orders:9000')).status).toBe(204);
-  const all = [...IDS, 'orders:9000'];
-  for (const id of all) expect((await renew(cluster, other, id)).status).toBe(200);
-  expect(await listedAt(cluster, other)).toEqual(all);
+  expect((await register(cluster, firstFollower, 'orders:9000')).status).toBe(204);
+  const allIds = [...IDS, 'orders:9000'];
+  for (const id of allIds) expect((await renew(cluster, secondFollower, id)).status).toBe(200);
+  expect(await listInstanceIds(cluster, secondFollower)).toEqual(allIds);
 
-  await cluster.kill(other);
+  await cluster.kill(secondFollower);
   await sleep(WITHOUT_LEADER_MS);
-  const heartbeats = [IDS[0]!, 'nobody'].map((id) => renew(cluster, one, id));
+  const heartbeats = [IDS[0]!, 'nobody'].map((id) => renew(cluster, firstFollower, id));
   const statuses = (await Promise.all(heartbeats)).map(({ status }) => status);
   expect(statuses, 'heartbeats without a leader').toEqual([500, 500]);
-  expect(await listedAt(cluster, one), 'the last list').toEqual(all);
+  expect(await listInstanceIds(cluster, firstFollower), 'the last list').toEqual(allIds);
 
   // From the moment it starts, the restarted member returns either the complete list or an error.
-  cluster.start(other);
-  const heard: unknown[] = [];
-  while (!Array.isArray(heard.at(-1)))
-    heard.push(await listedAt(cluster, other).catch(() => 'closed'));
-  expect(heard.filter((said) => said !== 'closed' && said !== 500)).toEqual([all]);
+  cluster.start(secondFollower);
+  const results: unknown[] = [];
+  while (!Array.isArray(results.at(-1)))
+    results.push(await listInstanceIds(cluster, secondFollower).catch(() => 'closed'));
+  expect(results.filter((result) => result !== 'closed' && result !== 500)).toEqual([allIds]);
 });
 
 test('a Eureka registration without a quorum waits until the quorum returns', async () => {
@@ -81,8 +99,8 @@ test('a Eureka registration without a quorum waits until the quorum returns', as
   const leader = await cluster.untilLeader();
   const others = ['r1', 'r2', 'r3'].filter((name) => name !== leader);
   for (const name of others) cluster.signal(name, 'SIGSTOP');
-  const registered = register(cluster, leader, 'orders:8080');
+  const pendingRegistration = register(cluster, leader, 'orders:8080');
   await sleep(WITHOUT_LEADER_MS);
   for (const name of others) cluster.signal(name, 'SIGCONT');
-  expect((await registered).status).toBe(204);
+  expect((await pendingRegistration).status).toBe(204);
 });

@@ -46,29 +46,29 @@ const PROGRAMS = fileURLToPath(new URL('../../support/programs/zookeeper', impor
 const PYTHON = '/usr/bin/python3';
 const TIMEOUT_MS = 120_000;
 
-interface Answer<Message> {
+interface EpochResponse<Message> {
   readonly message: Message;
-  readonly history: string;
+  readonly clusterEpoch: string;
 }
 
 /** A plain gRPC client for one member of whichever cluster currently runs at the address. */
-class Caller {
+class RawClient {
   readonly #address: string;
   /** The cluster epoch that this client knows. It is sent with each call. */
-  readonly history: string;
+  readonly clusterEpoch: string;
 
-  constructor(address: string, history = '') {
+  constructor(address: string, clusterEpoch = '') {
     this.#address = address;
-    this.history = history;
+    this.clusterEpoch = clusterEpoch;
   }
 
   /** Makes a unary call. Rejects with the decoded error if the call fails. */
-  ask<Req, Res>(method: Method<Req, Res>, message: Outgoing<Req>): Promise<Answer<Res>> {
+  call<Req, Res>(method: Method<Req, Res>, message: Outgoing<Req>): Promise<EpochResponse<Res>> {
     const { path, requestSerialize, responseDeserialize } = method;
     const encoded = requestSerialize(message);
     const options = { deadline: Date.now() + 10_000 };
     return new Promise((resolve, reject) => {
-      let history = '';
+      let clusterEpoch = '';
       connectRaw(this.#address)
         .makeUnaryRequest(
           path,
@@ -77,16 +77,16 @@ class Caller {
           encoded,
           this.#headers(),
           options,
-          (error, answer) =>
-            error ? reject(reasonOf(error)) : resolve({ message: answer!, history }),
+          (error, response) =>
+            error ? reject(decodeError(error)) : resolve({ message: response!, clusterEpoch }),
         )
         .on('metadata', (metadata) => {
-          history = String(metadata.get(HISTORY_HEADER)[0]);
+          clusterEpoch = String(metadata.get(HISTORY_HEADER)[0]);
         });
     });
   }
 
-  first<Req, Res>(method: Method<Req, Res>, message: Outgoing<Req>): Promise<Res> {
+  readFirstMessage<Req, Res>(method: Method<Req, Res>, message: Outgoing<Req>): Promise<Res> {
     const { path, requestSerialize, responseDeserialize } = method;
     const call = connectRaw(this.#address).makeServerStreamRequest(
       path,
@@ -96,9 +96,9 @@ class Caller {
       this.#headers(),
     );
     return new Promise((resolve, reject) => {
-      call.on('error', (error: ServiceError) => reject(reasonOf(error)));
-      call.once('data', (first: Res) => {
-        resolve(first);
+      call.on('error', (error: ServiceError) => reject(decodeError(error)));
+      call.once('data', (firstMessage: Res) => {
+        resolve(firstMessage);
         call.cancel();
       });
     });
@@ -106,28 +106,33 @@ class Caller {
 
   #headers(): Metadata {
     const headers = new Metadata();
-    if (this.history !== '') headers.set(HISTORY_HEADER, this.history);
+    if (this.clusterEpoch !== '') headers.set(HISTORY_HEADER, this.clusterEpoch);
     return headers;
   }
 }
 
-function reasonOf(error: ServiceError): unknown {
+function decodeError(error: ServiceError): unknown {
   const [detail] = error.metadata.get(ERROR_TRAILER);
   return Buffer.isBuffer(detail) ? fromErrorDetail(codec('ErrorDetail').decode(detail), '') : error;
 }
 
 /** Writes until the cluster's revision exceeds `revision`. */
-async function grow(caller: Caller, revision: number): Promise<void> {
+async function advanceRevisionPast(caller: RawClient, revision: number): Promise<void> {
   const create = async () =>
-    (await caller.ask(Tree.Create, { path: '/n-', sequential: true })).message;
+    (await caller.call(Tree.Create, { path: '/n-', sequential: true })).message;
   while ((await create()).revision <= revision);
 }
 
-async function fill(caller: Caller, value: string): Promise<void> {
-  await caller.ask(Tree.Create, { path: '/here', data: Buffer.from(value) });
+async function populate(caller: RawClient, value: string): Promise<void> {
+  await caller.call(Tree.Create, { path: '/here', data: Buffer.from(value) });
   for (const port of [1, 2, 3])
-    await caller.ask(Catalog.Register, { service: value, port, address: '10.0.0.1', static: true });
-  await caller.ask(Catalog.Register, { service: 'web', port: 1, address: value, static: true });
+    await caller.call(Catalog.Register, {
+      service: value,
+      port,
+      address: '10.0.0.1',
+      static: true,
+    });
+  await caller.call(Catalog.Register, { service: 'web', port: 1, address: value, static: true });
 }
 
 test(
@@ -135,50 +140,52 @@ test(
   async () => {
     const cluster = await TestCluster.start({ members: 1 });
     const [address] = cluster.endpoints as [string];
-    const first = new Caller(address);
-    await grow(first, 100);
-    await fill(first, 'old');
-    const list = { path: '/', limit: 1 };
+    const originalClient = new RawClient(address);
+    await advanceRevisionPast(originalClient, 100);
+    await populate(originalClient, 'old');
+    const listRequest = { path: '/', limit: 1 };
     const instances = { service: 'old', limit: 1 };
-    const page = await first.ask(Tree.List, list);
-    const rollPage = await first.ask(Catalog.Instances, instances);
+    const page = await originalClient.call(Tree.List, listRequest);
+    const instancePage = await originalClient.call(Catalog.Instances, instances);
     const { revision } = page.message;
-    const knowing = new Caller(address, page.history);
-    const unknowing = new Caller(address);
+    const epochAwareClient = new RawClient(address, page.clusterEpoch);
+    const epochUnawareClient = new RawClient(address);
 
     await cluster.killAll();
     await cluster.bootstrapNewCluster();
-    await fill(unknowing, 'new');
+    await populate(epochUnawareClient, 'new');
     const watch = { path: '/here', afterRevision: revision };
     const subscribe = { service: 'new', afterRevision: revision };
-    const anew = { resync: true, epochChanged: true };
-    const expectTruth = async (caller: Caller) => {
-      const { snapshot, clusterEpoch } = await caller.first(Tree.Watch, watch);
-      expect(snapshot).toMatchObject(anew);
+    const resyncFlags = { resync: true, epochChanged: true };
+    const expectNewClusterState = async (caller: RawClient) => {
+      const { snapshot, clusterEpoch } = await caller.readFirstMessage(Tree.Watch, watch);
+      expect(snapshot).toMatchObject(resyncFlags);
       expect(snapshot!.nodes[0]!.node!.data.toString()).toBe('new');
-      expect(clusterEpoch).not.toBe(page.history);
-      const roll = await caller.first(Catalog.Subscribe, subscribe);
-      expect(roll.snapshot).toMatchObject(anew);
-      expect(roll.snapshot!.instances).toHaveLength(3);
+      expect(clusterEpoch).not.toBe(page.clusterEpoch);
+      const subscribeResponse = await caller.readFirstMessage(Catalog.Subscribe, subscribe);
+      expect(subscribeResponse.snapshot).toMatchObject(resyncFlags);
+      expect(subscribeResponse.snapshot!.instances).toHaveLength(3);
     };
-    const after = rollPage.message.nextAfter;
-    for (const caller of [knowing, unknowing]) {
-      await expectTruth(caller);
-      const rest = caller.ask(Catalog.Instances, { ...instances, after });
-      await expect(rest).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
-      const read = { path: '/here', consistency: 1, minRevision: revision };
-      const answer = caller.ask(Tree.Get, read);
-      if (caller === knowing) await expect(answer).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
-      else expect((await answer).message.node!.data.toString()).toBe('new');
+    const after = instancePage.message.nextAfter;
+    for (const caller of [epochAwareClient, epochUnawareClient]) {
+      await expectNewClusterState(caller);
+      const nextPage = caller.call(Catalog.Instances, { ...instances, after });
+      await expect(nextPage).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
+      const readRequest = { path: '/here', consistency: 1, minRevision: revision };
+      const response = caller.call(Tree.Get, readRequest);
+      if (caller === epochAwareClient)
+        await expect(response).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
+      else expect((await response).message.node!.data.toString()).toBe('new');
     }
 
-    await grow(unknowing, revision);
-    await expectTruth(knowing);
-    const mixed = [
-      () => knowing.ask(Tree.List, { ...list, after: page.message.nextAfter }),
-      () => knowing.ask(Catalog.Instances, { ...instances, after }),
+    await advanceRevisionPast(epochUnawareClient, revision);
+    await expectNewClusterState(epochAwareClient);
+    const stalePageCalls = [
+      () => epochAwareClient.call(Tree.List, { ...listRequest, after: page.message.nextAfter }),
+      () => epochAwareClient.call(Catalog.Instances, { ...instances, after }),
     ];
-    for (const ask of mixed) await expect(ask()).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
+    for (const call of stalePageCalls)
+      await expect(call()).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
   },
   TIMEOUT_MS,
 );
@@ -187,10 +194,10 @@ test(
  * A client program that prints what it sees, and the output lines expected for each of the three
  * clusters.
  */
-interface Arriving {
+interface ReconnectScenario {
   readonly command: (cluster: TestCluster) => readonly string[];
   readonly cwd?: string;
-  readonly told: readonly [first: RegExp, below: RegExp, above: RegExp];
+  readonly expectedLines: readonly [first: RegExp, below: RegExp, above: RegExp];
 }
 
 /**
@@ -198,28 +205,32 @@ interface Arriving {
  * replacement the client is paused until the new cluster has passed the last revision that the
  * client saw.
  */
-async function arrive({ command, cwd, told }: Arriving): Promise<readonly string[]> {
+async function runAcrossReplacements({
+  command,
+  cwd,
+  expectedLines,
+}: ReconnectScenario): Promise<readonly string[]> {
   const cluster = await TestCluster.start({ members: 1, zookeeper: true });
-  const caller = new Caller(cluster.endpoints[0]!);
-  await grow(caller, 60);
-  await fill(caller, 'first');
+  const caller = new RawClient(cluster.endpoints[0]!);
+  await advanceRevisionPast(caller, 60);
+  await populate(caller, 'first');
   const client = new Program(command(cluster), cwd ?? process.cwd());
   onTestFinished(() => client.kill());
-  await client.until(told[0]);
+  await client.until(expectedLines[0]);
 
   await cluster.killAll();
   await cluster.bootstrapNewCluster();
-  await fill(caller, 'below');
-  await client.until(told[1]);
-  const { message } = await caller.ask(Tree.Get, { path: '/here' });
+  await populate(caller, 'below');
+  await client.until(expectedLines[1]);
+  const { message } = await caller.call(Tree.Get, { path: '/here' });
 
   client.child.kill('SIGSTOP');
   await cluster.killAll();
   await cluster.bootstrapNewCluster();
-  await fill(caller, 'above');
-  await grow(caller, message.revision + 100);
+  await populate(caller, 'above');
+  await advanceRevisionPast(caller, message.revision + 100);
   client.child.kill('SIGCONT');
-  await client.until(told[2]);
+  await client.until(expectedLines[2]);
   return client.lines;
 }
 
@@ -240,8 +251,8 @@ test(
       'web',
       ...endpoints,
     ];
-    const told = [/first:1'\]$/, /below:1'\]$/, /above:1'\]$/] as const;
-    const lines = await arrive({ command, cwd, told });
+    const expectedLines = [/first:1'\]$/, /below:1'\]$/, /above:1'\]$/] as const;
+    const lines = await runAcrossReplacements({ command, cwd, expectedLines });
     for (const line of lines) expect(line).not.toMatch(/first.*below|below.*above|first.*above/);
   },
   TIMEOUT_MS,
@@ -254,10 +265,10 @@ describe('ZooKeeper clients after a cluster replacement', () => {
   }, TIMEOUT_MS);
   afterAll(() => compiled?.remove());
 
-  async function expectArrival(program: (members: string) => readonly string[]): Promise<void> {
-    const lines = await arrive({
+  async function expectReconnects(program: (members: string) => readonly string[]): Promise<void> {
+    const lines = await runAcrossReplacements({
       command: ({ members }) => program(`127.0.0.1:${members[0]!.zookeeperPort}`),
-      told: [/^first$/, /^below$/, /^above$/],
+      expectedLines: [/^first$/, /^below$/, /^above$/],
     });
     expect(lines).toEqual(['first', 'expired', 'below', 'expired', 'above']);
   }
@@ -267,7 +278,7 @@ describe('ZooKeeper clients after a cluster replacement', () => {
     async (context) => {
       const hasKazoo = hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
       skipIfMissing(context, hasKazoo ? undefined : 'not installed: kazoo (package python3-kazoo)');
-      await expectArrival((members) => [PYTHON, '-B', join(PROGRAMS, 'returning.py'), members]);
+      await expectReconnects((members) => [PYTHON, '-B', join(PROGRAMS, 'returning.py'), members]);
     },
     TIMEOUT_MS,
   );
@@ -275,16 +286,16 @@ describe('ZooKeeper clients after a cluster replacement', () => {
   test(
     'the ZooKeeper C client sees its session expire and continues with the replacement cluster',
     async (context: TestContext) => {
-      const isHere = hasCommand('gcc') && existsSync('/usr/include/zookeeper/zookeeper.h');
+      const isAvailable = hasCommand('gcc') && existsSync('/usr/include/zookeeper/zookeeper.h');
       skipIfMissing(
         context,
-        isHere ? undefined : 'not installed: gcc and the headers of libzookeeper-mt-dev',
+        isAvailable ? undefined : 'not installed: gcc and the headers of libzookeeper-mt-dev',
       );
-      const folder = createWorkDir();
-      onTestFinished(() => removeDir(folder));
+      const dir = createWorkDir();
+      onTestFinished(() => removeDir(dir));
       const flags = '-std=gnu11 -Wall -Werror -DTHREADED -I/usr/include/zookeeper';
-      runOrThrow(`gcc ${flags} -o client ${PROGRAMS}/returning.c -lzookeeper_mt`, { cwd: folder });
-      await expectArrival((members) => [join(folder, 'client'), members]);
+      runOrThrow(`gcc ${flags} -o client ${PROGRAMS}/returning.c -lzookeeper_mt`, { cwd: dir });
+      await expectReconnects((members) => [join(dir, 'client'), members]);
     },
     TIMEOUT_MS,
   );
@@ -294,7 +305,7 @@ describe('ZooKeeper clients after a cluster replacement', () => {
     async (context) => {
       skipIfMissing(context, findMissingJavaTools());
       const java = ['java', ...FAST_STARTUP_FLAGS, '-cp', classPath(compiled!.dir), 'Returning'];
-      await expectArrival((members) => [...java, members]);
+      await expectReconnects((members) => [...java, members]);
     },
     TIMEOUT_MS,
   );

@@ -22,10 +22,10 @@ const clients: Client[] = [];
 let cluster: TestCluster;
 let closeCluster: () => Promise<void>;
 
-function client(options: ClientOptions = {}): Client {
-  const made = connect(cluster.endpoints, options);
-  clients.push(made);
-  return made;
+function createClient(options: ClientOptions = {}): Client {
+  const newClient = connect(cluster.endpoints, options);
+  clients.push(newClient);
+  return newClient;
 }
 
 beforeAll(async () => {
@@ -35,12 +35,12 @@ beforeAll(async () => {
     onEnd: (close) => (closeCluster = close),
   });
   processes.endpoints = cluster.endpoints;
-  const made = await processes.run('namespace', 'create', 'staging');
-  expect(made).toMatchObject({ code: 0, err: '' });
+  const createResult = await processes.run('namespace', 'create', 'staging');
+  expect(createResult).toMatchObject({ code: 0, err: '' });
 }, TIMEOUT_MS);
 
 afterAll(async () => {
-  await Promise.all(clients.map((one) => one.close()));
+  await Promise.all(clients.map((openClient) => openClient.close()));
   await processes.stopAll();
   await closeCluster();
 });
@@ -48,13 +48,13 @@ afterAll(async () => {
 test(
   'a server registered in one namespace is discoverable only in that namespace',
   async () => {
-    const [here, there] = [client({ namespace: 'staging' }), client()];
-    await here.register('web', { address: '10.0.0.1', port: 80 });
-    await using found = here.discover('web');
-    await found.ready();
-    expect(found.instances).toMatchObject([{ address: '10.0.0.1' }]);
-    expect((await there.instances('web')).instances).toEqual([]);
-    expect(await there.services()).toEqual([]);
+    const [stagingClient, defaultClient] = [createClient({ namespace: 'staging' }), createClient()];
+    await stagingClient.register('web', { address: '10.0.0.1', port: 80 });
+    await using discovery = stagingClient.discover('web');
+    await discovery.ready();
+    expect(discovery.instances).toMatchObject([{ address: '10.0.0.1' }]);
+    expect((await defaultClient.instances('web')).instances).toEqual([]);
+    expect(await defaultClient.services()).toEqual([]);
     expect((await processes.run(...STAGING, 'services')).out).toContain('web');
     expect((await processes.run('services')).out).not.toContain('web');
   },
@@ -64,17 +64,17 @@ test(
 test(
   '`services set --expect` in a non-default namespace warns that no metric or alert covers it',
   async () => {
-    const words = ['services', 'set', 'api', '--expect', '3'];
-    const set = await processes.run(...STAGING, ...words);
-    expect(set.code).toBe(0);
-    expect(normalizeOutput(set.err)).toMatchInlineSnapshot(`
+    const args = ['services', 'set', 'api', '--expect', '3'];
+    const setResult = await processes.run(...STAGING, ...args);
+    expect(setResult.code).toBe(0);
+    expect(normalizeOutput(setResult.err)).toMatchInlineSnapshot(`
       "service 'api' not found
       no metric and no alarm counts services of staging: see \`rollcall services\` there
       if the service name was a typo, undo this with: rollcall services set api --expect 0"
     `);
     expect((await processes.run(...STAGING, 'services')).out).toMatch(/^api .*3/m);
-    expect((await processes.run(...STAGING, ...words.slice(0, -1), '0')).err).toBe('');
-    expect(normalizeOutput((await processes.run(...words)).err)).toMatchInlineSnapshot(`
+    expect((await processes.run(...STAGING, ...args.slice(0, -1), '0')).err).toBe('');
+    expect(normalizeOutput((await processes.run(...args)).err)).toMatchInlineSnapshot(`
       "service 'api' not found
       if the service name was a typo, undo this with: rollcall services set api --expect 0"
     `);
@@ -86,12 +86,12 @@ test(
   'ZooKeeper clients use the namespace configured for the ZooKeeper listener',
   async () => {
     const { zookeeperPort } = cluster.member('r1');
-    const talk = await ZooKeeperWireClient.begin(`127.0.0.1:${zookeeperPort}`);
-    const { code } = await talk.do(...create('/by-zookeeper', 'x'));
-    talk.close();
+    const connection = await ZooKeeperWireClient.begin(`127.0.0.1:${zookeeperPort}`);
+    const { code } = await connection.do(...create('/by-zookeeper', 'x'));
+    connection.close();
     expect(code).toBe(0);
-    expect(await client({ namespace: 'staging' }).get('/by-zookeeper')).toBeDefined();
-    expect(await client().get('/by-zookeeper')).toBeUndefined();
+    expect(await createClient({ namespace: 'staging' }).get('/by-zookeeper')).toBeDefined();
+    expect(await createClient().get('/by-zookeeper')).toBeUndefined();
   },
   TIMEOUT_MS,
 );
@@ -99,10 +99,10 @@ test(
 test(
   'a plain gRPC call selects its namespace with the rollcall-namespace header',
   async () => {
-    await client({ namespace: 'staging' }).create('/of-staging', 'x');
+    await createClient({ namespace: 'staging' }).create('/of-staging', 'x');
     const [endpoint = ''] = cluster.endpoints;
     const grpc = new GrpcClient(endpoint, credentials.createInsecure());
-    const ask = (headers: Record<string, string>) =>
+    const getWithHeaders = (headers: Record<string, string>) =>
       new Promise<string>((resolve) => {
         const { path, requestSerialize, responseDeserialize } = services.Tree.Get;
         const metadata = new Metadata();
@@ -115,17 +115,17 @@ test(
           responseDeserialize,
           request,
           metadata,
-          (error, found) =>
-            resolve(error?.details ?? (found?.node === undefined ? 'absent' : 'there')),
+          (error, response) =>
+            resolve(error?.details ?? (response?.node === undefined ? 'absent' : 'there')),
         );
       });
-    expect(await ask({ 'rollcall-namespace': 'staging' })).toBe('there');
-    expect(await ask({})).toBe('absent');
-    expect(await ask({ 'rollcall-namespace': 'default' })).toBe('absent');
-    expect(await ask({ 'rollcall-namespace': 'none' })).toMatchInlineSnapshot(
+    expect(await getWithHeaders({ 'rollcall-namespace': 'staging' })).toBe('there');
+    expect(await getWithHeaders({})).toBe('absent');
+    expect(await getWithHeaders({ 'rollcall-namespace': 'default' })).toBe('absent');
+    expect(await getWithHeaders({ 'rollcall-namespace': 'none' })).toMatchInlineSnapshot(
       `"namespace "none" does not exist or is not accessible to ip:127.0.0.1"`,
     );
-    expect(await ask({ 'rollcall-namespace': '../x' })).toMatchInlineSnapshot(
+    expect(await getWithHeaders({ 'rollcall-namespace': '../x' })).toMatchInlineSnapshot(
       `"a namespace name must have at most 64 lowercase letters, digits, "-", "_" and ".", and start with a letter or digit"`,
     );
     grpc.close();
@@ -139,10 +139,10 @@ test(
     const command = ['access', 'token', 'create', 'ci', '--role', 'operator'];
     const token = (await processes.run(...STAGING, ...command)).out.trim();
     expect(token).toMatch(/^rct_staging\/ci\./);
-    const bearer = client({ token });
-    await bearer.create('/by-token', 'x');
-    expect(await client({ namespace: 'staging' }).get('/by-token')).toBeDefined();
-    await expect(client({ token, namespace: 'other' }).get('/by-token')).rejects.toThrow(
+    const tokenClient = createClient({ token });
+    await tokenClient.create('/by-token', 'x');
+    expect(await createClient({ namespace: 'staging' }).get('/by-token')).toBeDefined();
+    await expect(createClient({ token, namespace: 'other' }).get('/by-token')).rejects.toThrow(
       errorWith('DENIED', '"other"'),
     );
   },
@@ -154,18 +154,18 @@ test(
   async () => {
     await processes.run('namespace', 'create', 'brief');
     await processes.run('--namespace', 'brief', 'tree', 'create', '/x', 'y');
-    const listed = await processes.run('namespace', 'list', '-o', 'json');
-    const names = (JSON.parse(listed.out) as { name: string }[]).map(({ name }) => name);
+    const listResult = await processes.run('namespace', 'list', '-o', 'json');
+    const names = (JSON.parse(listResult.out) as { name: string }[]).map(({ name }) => name);
     expect(names).toEqual(['default', 'brief', 'staging']);
-    const refused = await processes.run('namespace', 'remove', 'brief');
-    expect(normalizeOutput(refused.err)).toMatchInlineSnapshot(`
+    const rejectedRemoval = await processes.run('namespace', 'remove', 'brief');
+    expect(normalizeOutput(rejectedRemoval.err)).toMatchInlineSnapshot(`
       "error: NOT_EMPTY: namespace brief contains 1 nodes: delete them first, or remove it recursively
         hint: \`rollcall --namespace brief sessions\` names its clients; --recursive deletes its nodes with it"
     `);
-    const removed = await processes.run('namespace', 'remove', 'brief', '--recursive');
-    expect(removed).toMatchObject({ code: 0, err: '' });
-    const gone = await processes.run('--namespace', 'brief', 'tree', 'ls', '/');
-    expect(normalizeOutput(gone.err)).toMatchInlineSnapshot(`
+    const removal = await processes.run('namespace', 'remove', 'brief', '--recursive');
+    expect(removal).toMatchObject({ code: 0, err: '' });
+    const accessAfterRemoval = await processes.run('--namespace', 'brief', 'tree', 'ls', '/');
+    expect(normalizeOutput(accessAfterRemoval.err)).toMatchInlineSnapshot(`
       "error: namespace "brief" not found
         hint: see \`rollcall namespace list\`, or make it with \`rollcall namespace create\`"
     `);

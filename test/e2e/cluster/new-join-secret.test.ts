@@ -26,13 +26,13 @@ test('a join secret is rolled out in accept mode and then required, without losi
   processes.endpoints = cluster.endpoints;
   const enforce = () => processes.run('access', 'mode', 'enforce');
   await processes.run('access', 'grant', 'anonymous', 'admin');
-  const early = await enforce();
-  expect([early.code, early.err]).toEqual([1, mentioning('r1, r2, r3')]);
+  const prematureEnforce = await enforce();
+  expect([prematureEnforce.code, prematureEnforce.err]).toEqual([1, mentioning('r1, r2, r3')]);
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   const load = await WriteLoad.start(client, { parent: '/meanwhile', perSecond: PER_SECOND });
   onTestFinished(() => load.stop());
-  const fromMs = performance.now();
+  const startMs = performance.now();
   for (const mode of ['accept', 'require']) {
     for (const { name } of cluster.members) {
       await cluster.stop(name);
@@ -43,7 +43,7 @@ test('a join secret is rolled out in accept mode and then required, without losi
   }
   const { count } = load;
   await until(() => load.count > count, 'writes continue');
-  const gapMs = load.longestGapMs(fromMs, performance.now());
+  const gapMs = load.longestGapMs(startMs, performance.now());
   await load.stop();
   expect(load.failures).toEqual([]);
   expect(await load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });

@@ -17,19 +17,19 @@ import { until } from '../../support/drill.js';
 import { createCaller, startServer } from '../../support/integrations/grpc/support.js';
 import { Processes } from '../../support/processes.js';
 
-const place = (port: number) => ({ address: '127.0.0.1', port });
+const addressAt = (port: number) => ({ address: '127.0.0.1', port });
 
-function client(endpoints: readonly string[], warnings: string[] = []): Client {
+function createClient(endpoints: readonly string[], warnings: string[] = []): Client {
   const ignore = (): void => undefined;
   const warn = (_: object, text: string): void => void warnings.push(text);
   const logger: ClientLogger = { debug: ignore, info: ignore, warn, error: ignore };
-  const made = connect(endpoints, { logger });
-  onTestFinished(() => made.close());
-  return made;
+  const newClient = connect(endpoints, { logger });
+  onTestFinished(() => newClient.close());
+  return newClient;
 }
 
 /** Counts the warnings that report a different cluster. */
-const told = (warnings: readonly string[]): number =>
+const countReplacementWarnings = (warnings: readonly string[]): number =>
   warnings.filter((text) => text.startsWith('another cluster')).length;
 
 test.each([1, 3])(
@@ -37,48 +37,58 @@ test.each([1, 3])(
   async (members) => {
     const cluster = await TestCluster.start({ members });
     const { endpoints } = cluster;
-    const former = connect(endpoints);
+    const oldClient = connect(endpoints);
     for (const port of [1, 2, 3, 4])
-      await former.register('web', place(port), { id: `old${port}` });
+      await oldClient.register('web', addressAt(port), { id: `old${port}` });
     const warnings: string[] = [];
-    const caller = client(endpoints, warnings);
+    const caller = createClient(endpoints, warnings);
     const view = await caller.discover('web').ready({ min: 4 });
-    const staying = await client(endpoints).register('stays', place(9), { id: 'one' });
+    const survivingRegistration = await createClient(endpoints).register('stays', addressAt(9), {
+      id: 'one',
+    });
     const states: string[] = [];
     view.subscribe(({ state, instances }) =>
       states.push(`${state} ${instances.map(({ id }) => id)}`),
     );
-    const marked: boolean[] = [];
+    const resyncFlags: boolean[] = [];
     caller.watch('/services/web', { scope: 'children' }).subscribe((event) => {
-      if (event.type === 'snapshot') marked.push(event.resync);
+      if (event.type === 'snapshot') resyncFlags.push(event.resync);
     });
-    await until(() => marked.length === 1, 'the watch has its first snapshot');
+    await until(() => resyncFlags.length === 1, 'the watch has its first snapshot');
     await cluster.killAll();
-    await former.close();
+    await oldClient.close();
     await cluster.bootstrapNewCluster();
 
-    const server = client(endpoints);
-    await server.register('web', place(5), { id: 'new' });
+    const server = createClient(endpoints);
+    await server.register('web', addressAt(5), { id: 'new' });
     await until(
       () => view.state === 'LIVE' && view.instances.length === 1,
       'the discovery has the new instance list',
     );
     // Advance past the old cluster's last revision, to check that none of its data reappears.
     for (let i = 0; i < 60; i++) await server.create(`/n${i}`);
-    await server.register('web', place(6), { id: 'newer' });
+    await server.register('web', addressAt(6), { id: 'newer' });
     await until(() => view.instances.length === 2, 'the discovery sees the second instance');
     const ids = view.instances.map(({ id }) => id);
     expect([ids, view.state, view.ageMs]).toEqual([['new', 'newer'], 'LIVE', 0]);
     const { instances, clusterEpoch } = await caller.instances('web');
     expect(instances.map(({ id }) => id)).toEqual(ids);
     expect(caller.describe().clusterEpoch).toBe(clusterEpoch);
-    const after = states.slice(states.findIndex((each) => each.startsWith('STALE')));
-    expect(after.filter((each) => each.startsWith('LIVE') && each.includes('old'))).toEqual([]);
-    expect(marked).toEqual([false, true]);
-    expect(told(warnings)).toBe(1);
-    await until(async () => (await caller.instances('stays')).instances.length === 1, 'the surviving server has registered again');
+    const statesAfterOutage = states.slice(states.findIndex((entry) => entry.startsWith('STALE')));
+    expect(
+      statesAfterOutage.filter((entry) => entry.startsWith('LIVE') && entry.includes('old')),
+    ).toEqual([]);
+    expect(resyncFlags).toEqual([false, true]);
+    expect(countReplacementWarnings(warnings)).toBe(1);
+    await until(
+      async () => (await caller.instances('stays')).instances.length === 1,
+      'the surviving server has registered again',
+    );
     // Other clients may see the registration slightly before the server itself does.
-    await until(() => staying.state === 'REGISTERED', 'the server sees its registration');
+    await until(
+      () => survivingRegistration.state === 'REGISTERED',
+      'the server sees its registration',
+    );
   },
   120_000,
 );
@@ -86,65 +96,77 @@ test.each([1, 3])(
 test('gRPC channels, fetch and `watch --exec` pick up the instances of a replacement cluster', async () => {
   const cluster = await TestCluster.start({ members: 1 });
   const { endpoints, dir } = cluster;
-  const former = connect(endpoints);
-  await former.register('web', place(1), { id: 'old' });
-  await former.register('names', { ...place(1), protocol: 'grpc' }, { id: 'old' });
-  const caller = client(endpoints);
+  const oldClient = connect(endpoints);
+  await oldClient.register('web', addressAt(1), { id: 'old' });
+  await oldClient.register('names', { ...addressAt(1), protocol: 'grpc' }, { id: 'old' });
+  const caller = createClient(endpoints);
   installResolver(caller, { scheme: 'replaced' });
-  const names = createCaller(grpc, 'replaced:///names');
-  onTestFinished(() => names[Symbol.dispose]());
-  const ask = createFetch(caller.discover('web'));
-  const runs = join(dir, 'runs');
+  const grpcCaller = createCaller(grpc, 'replaced:///names');
+  onTestFinished(() => grpcCaller[Symbol.dispose]());
+  const serviceFetch = createFetch(caller.discover('web'));
+  const runsFile = join(dir, 'runs');
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
   processes.endpoints = endpoints;
-  processes.start('watch', 'web', '--exec', `echo "$ROLLCALL_URLS" >> ${runs}`);
-  await until(() => existsSync(runs), 'the hook has run for the old cluster');
-  await names.fetchServerName().catch(() => undefined);
+  processes.start('watch', 'web', '--exec', `echo "$ROLLCALL_URLS" >> ${runsFile}`);
+  await until(() => existsSync(runsFile), 'the hook has run for the old cluster');
+  await grpcCaller.fetchServerName().catch(() => undefined);
   await cluster.killAll();
-  await former.close();
+  await oldClient.close();
   await cluster.bootstrapNewCluster();
 
-  const named = await startServer('new');
-  onTestFinished(() => named[Symbol.asyncDispose]());
+  const grpcServer = await startServer('new');
+  onTestFinished(() => grpcServer[Symbol.asyncDispose]());
   const port = await startHttpServer((_, response) => response.end('hello'));
-  const server = client(endpoints);
-  await server.register('web', place(port), { id: 'new' });
-  await server.register('names', { ...place(named.port), protocol: 'grpc' }, { id: 'new' });
+  const server = createClient(endpoints);
+  await server.register('web', addressAt(port), { id: 'new' });
+  await server.register(
+    'names',
+    { ...addressAt(grpcServer.port), protocol: 'grpc' },
+    { id: 'new' },
+  );
   await until(
-    async () => (await names.fetchServerName().catch(() => '')) === 'new',
+    async () => (await grpcCaller.fetchServerName().catch(() => '')) === 'new',
     'the gRPC channel reaches the new server',
   );
-  await until(async () => (await ask('/').catch(() => undefined))?.ok, 'fetch reaches the new server');
-  const last = () => readFileSync(runs, 'utf8').trimEnd().split('\n').at(-1);
-  await until(() => last() === `http://127.0.0.1:${port}`, 'the hook has run for the new server');
+  await until(
+    async () => (await serviceFetch('/').catch(() => undefined))?.ok,
+    'fetch reaches the new server',
+  );
+  const readLastRun = () => readFileSync(runsFile, 'utf8').trimEnd().split('\n').at(-1);
+  await until(
+    () => readLastRun() === `http://127.0.0.1:${port}`,
+    'the hook has run for the new server',
+  );
 }, 120_000);
 
 test('a client given endpoints of two clusters fails with WRONG_CLUSTER, names both, and writes to neither', async () => {
-  const [ours, others] = [
+  const [firstCluster, secondCluster] = [
     await TestCluster.start({ members: 1 }),
     await TestCluster.start({ members: 1 }),
   ];
-  const both = [...ours.endpoints, ...others.endpoints];
-  const torn = client(both);
+  const mixedEndpoints = [...firstCluster.endpoints, ...secondCluster.endpoints];
+  const mixedClient = createClient(mixedEndpoints);
   const calls = [
-    torn.instances('web'),
-    torn.create('/x'),
-    torn.status(),
-    torn.register('web', place(1)),
+    mixedClient.instances('web'),
+    mixedClient.create('/x'),
+    mixedClient.status(),
+    mixedClient.register('web', addressAt(1)),
   ];
   for (const call of await Promise.allSettled(calls)) {
     expect(call).toMatchObject({ status: 'rejected', reason: { code: 'WRONG_CLUSTER' } });
-    for (const endpoint of both)
+    for (const endpoint of mixedEndpoints)
       expect(String((call as PromiseRejectedResult).reason)).toContain(endpoint);
   }
-  await expect(torn.discover('web').ready()).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
+  await expect(mixedClient.discover('web').ready()).rejects.toMatchObject({
+    code: 'WRONG_CLUSTER',
+  });
   const processes = new Processes();
-  processes.endpoints = both;
+  processes.endpoints = mixedEndpoints;
   onTestFinished(() => processes.stopAll());
   expect(await processes.run('services')).toMatchObject({
     err: expect.stringContaining('WRONG_CLUSTER'),
   });
-  for (const { endpoints } of [ours, others])
-    expect(await client(endpoints).get('/x')).toBeUndefined();
+  for (const { endpoints } of [firstCluster, secondCluster])
+    expect(await createClient(endpoints).get('/x')).toBeUndefined();
 }, 120_000);

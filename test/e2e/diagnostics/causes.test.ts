@@ -26,64 +26,67 @@ import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
 const TIMEOUT_MS = 60_000;
 const DAY_MS = 86_400_000;
 
-interface Certified {
+interface CertificateOptions {
   readonly hosts?: string[];
-  readonly goodForMs?: number;
+  readonly validForMs?: number;
 }
 
 /** A cluster without TLS and without access enforcement. */
-let plain: TestCluster;
+let plaintextCluster: TestCluster;
 /** A cluster with TLS. */
-let secure: TestCluster;
+let tlsCluster: TestCluster;
 let authority: CertKeyPair;
-const closing: (() => Promise<void>)[] = [];
+const cleanups: (() => Promise<void>)[] = [];
 const files = new CertificateDir();
 const processes = new Processes();
 
 beforeAll(async () => {
-  const onEnd = (close: () => Promise<void>) => void closing.push(close);
+  const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
   authority = await mintAuthority('demo', 1);
-  await certify(files);
+  await writeMemberCertificate(files);
   const flags = ['--cluster', 'demo', '--tls-dir', files.path];
-  plain = await TestCluster.start({ members: 1, onEnd });
-  secure = await TestCluster.start({ members: 1, flags, onEnd });
+  plaintextCluster = await TestCluster.start({ members: 1, onEnd });
+  tlsCluster = await TestCluster.start({ members: 1, flags, onEnd });
 }, TIMEOUT_MS);
 
 afterAll(async () => {
   await processes.stopAll();
-  for (const close of closing) await close();
+  for (const close of cleanups) await close();
   files[Symbol.dispose]();
 });
 
-const at = ({ endpoints }: TestCluster, ...line: string[]): Promise<ProcessResult> =>
-  processes.run('--endpoints', endpoints.join(), ...line);
-const trusting = (...line: string[]): Promise<ProcessResult> =>
-  at(secure, '--ca', join(files.path, 'ca.crt'), ...line);
+const runAgainst = ({ endpoints }: TestCluster, ...args: string[]): Promise<ProcessResult> =>
+  processes.run('--endpoints', endpoints.join(), ...args);
+const runWithCa = (...args: string[]): Promise<ProcessResult> =>
+  runAgainst(tlsCluster, '--ca', join(files.path, 'ca.crt'), ...args);
 
 /**
  * Starts a separate member whose certificate has the given hosts and validity, and runs a command
  * against it: immediately, or after the certificate has expired if a validity is given.
  */
-async function askMemberWith({ hosts, goodForMs }: Certified): Promise<ProcessResult> {
-  using folder = new CertificateDir();
-  const expiresAt = Date.now() + (goodForMs ?? 0);
-  await certify(folder, { hosts, days: (goodForMs ?? DAY_MS) / DAY_MS });
-  const flags = ['--cluster', 'demo', '--tls-dir', folder.path];
+async function runAgainstMemberWith({
+  hosts,
+  validForMs,
+}: CertificateOptions): Promise<ProcessResult> {
+  using certDir = new CertificateDir();
+  const expiresAt = Date.now() + (validForMs ?? 0);
+  await writeMemberCertificate(certDir, { hosts, days: (validForMs ?? DAY_MS) / DAY_MS });
+  const flags = ['--cluster', 'demo', '--tls-dir', certDir.path];
   const cluster = await TestCluster.create({ members: 1, flags });
   cluster.start('r1');
   await untilListening(cluster.endpoints[0]!);
   await sleep(expiresAt - Date.now());
-  return await at(cluster, '--ca', join(folder.path, 'ca.crt'), 'services');
+  return await runAgainst(cluster, '--ca', join(certDir.path, 'ca.crt'), 'services');
 }
 
-async function certify(
-  folder: CertificateDir,
-  terms?: Parameters<typeof issueMemberCertificate>[2],
+async function writeMemberCertificate(
+  certDir: CertificateDir,
+  options?: Parameters<typeof issueMemberCertificate>[2],
 ) {
-  const { cert, key } = await issueMemberCertificate(authority, 'r1', terms);
-  folder.write('ca.crt', authority.cert);
-  folder.write('r1.crt', cert);
-  folder.write('r1.key', key);
+  const { cert, key } = await issueMemberCertificate(authority, 'r1', options);
+  certDir.write('ca.crt', authority.cert);
+  certDir.write('r1.crt', cert);
+  certDir.write('r1.key', key);
 }
 
 async function untilListening(endpoint: string): Promise<void> {
@@ -94,79 +97,89 @@ async function untilListening(endpoint: string): Promise<void> {
 }
 
 /** Writes a token that expires after 1 ms, before it can be used, and returns the file's path. */
-async function endedToken(): Promise<string> {
-  await using client = connect(plain.endpoints);
-  const terms = { roles: ['caller'], ttlMs: 1 };
-  return files.write('token', await client.admin.access.createToken('old', terms));
+async function writeExpiredToken(): Promise<string> {
+  await using client = connect(plaintextCluster.endpoints);
+  const options = { roles: ['caller'], ttlMs: 1 };
+  return files.write('token', await client.admin.access.createToken('old', options));
 }
 
-async function withEndedCertificate(): Promise<ProcessResult> {
+async function runWithExpiredCertificate(): Promise<ProcessResult> {
   const { cert, key } = await issueClientCertificate(authority, 'web', { days: -0.1 });
-  const own = ['--cert', files.write('web.crt', cert), '--key', files.write('web.key', key)];
-  return trusting(...own, 'services');
+  const certFlags = ['--cert', files.write('web.crt', cert), '--key', files.write('web.key', key)];
+  return runWithCa(...certFlags, 'services');
 }
 
-async function withOtherCa(): Promise<ProcessResult> {
-  const other = files.write('other.crt', (await mintAuthority('demo', 1)).cert);
-  return at(secure, '--ca', other, 'services');
+async function runWithOtherCa(): Promise<ProcessResult> {
+  const otherCaFile = files.write('other.crt', (await mintAuthority('demo', 1)).cert);
+  return runAgainst(tlsCluster, '--ca', otherCaFile, 'services');
 }
 
 /** Runs a command without a token while access rules are enforced. */
-async function withoutToken(): Promise<ProcessResult> {
-  const made = await trusting('access', 'token', 'create', 'ann', '--role', 'admin');
-  const ann = ['--token-file', files.write('ann', made.out)];
-  expect(await trusting(...ann, 'access', 'mode', 'enforce')).toMatchObject({ code: 0 });
-  const told = await trusting('tree', 'get', '/');
-  await trusting(...ann, 'access', 'mode', 'open');
-  return told;
+async function runWithoutToken(): Promise<ProcessResult> {
+  const tokenResult = await runWithCa('access', 'token', 'create', 'ann', '--role', 'admin');
+  const adminFlags = ['--token-file', files.write('ann', tokenResult.out)];
+  expect(await runWithCa(...adminFlags, 'access', 'mode', 'enforce')).toMatchObject({ code: 0 });
+  const result = await runWithCa('tree', 'get', '/');
+  await runWithCa(...adminFlags, 'access', 'mode', 'open');
+  return result;
 }
 
-async function saveOn(prepare: (disk: SmallDisk) => void): Promise<ProcessResult> {
+async function saveBackupOnDisk(prepare: (disk: SmallDisk) => void): Promise<ProcessResult> {
   const disk = SmallDisk.mount('tmpfs', 1 << 20);
   prepare(disk);
-  return at(plain, 'backup', 'save', join(disk.path, 'roll.backup'));
+  return runAgainst(plaintextCluster, 'backup', 'save', join(disk.path, 'roll.backup'));
 }
 
-const MADE: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessResult>>> = {
-  unknownRule: () => at(plain, 'access', 'token', 'revoke', 'nobody'),
-  unknownNamespace: () => at(plain, 'namespace', 'remove', 'nowhere', '--reason', 'test'),
+const REPRODUCTIONS: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessResult>>> = {
+  unknownRule: () => runAgainst(plaintextCluster, 'access', 'token', 'revoke', 'nobody'),
+  unknownNamespace: () =>
+    runAgainst(plaintextCluster, 'namespace', 'remove', 'nowhere', '--reason', 'test'),
   existingNamespace: async () => {
-    await at(plain, 'namespace', 'create', 'twice');
-    return at(plain, 'namespace', 'create', 'twice');
+    await runAgainst(plaintextCluster, 'namespace', 'create', 'twice');
+    return runAgainst(plaintextCluster, 'namespace', 'create', 'twice');
   },
-  unknownToken: () => at(plain, 'access', 'grant', 'token:nobody', 'caller'),
-  showedNothing: withoutToken,
+  unknownToken: () => runAgainst(plaintextCluster, 'access', 'grant', 'token:nobody', 'caller'),
+  showedNothing: runWithoutToken,
   takenOff: async () => {
-    const line = ['register', 'web', '--id', 'off', '--port', '80', '--static'];
-    await at(plain, ...line);
-    await at(plain, 'deregister', 'web/off', '--for', 'forever', '--reason', 'test');
-    return at(plain, ...line);
+    const args = ['register', 'web', '--id', 'off', '--port', '80', '--static'];
+    await runAgainst(plaintextCluster, ...args);
+    await runAgainst(
+      plaintextCluster,
+      'deregister',
+      'web/off',
+      '--for',
+      'forever',
+      '--reason',
+      'test',
+    );
+    return runAgainst(plaintextCluster, ...args);
   },
-  withoutTls: () => at(secure, 'services'),
+  withoutTls: () => runAgainst(tlsCluster, 'services'),
   tokenInClear: async () => {
     const token = files.write('token', 'rct_web.secret');
     return processes.run('--endpoints', '192.0.2.1:8655', '--token-file', token, 'services');
   },
-  tokenEnded: async () => at(plain, '--token-file', await endedToken(), 'services'),
-  clientCertificateEnded: withEndedCertificate,
-  memberCertificateEnded: () => askMemberWith({ goodForMs: 15_000 }),
-  otherHost: () => askMemberWith({ hosts: ['r1.example'] }),
-  otherCa: withOtherCa,
-  unusableFiles: () => at(secure, '--ca', '/nowhere/ca.crt', 'services'),
-  readOnlyDisk: () => saveOn((disk) => disk.remount('ro')),
-  fullDisk: () => saveOn((disk) => disk.fill()),
-  missingFile: () => at(plain, 'backup', 'save', '/nowhere/roll.backup'),
+  tokenEnded: async () =>
+    runAgainst(plaintextCluster, '--token-file', await writeExpiredToken(), 'services'),
+  clientCertificateEnded: runWithExpiredCertificate,
+  memberCertificateEnded: () => runAgainstMemberWith({ validForMs: 15_000 }),
+  otherHost: () => runAgainstMemberWith({ hosts: ['r1.example'] }),
+  otherCa: runWithOtherCa,
+  unusableFiles: () => runAgainst(tlsCluster, '--ca', '/nowhere/ca.crt', 'services'),
+  readOnlyDisk: () => saveBackupOnDisk((disk) => disk.remount('ro')),
+  fullDisk: () => saveBackupOnDisk((disk) => disk.fill()),
+  missingFile: () => runAgainst(plaintextCluster, 'backup', 'save', '/nowhere/roll.backup'),
   // Not even root may create files in /sys.
-  noRight: () => at(plain, 'backup', 'save', '/sys/roll.backup'),
+  noRight: () => runAgainst(plaintextCluster, 'backup', 'save', '/sys/roll.backup'),
 };
-const ON_A_DISK: readonly string[] = ['readOnlyDisk', 'fullDisk'];
+const CAUSES_NEEDING_TMPFS: readonly string[] = ['readOnlyDisk', 'fullDisk'];
 
-test.for(Object.keys(MADE) as (keyof typeof CAUSES)[])(
+test.for(Object.keys(REPRODUCTIONS) as (keyof typeof CAUSES)[])(
   'the CLI prints the matching hint for error cause %s',
   { timeout: TIMEOUT_MS },
   async (name, context) => {
-    skipIfMissing(context, ON_A_DISK.includes(name) ? tmpfsMissing : undefined);
-    const { code, err } = await MADE[name]();
+    skipIfMissing(context, CAUSES_NEEDING_TMPFS.includes(name) ? tmpfsMissing : undefined);
+    const { code, err } = await REPRODUCTIONS[name]();
     expect(err).toContain(`: ${CAUSES[name].hint}\n`);
     expect(code).toBeGreaterThan(0);
   },
@@ -180,8 +193,16 @@ test(
     disk.remount('ro');
     const data = join(disk.path, 'data');
     const [port] = await freePorts(1);
-    const founders = `r1=127.0.0.1:${port}`;
-    const serve = ['serve', '--name', 'r1', '--data-dir', data, '--initial-members', founders];
+    const initialMembers = `r1=127.0.0.1:${port}`;
+    const serve = [
+      'serve',
+      '--name',
+      'r1',
+      '--data-dir',
+      data,
+      '--initial-members',
+      initialMembers,
+    ];
     const { err } = await processes.run(...serve);
     expect(err).toContain(CAUSES.readOnlyDisk.hint);
     expect(err).not.toContain(CAUSES.noRight.hint);

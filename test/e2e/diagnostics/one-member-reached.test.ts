@@ -16,109 +16,117 @@ const MEMBERS = { r1: '10.79.0.1', r2: '10.79.0.2', r3: '10.79.0.3' } as const;
 type Name = keyof typeof MEMBERS;
 const NAMES = Object.keys(MEMBERS) as Name[];
 /** Test timeout, long enough for several commands in sequence on a busy machine. */
-const LIMIT = { timeout: 120_000 };
+const TEST_OPTIONS = { timeout: 120_000 };
 
-const missing = describeMissingNamespaceSupport();
+const skipReason = describeMissingNamespaceSupport();
 const members = new Map<string, Program>();
 let hosts: Hosts;
-let folder: string;
+let dir: string;
 
 beforeAll(async () => {
-  if (missing !== undefined) return;
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-reached-'));
+  if (skipReason !== undefined) return;
+  dir = mkdtempSync(join(tmpdir(), 'rollcall-reached-'));
   hosts = new Hosts();
-  const founders = NAMES.map((name) => `${name}=${MEMBERS[name]}:8656`).join(',');
+  const initialMembers = NAMES.map((name) => `${name}=${MEMBERS[name]}:8656`).join(',');
   for (const name of NAMES) {
     hosts.add(name, `${MEMBERS[name]}/24`);
-    const place = ['--data-dir', join(folder, name), '--listen', MEMBERS[name], '--insecure'];
-    const founding = ['serve', '--name', name, '--initial-members', founders];
-    members.set(name, hosts.run(name, MAIN, ...founding, ...place));
+    const listenArgs = ['--data-dir', join(dir, name), '--listen', MEMBERS[name], '--insecure'];
+    const serveArgs = ['serve', '--name', name, '--initial-members', initialMembers];
+    members.set(name, hosts.run(name, MAIN, ...serveArgs, ...listenArgs));
   }
   hosts.add('operator', '10.79.0.4/24');
   for (const name of ['r2', 'r3'] as const) hosts.partition('operator', MEMBERS[name]);
   expect(await run('status', '--wait', '--timeout', '60s')).toMatchObject({ code: 0 });
 }, 90_000);
 
-beforeEach((context) => skipIfMissing(context, missing));
+beforeEach((context) => skipIfMissing(context, skipReason));
 
 afterAll(async () => {
-  if (missing !== undefined) return;
+  if (skipReason !== undefined) return;
   await hosts.close();
-  rmSync(folder, { recursive: true });
+  rmSync(dir, { recursive: true });
 });
 
-const on = (host: string, ...line: readonly string[]) =>
-  hosts.runToCompletion(host, MAIN, '--insecure', '--endpoints', `${MEMBERS.r1}:8655`, ...line);
-const run = (...line: readonly string[]) => on('operator', ...line);
+const runOn = (host: string, ...args: readonly string[]) =>
+  hosts.runToCompletion(host, MAIN, '--insecure', '--endpoints', `${MEMBERS.r1}:8655`, ...args);
+const run = (...args: readonly string[]) => runOn('operator', ...args);
 
-interface Row {
+interface MemberRow {
   readonly name: string;
   readonly role: string;
   readonly follows: boolean;
   readonly fromHere: string;
 }
 
-async function statusRows(): Promise<{ readonly leader: string; readonly members: Row[] }> {
+async function statusRows(): Promise<{ readonly leader: string; readonly members: MemberRow[] }> {
   return JSON.parse((await run('status', '-o', 'json')).out);
 }
 
 /** Returns the first two lines of `status` output, which report quorum and failure tolerance. */
-const headOf = (out: string): string => out.split('\n').slice(0, 2).join('\n');
+const statusHeader = (out: string): string => out.split('\n').slice(0, 2).join('\n');
 /**
  * Returns the last line of `doctor` output without the number of findings, which depends on the
  * machine.
  */
-const summaryOf = (out: string): string => out.trimEnd().split('\n').at(-1)!.split(':')[0]!;
+const doctorSummary = (out: string): string => out.trimEnd().split('\n').at(-1)!.split(':')[0]!;
 
-test("status and doctor report all members as healthy although two are unreachable from the operator's host", LIMIT, async () => {
-  const { code, out, err } = await run('status');
-  expect({ code, err }).toEqual({ code: 0, err: '' });
-  expect(normalizeOutput(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+test(
+  "status and doctor report all members as healthy although two are unreachable from the operator's host",
+  TEST_OPTIONS,
+  async () => {
+    const { code, out, err } = await run('status');
+    expect({ code, err }).toEqual({ code: 0, err: '' });
+    expect(normalizeOutput(statusHeader(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
     "quorum      yes, 3 of 3 members follow <member>
     failures    survives 1 member failure"
   `);
-  const { members: rows } = await statusRows();
-  expect(rows.map(({ fromHere }) => fromHere)).toEqual(['yes', 'no answer', 'no answer']);
-  const doctor = await run('doctor');
-  expect(summaryOf(doctor.out)).toMatchInlineSnapshot(`"3 members examined"`);
-  expect(doctor.out).toMatch(/^ok +quorum, members, /m);
-  expect(normalizeOutput((await run('services', 'callers')).err)).toMatchInlineSnapshot(
-    `"0 callers: 0 current, 0 behind, 0 stale"`,
-  );
-});
+    const { members: rows } = await statusRows();
+    expect(rows.map(({ fromHere }) => fromHere)).toEqual(['yes', 'no answer', 'no answer']);
+    const doctor = await run('doctor');
+    expect(doctorSummary(doctor.out)).toMatchInlineSnapshot(`"3 members examined"`);
+    expect(doctor.out).toMatch(/^ok +quorum, members, /m);
+    expect(normalizeOutput((await run('services', 'callers')).err)).toMatchInlineSnapshot(
+      `"0 callers: 0 current, 0 behind, 0 stale"`,
+    );
+  },
+);
 
-test('status and doctor report only the hung member as faulty when one member hangs', LIMIT, async () => {
-  const { leader } = await statusRows();
-  const hung = leader === 'r2' ? 'r3' : 'r2';
-  members.get(hung)!.kill('SIGSTOP');
-  await expect.poll(async () => (await run('status')).err, { timeout: 60_000 }).toContain(hung);
-  const { code, out, err } = await run('status');
-  expect(code).toBe(1);
-  expect(normalizeOutput(err, { hung, member: MEMBER_NAME })).toMatchInlineSnapshot(
-    `"error: <hung> is not responding to <member>: check its log and restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join"`,
-  );
-  expect(normalizeOutput(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+test(
+  'status and doctor report only the hung member as faulty when one member hangs',
+  TEST_OPTIONS,
+  async () => {
+    const { leader } = await statusRows();
+    const hung = leader === 'r2' ? 'r3' : 'r2';
+    members.get(hung)!.kill('SIGSTOP');
+    await expect.poll(async () => (await run('status')).err, { timeout: 60_000 }).toContain(hung);
+    const { code, out, err } = await run('status');
+    expect(code).toBe(1);
+    expect(normalizeOutput(err, { hung, member: MEMBER_NAME })).toMatchInlineSnapshot(
+      `"error: <hung> is not responding to <member>: check its log and restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join"`,
+    );
+    expect(normalizeOutput(statusHeader(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
     "quorum      yes, 2 of 3 members follow <member>
     failures    one more failure stops writes"
   `);
-  const doctor = await run('doctor');
-  expect(normalizeOutput(summaryOf(doctor.out), { hung })).toMatchInlineSnapshot(
-    `"2 of 3 members examined, without <hung>"`,
-  );
-  expect(doctor.out).not.toMatch(/^ok +(?! |of ).*disk/m);
-  members.get(hung)!.kill('SIGCONT');
-  expect((await run('status', '--wait', '--timeout', '60s')).code).toBe(0);
-});
+    const doctor = await run('doctor');
+    expect(normalizeOutput(doctorSummary(doctor.out), { hung })).toMatchInlineSnapshot(
+      `"2 of 3 members examined, without <hung>"`,
+    );
+    expect(doctor.out).not.toMatch(/^ok +(?! |of ).*disk/m);
+    members.get(hung)!.kill('SIGCONT');
+    expect((await run('status', '--wait', '--timeout', '60s')).code).toBe(0);
+  },
+);
 
 test(
   'status through a partitioned member reports loss of quorum for that member only, not for the cluster',
-  LIMIT,
+  TEST_OPTIONS,
   async () => {
     const others = ['r2', 'r3'] as const;
     for (const name of others) hosts.partition('r1', MEMBERS[name]);
     await expect.poll(async () => (await run('status')).code, { timeout: 60_000 }).toBe(3);
     const { out, err } = await run('status');
-    expect(headOf(out)).toMatchInlineSnapshot(`
+    expect(statusHeader(out)).toMatchInlineSnapshot(`
       "quorum      NO at r1, 1 of 3 members answers
       failures    no writes through r1: 1 of 3 voters answers"
     `);
@@ -133,14 +141,17 @@ test(
 
 test(
   "one member's owner token shows the status of all members, although the others reject that token",
-  LIMIT,
+  TEST_OPTIONS,
   async () => {
-    const owner = ['--token-file', join(folder, 'r1', 'owner.token')];
-    const enforced = ['access', 'mode', 'enforce', '--allow-unauthenticated-peers', '--yes'];
-    await on('r1', ...owner, 'access', 'grant', 'cert:ann', 'admin');
-    expect(await on('r1', ...owner, ...enforced)).toMatchObject({ code: 0, err: '' });
-    const { code, out, err } = await on('r1', ...owner, 'status');
-    expect(normalizeOutput(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+    const ownerTokenFlags = ['--token-file', join(dir, 'r1', 'owner.token')];
+    const enforceArgs = ['access', 'mode', 'enforce', '--allow-unauthenticated-peers', '--yes'];
+    await runOn('r1', ...ownerTokenFlags, 'access', 'grant', 'cert:ann', 'admin');
+    expect(await runOn('r1', ...ownerTokenFlags, ...enforceArgs)).toMatchObject({
+      code: 0,
+      err: '',
+    });
+    const { code, out, err } = await runOn('r1', ...ownerTokenFlags, 'status');
+    expect(normalizeOutput(statusHeader(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
       "quorum      yes, 3 of 3 members follow <member>
       failures    survives 1 member failure"
     `);
@@ -149,9 +160,9 @@ test(
     expect(normalizeOutput(err)).toMatchInlineSnapshot(
       `"access rules are enforced, but any peer that joins as a member gets full access, and unauthenticated peers can join through r1, r2, r3: give all members certificates or a join secret, one member at a time: see docs/operations/clustering.md"`,
     );
-    expect(summaryOf((await on('r1', ...owner, 'doctor')).out)).toMatchInlineSnapshot(
-      `"3 members examined"`,
-    );
-    await on('r1', ...owner, 'access', 'mode', 'open', '--yes');
+    expect(
+      doctorSummary((await runOn('r1', ...ownerTokenFlags, 'doctor')).out),
+    ).toMatchInlineSnapshot(`"3 members examined"`);
+    await runOn('r1', ...ownerTokenFlags, 'access', 'mode', 'open', '--yes');
   },
 );

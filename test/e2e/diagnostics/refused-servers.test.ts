@@ -19,11 +19,11 @@ import { Processes } from '../../support/processes.js';
 const TIMEOUT_MS = 60_000;
 const DAY_MS = 86_400_000;
 /** Validity of the credentials: long enough for a busy machine to register a server. */
-const GOOD_MS = 12_000;
+const VALIDITY_MS = 12_000;
 
 const files = new CertificateDir();
 const processes = new Processes();
-const trusting = ['--ca', join(files.path, 'ca.crt')];
+const caFlags = ['--ca', join(files.path, 'ca.crt')];
 let cluster: TestCluster;
 let closeCluster: () => Promise<void>;
 let certify: () => Promise<readonly string[]>;
@@ -36,7 +36,7 @@ beforeAll(async () => {
   files.write('r1.key', member.key);
   certify = async () => {
     const { cert, key } = await issueClientCertificate(authority, 'web', {
-      days: GOOD_MS / DAY_MS,
+      days: VALIDITY_MS / DAY_MS,
     });
     return ['--cert', files.write('web.crt', cert), '--key', files.write('web.key', key)];
   };
@@ -52,31 +52,35 @@ afterAll(async () => {
   files[Symbol.dispose]();
 });
 
-async function untilRefused(id: string, credentials: readonly string[], end: () => Promise<void>) {
-  const short = ['--port', '9', '--id', id, '--session-timeout', '3s', '--grace', '2s'];
-  const server = processes.start(...trusting, ...credentials, 'register', 'web', ...short);
+async function registerUntilRejected(
+  id: string,
+  credentials: readonly string[],
+  expireCredentials: () => Promise<void>,
+) {
+  const sessionFlags = ['--port', '9', '--id', id, '--session-timeout', '3s', '--grace', '2s'];
+  const server = processes.start(...caFlags, ...credentials, 'register', 'web', ...sessionFlags);
   await server.until(({ lines }) => lines.find((line) => line.startsWith('registered web')));
-  await end();
+  await expireCredentials();
   await server.until(
     ({ err }) => (/cannot keep its place.* ended/.test(err) ? true : undefined),
     30_000,
   );
   await server.until(({ err }) => (err.includes('may have left the roll') ? true : undefined));
   // A member that has just restarted gives every session its full timeout again.
-  const ask = async (...flags: string[]) =>
-    (await processes.run(...trusting, 'why', `web/${id}`, ...flags)).out;
-  const isRegistered = async () => JSON.parse(await ask('-o', 'json')).onRoll;
+  const runWhy = async (...flags: string[]) =>
+    (await processes.run(...caFlags, 'why', `web/${id}`, ...flags)).out;
+  const isRegistered = async () => JSON.parse(await runWhy('-o', 'json')).onRoll;
   await expect.poll(isRegistered, { timeout: 20_000 }).toBe(false);
   // The rejection and the hint are the last two lines, after the departure reason and the suspect
   // status.
-  const why = (await ask()).trimEnd().split('\n').slice(-2).join('\n');
-  return { said: server.err, why: normalizeOutput(why) };
+  const why = (await runWhy()).trimEnd().split('\n').slice(-2).join('\n');
+  return { stderr: server.err, why: normalizeOutput(why) };
 }
 
 test(
   'register and why name the expired token as the reason for a lost registration',
   async () => {
-    const make = [
+    const createTokenArgs = [
       'access',
       'token',
       'create',
@@ -84,15 +88,19 @@ test(
       '--role',
       'service',
       '--ttl',
-      `${GOOD_MS}ms`,
+      `${VALIDITY_MS}ms`,
     ];
-    const { out } = await processes.run(...trusting, ...make);
-    const shown = ['--token-file', files.write('token', out)];
-    const { said, why } = await untilRefused('token', shown, async () => undefined);
-    expect(said).toMatch(/web\/token\b.*\bbrief\b/);
-    const [refusal, ...advice] = why.split('\n');
-    expect(refusal).toMatch(/UNAUTHENTICATED.*\bbrief\b/);
-    expect(advice.join('\n')).toMatchInlineSnapshot(
+    const { out } = await processes.run(...caFlags, ...createTokenArgs);
+    const credentialFlags = ['--token-file', files.write('token', out)];
+    const { stderr, why } = await registerUntilRejected(
+      'token',
+      credentialFlags,
+      async () => undefined,
+    );
+    expect(stderr).toMatch(/web\/token\b.*\bbrief\b/);
+    const [rejection, ...hintLines] = why.split('\n');
+    expect(rejection).toMatch(/UNAUTHENTICATED.*\bbrief\b/);
+    expect(hintLines.join('\n')).toMatchInlineSnapshot(
       `"Advice: rotate the token with \`rollcall access token create NAME --replace\`, and give the new one to the server at 127.0.0.1:9; \`rollcall access list\` shows which tokens have expired."`,
     );
   },
@@ -102,15 +110,15 @@ test(
 test(
   'register and why name the expired certificate once the server has to reconnect',
   async () => {
-    const shown = await certify();
-    const since = Date.now();
-    const { said, why } = await untilRefused('cert', shown, async () => {
-      await sleep(since + GOOD_MS - Date.now());
+    const credentialFlags = await certify();
+    const issuedAtMs = Date.now();
+    const { stderr, why } = await registerUntilRejected('cert', credentialFlags, async () => {
+      await sleep(issuedAtMs + VALIDITY_MS - Date.now());
       await cluster.kill('r1');
       cluster.start('r1');
       await cluster.untilReady('r1');
     });
-    expect(said).toMatch(/web\/cert\b.*certificate/);
+    expect(stderr).toMatch(/web\/cert\b.*certificate/);
     expect(why.split('\n')[0]).toContain('certificate');
   },
   TIMEOUT_MS,

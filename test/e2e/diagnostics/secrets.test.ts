@@ -24,162 +24,176 @@ const processes = new Processes();
 /** The secrets to search for, keyed by description. */
 const secrets = new Map<string, string | Uint8Array>();
 /** All captured output, keyed by where it was written. */
-const written = new Map<string, string | Uint8Array>();
-let folder: string;
+const outputs = new Map<string, string | Uint8Array>();
+let dir: string;
 let cluster: TestCluster;
 let issuer: TestIssuer;
 let closeCluster: () => Promise<void>;
 
-const at = (...names: string[]) => join(folder, ...names);
+const tempPath = (...names: string[]) => join(dir, ...names);
 /**
  * Returns most of a token's secret part rather than all of it, because a leak that lacks one
  * character is still a leak.
  */
-const secretOf = (token: string) => token.trim().split('.').at(-1)!.slice(0, 36);
+const secretPart = (token: string) => token.trim().split('.').at(-1)!.slice(0, 36);
 
 /** Runs a CLI command and records its output for the search. */
 async function run(...args: string[]): Promise<string> {
   const { out, err } = await processes.run(...args);
-  written.set(`rollcall ${args.slice(0, 3).join(' ')} (${written.size})`, out + err);
+  outputs.set(`rollcall ${args.slice(0, 3).join(' ')} (${outputs.size})`, out + err);
   return out;
 }
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-secrets-'));
+  dir = mkdtempSync(join(tmpdir(), 'rollcall-secrets-'));
   issuer = await TestIssuer.start();
-  writeFileSync(at('join'), JOIN_SECRET);
-  await run('cert', 'init', '--dir', at('certs'));
-  for (const name of ['r1', 'r2']) await run('cert', 'member', name, '--dir', at('certs'));
-  await run('cert', 'client', 'ann', '--dir', at('certs'));
+  writeFileSync(tempPath('join'), JOIN_SECRET);
+  await run('cert', 'init', '--dir', tempPath('certs'));
+  for (const name of ['r1', 'r2']) await run('cert', 'member', name, '--dir', tempPath('certs'));
+  await run('cert', 'client', 'ann', '--dir', tempPath('certs'));
   for (const name of ['ca', 'r1', 'r2', 'ann']) {
-    const line = readFileSync(at('certs', `${name}.key`), 'utf8').split('\n')[1]!;
+    const line = readFileSync(tempPath('certs', `${name}.key`), 'utf8').split('\n')[1]!;
     secrets.set(`key of ${name}`, line);
     secrets.set(`bytes of the key of ${name}`, Buffer.from(line, 'base64'));
   }
   secrets.set('join secret', JOIN_SECRET);
   secrets.set('password of a ZooKeeper client', PASSWORD);
-  const tls = ['--tls-dir', at('certs'), '--tls', 'accept', '--join-secret-file', at('join')];
+  const tls = [
+    '--tls-dir',
+    tempPath('certs'),
+    '--tls',
+    'accept',
+    '--join-secret-file',
+    tempPath('join'),
+  ];
   cluster = await TestCluster.start({
     members: 2,
     zookeeper: true,
     logLevel: 'trace',
-    flags: [...tls, '--backup-dir', at('backups')],
-    launch: { prefix: ['sh', '-c', 'exec "$@" 2>>"$0"', at('log')] },
+    flags: [...tls, '--backup-dir', tempPath('backups')],
+    launch: { prefix: ['sh', '-c', 'exec "$@" 2>>"$0"', tempPath('log')] },
     onEnd: (close) => (closeCluster = close),
   });
   processes.endpoints = cluster.endpoints;
-  process.env.ROLLCALL_CA = at('certs', 'ca.crt');
+  process.env.ROLLCALL_CA = tempPath('certs', 'ca.crt');
 }, 90_000);
 
 afterAll(async () => {
   await processes.stopAll();
   await closeCluster();
   await issuer.stop();
-  rmSync(folder, { recursive: true });
+  rmSync(dir, { recursive: true });
 });
 
 /** Runs `action` with `token` set in `ROLLCALL_TOKEN`. */
-async function as(token: string, act: () => Promise<unknown>): Promise<void> {
+async function withToken(token: string, action: () => Promise<unknown>): Promise<void> {
   process.env.ROLLCALL_TOKEN = token;
-  await act();
+  await action();
   delete process.env.ROLLCALL_TOKEN;
 }
 
-async function tokenFor(name: string, role: string): Promise<string> {
+async function createToken(name: string, role: string): Promise<string> {
   const { out } = await processes.run('access', 'token', 'create', name, '--role', role);
-  secrets.set(`token ${name}`, secretOf(out));
+  secrets.set(`token ${name}`, secretPart(out));
   return out.trim();
 }
 
-async function operate(): Promise<string> {
+async function runAdminCommands(): Promise<string> {
   const owner = readFileSync(join(cluster.member('r1').dataDir, OWNER_FILE), 'utf8');
-  secrets.set('token of a data directory', secretOf(owner));
-  const admin = await tokenFor('root', 'admin');
+  secrets.set('token of a data directory', secretPart(owner));
+  const admin = await createToken('root', 'admin');
   await run('access', 'issuer', 'corp', issuer.url, '--audience', AUDIENCE);
   await run('access', 'grant', 'jwt:corp:*', 'operator');
-  await as(admin, async () => {
+  await withToken(admin, async () => {
     await run('access', 'mode', 'enforce');
     await run('access', 'list', '-o', 'json');
     await run('tree', 'create', '/config', 'x');
-    await run('backup', 'save', at('roll.backup'));
+    await run('backup', 'save', tempPath('roll.backup'));
     await run('events', 'audit', '-o', 'json');
     await run('context', 'list');
   });
-  await as(owner.trim(), () => run('--endpoints', cluster.endpoints[0]!, 'status', '-o', 'json'));
+  await withToken(owner.trim(), () =>
+    run('--endpoints', cluster.endpoints[0]!, 'status', '-o', 'json'),
+  );
   return admin;
 }
 
-async function fail(admin: string): Promise<void> {
+async function runFailingCommands(admin: string): Promise<void> {
   const jwt = await issuer.sign({});
-  secrets.set('a JWT', secretOf(jwt));
-  await as(jwt, () => run('status'));
+  secrets.set('a JWT', secretPart(jwt));
+  await withToken(jwt, () => run('status'));
   const forged = await issuer.sign({ aud: 'somebody else' });
-  secrets.set('a JWT check another identity', secretOf(forged));
-  await as(forged, () => run('status'));
+  secrets.set('a JWT check another identity', secretPart(forged));
+  await withToken(forged, () => run('status'));
   // A mistyped token is still secret, because all but one character of it is correct.
-  const slips = [`${admin}x`, admin.slice(0, -1), admin.replace('root', 'toor'), `${admin} `];
-  for (const slip of slips) await as(slip, () => run('status'));
+  const typos = [`${admin}x`, admin.slice(0, -1), admin.replace('root', 'toor'), `${admin} `];
+  for (const typo of typos) await withToken(typo, () => run('status'));
   const source = `zk://ann:${PASSWORD}@127.0.0.1:${cluster.member('r1').zookeeperPort}/absent`;
-  await as(admin, () => run('tree', 'import', '--from', source));
+  await withToken(admin, () => run('tree', 'import', '--from', source));
   await run('tree', 'import', '--from', source.replace(/:\d+\/absent/, ':1/'));
   await run('tree', 'import', '--from', source.replace('/absent', '//'));
 }
 
 async function useSdk(admin: string): Promise<void> {
-  const note = (...said: unknown[]) =>
-    void written.set(`log of the SDK (${written.size})`, inspect(said, { depth: 20 }));
-  const logger = { debug: note, info: note, warn: note, error: note };
+  const recordLog = (...logArgs: unknown[]) =>
+    void outputs.set(`log of the SDK (${outputs.size})`, inspect(logArgs, { depth: 20 }));
+  const logger = { debug: recordLog, info: recordLog, warn: recordLog, error: recordLog };
   const tls = {
-    ca: at('certs', 'ca.crt'),
-    certificate: at('certs', 'ann.crt'),
-    key: at('certs', 'ann.key'),
+    ca: tempPath('certs', 'ca.crt'),
+    certificate: tempPath('certs', 'ann.crt'),
+    key: tempPath('certs', 'ann.key'),
   };
   for (const token of [admin, `${admin.slice(0, -4)}AAAA`]) {
     const client = connect(cluster.endpoints, { tls, token, logger, failFast: true });
     const found = await client.session().catch((error: unknown) => error);
-    const depths = { depth: 20, showHidden: true };
-    written.set(`what the SDK shows (${written.size})`, inspect([client, found], depths));
-    written.set(`the SDK as JSON (${written.size})`, `${JSON.stringify(found)} ${found}`);
+    const inspectOptions = { depth: 20, showHidden: true };
+    outputs.set(`what the SDK shows (${outputs.size})`, inspect([client, found], inspectOptions));
+    outputs.set(`the SDK as JSON (${outputs.size})`, `${JSON.stringify(found)} ${found}`);
     await client.close();
   }
 }
 
 async function useZooKeeper(): Promise<void> {
-  const talk = await ZooKeeperWireClient.begin(`127.0.0.1:${cluster.member('r2').zookeeperPort}`);
-  secrets.set('password of a ZooKeeper session', talk.connectResponse.password);
-  await talk.do(...auth('digest', `ann:${PASSWORD}`));
-  await talk.do(...create('/ann', 'x', 0, [{ permissions: 31, scheme: 'auth', id: '' }]));
-  talk.close();
+  const zkConnection = await ZooKeeperWireClient.begin(
+    `127.0.0.1:${cluster.member('r2').zookeeperPort}`,
+  );
+  secrets.set('password of a ZooKeeper session', zkConnection.connectResponse.password);
+  await zkConnection.do(...auth('digest', `ann:${PASSWORD}`));
+  await zkConnection.do(...create('/ann', 'x', 0, [{ permissions: 31, scheme: 'auth', id: '' }]));
+  zkConnection.close();
 }
 
-function readAll(path: string): void {
+function recordFiles(path: string): void {
   if (statSync(path).isDirectory())
-    return readdirSync(path).forEach((name) => void readAll(join(path, name)));
-  if (basename(path) !== OWNER_FILE) written.set(path, readFileSync(path));
+    return readdirSync(path).forEach((name) => void recordFiles(join(path, name)));
+  if (basename(path) !== OWNER_FILE) outputs.set(path, readFileSync(path));
 }
 
 test('G10: no secret appears in logs, command output, metrics, backups or data directories', async () => {
-  const admin = await operate();
-  await fail(admin);
+  const admin = await runAdminCommands();
+  await runFailingCommands(admin);
   await useSdk(admin);
   await useZooKeeper();
-  await as(admin, () => run('backup', 'save', at('late.backup')));
-  await as(admin, () => run('doctor', '--bundle', at('bundle.json.gz')));
-  written.set('bundle', gunzipSync(readFileSync(at('bundle.json.gz'))));
-  await as(admin, () => run('tree', 'export', '/'));
+  await withToken(admin, () => run('backup', 'save', tempPath('late.backup')));
+  await withToken(admin, () => run('doctor', '--bundle', tempPath('bundle.json.gz')));
+  outputs.set('bundle', gunzipSync(readFileSync(tempPath('bundle.json.gz'))));
+  await withToken(admin, () => run('tree', 'export', '/'));
   for (const { httpAddress } of cluster.members)
-    written.set(
+    outputs.set(
       `metrics of ${httpAddress}`,
       await (await fetch(`http://${httpAddress}/metrics`)).text(),
     );
   for (const name of ['r1', 'r2']) await cluster.stop(name);
-  for (const path of ['log', 'backups', 'roll.backup', 'late.backup']) readAll(at(path));
-  for (const { dataDir } of cluster.members) readAll(dataDir);
+  for (const path of ['log', 'backups', 'roll.backup', 'late.backup']) recordFiles(tempPath(path));
+  for (const { dataDir } of cluster.members) recordFiles(dataDir);
   // Sanity check of the search: a non-secret string is found in the state and in the log.
-  expect(findLeaks('token root', written).length).toBeGreaterThan(3);
+  expect(findLeaks('token root', outputs).length).toBeGreaterThan(3);
   expect(secrets.size).toBeGreaterThan(10);
-  const found = [...secrets].map(([what, secret]) => [what, findLeaks(secret, written)]);
-  expect(Object.fromEntries(found.filter(([, places]) => places!.length > 0))).toEqual({});
+  const found = [...secrets].map(([description, secret]) => [
+    description,
+    findLeaks(secret, outputs),
+  ]);
+  expect(Object.fromEntries(found.filter(([, locations]) => locations!.length > 0))).toEqual({});
 }, 120_000);
 
 test('the owner token file in a data directory has mode 0600', () => {

@@ -18,34 +18,34 @@ const ROUNDS = Number(process.env.ROLLCALL_ROUNDS ?? 1);
 const MEMBERS = { r1: '10.80.0.1', r2: '10.80.0.2', r3: '10.80.0.3' } as const;
 type Name = keyof typeof MEMBERS;
 const NAMES = Object.keys(MEMBERS) as Name[];
-const GATE = '10.80.0.5';
-const A_TENTH = 0.1;
+const PROXY_ADDRESS = '10.80.0.5';
+const CPU_FRACTION = 0.1;
 /** Time for all members, including the slow one, to notice a fault. */
 const SETTLE_MS = 15_000;
-const FORWARD = `require('net').createServer(a => { const b = require('net').connect(8655, '${MEMBERS.r1}');
-  a.pipe(b).pipe(a); a.on('error', () => b.destroy()); b.on('error', () => a.destroy()); }).listen(8655, '${GATE}')`;
+const PROXY_SCRIPT = `require('net').createServer(a => { const b = require('net').connect(8655, '${MEMBERS.r1}');
+  a.pipe(b).pipe(a); a.on('error', () => b.destroy()); b.on('error', () => a.destroy()); }).listen(8655, '${PROXY_ADDRESS}')`;
 
-const missing = describeMissingNamespaceSupport() ?? missingCpuCgroups();
+const skipReason = describeMissingNamespaceSupport() ?? missingCpuCgroups();
 const members = new Map<Name, Program>();
 let hosts: Hosts;
-let folder: string;
+let dir: string;
 
-const others = (act: (name: Name) => void) => (): void => {
-  for (const name of ['r2', 'r3'] as const) act(name);
+const forOtherMembers = (action: (name: Name) => void) => (): void => {
+  for (const name of ['r2', 'r3'] as const) action(name);
 };
 
-interface MadeWorld extends ClusterTruth {
-  readonly make: () => unknown;
+interface FaultScenario extends ClusterTruth {
+  readonly inject: () => unknown;
   readonly undo: () => void;
 }
 
-const WORLDS: readonly MadeWorld[] = [
+const SCENARIOS: readonly FaultScenario[] = [
   {
     name: 'all members are healthy',
     hasQuorum: true,
     reachableMembers: NAMES,
     running: NAMES,
-    make: () => {},
+    inject: () => {},
     undo: () => {},
   },
   {
@@ -54,7 +54,7 @@ const WORLDS: readonly MadeWorld[] = [
     hasQuorum: true,
     reachableMembers: NAMES,
     running: NAMES,
-    make: () => beside('members', 'transfer-leader', 'r1'),
+    inject: () => runOnFastHost('members', 'transfer-leader', 'r1'),
     undo: () => {},
   },
   {
@@ -62,7 +62,7 @@ const WORLDS: readonly MadeWorld[] = [
     hasQuorum: true,
     reachableMembers: ['r1', 'r2'],
     running: ['r1', 'r2'],
-    make: () => members.get('r3')!.kill('SIGSTOP'),
+    inject: () => members.get('r3')!.kill('SIGSTOP'),
     undo: () => members.get('r3')!.kill('SIGCONT'),
   },
   {
@@ -70,7 +70,7 @@ const WORLDS: readonly MadeWorld[] = [
     hasQuorum: true,
     reachableMembers: [],
     running: ['r2', 'r3'],
-    make: () => members.get('r1')!.kill('SIGSTOP'),
+    inject: () => members.get('r1')!.kill('SIGSTOP'),
     undo: () => members.get('r1')!.kill('SIGCONT'),
   },
   {
@@ -78,54 +78,54 @@ const WORLDS: readonly MadeWorld[] = [
     hasQuorum: true,
     reachableMembers: ['r1'],
     running: NAMES,
-    make: others((name) => hosts.partition('r1', MEMBERS[name])),
-    undo: others((name) => hosts.reconnect('r1', MEMBERS[name])),
+    inject: forOtherMembers((name) => hosts.partition('r1', MEMBERS[name])),
+    undo: forOtherMembers((name) => hosts.reconnect('r1', MEMBERS[name])),
   },
   {
     name: 'there is no quorum',
     hasQuorum: false,
     reachableMembers: ['r1'],
     running: ['r1'],
-    make: others((name) => members.get(name)!.kill('SIGSTOP')),
-    undo: others((name) => members.get(name)!.kill('SIGCONT')),
+    inject: forOtherMembers((name) => members.get(name)!.kill('SIGSTOP')),
+    undo: forOtherMembers((name) => members.get(name)!.kill('SIGCONT')),
   },
 ];
 
 beforeAll(async () => {
-  if (missing !== undefined) return;
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-sentences-'));
+  if (skipReason !== undefined) return;
+  dir = mkdtempSync(join(tmpdir(), 'rollcall-sentences-'));
   hosts = new Hosts();
-  const founders = NAMES.map((name) => `${name}=${MEMBERS[name]}:8656`).join(',');
+  const initialMembers = NAMES.map((name) => `${name}=${MEMBERS[name]}:8656`).join(',');
   for (const name of NAMES) {
     hosts.add(name, `${MEMBERS[name]}/24`);
-    const place = ['--data-dir', join(folder, name), '--listen', MEMBERS[name], '--insecure'];
-    const founding = ['serve', '--name', name, '--initial-members', founders];
-    members.set(name, hosts.run(name, MAIN, ...founding, ...place));
+    const listenArgs = ['--data-dir', join(dir, name), '--listen', MEMBERS[name], '--insecure'];
+    const serveArgs = ['serve', '--name', name, '--initial-members', initialMembers];
+    members.set(name, hosts.run(name, MAIN, ...serveArgs, ...listenArgs));
   }
-  hosts.add('gate', `${GATE}/24`);
-  hosts.run('gate', '-e', FORWARD);
+  hosts.add('gate', `${PROXY_ADDRESS}/24`);
+  hosts.run('gate', '-e', PROXY_SCRIPT);
   hosts.add('operator', '10.80.0.4/24');
-  hosts.limitHostCpu('operator', A_TENTH);
+  hosts.limitHostCpu('operator', CPU_FRACTION);
   for (const name of NAMES) hosts.partition('operator', MEMBERS[name]);
-  expect(await beside('status', '--wait', '--timeout', '120s')).toMatchObject({ code: 0 });
-  hosts.limitProgramCpu(members.get('r1')!, A_TENTH);
-  const place = ['--static', '--port', '80', '--address'];
-  await beside('register', 'web', '--id', 'here', ...place, '10.0.0.7');
-  await beside('register', 'web', '--id', 'gone', ...place, '10.0.0.8');
-  await beside('deregister', 'web/gone', '--reason', 'test');
+  expect(await runOnFastHost('status', '--wait', '--timeout', '120s')).toMatchObject({ code: 0 });
+  hosts.limitProgramCpu(members.get('r1')!, CPU_FRACTION);
+  const instanceArgs = ['--static', '--port', '80', '--address'];
+  await runOnFastHost('register', 'web', '--id', 'here', ...instanceArgs, '10.0.0.7');
+  await runOnFastHost('register', 'web', '--id', 'gone', ...instanceArgs, '10.0.0.8');
+  await runOnFastHost('deregister', 'web/gone', '--reason', 'test');
 }, 180_000);
 
-beforeEach((context) => skipIfMissing(context, missing));
+beforeEach((context) => skipIfMissing(context, skipReason));
 
 afterAll(async () => {
-  if (missing !== undefined) return;
+  if (skipReason !== undefined) return;
   await hosts.close();
-  rmSync(folder, { recursive: true });
+  rmSync(dir, { recursive: true });
 });
 
 /** Runs a CLI command on r2, a host that is not throttled and can reach all members. */
-const beside = (...line: readonly string[]) =>
-  hosts.runToCompletion('r2', MAIN, '--insecure', '--endpoints', `${MEMBERS.r2}:8655`, ...line);
+const runOnFastHost = (...args: readonly string[]) =>
+  hosts.runToCompletion('r2', MAIN, '--insecure', '--endpoints', `${MEMBERS.r2}:8655`, ...args);
 
 const COMMANDS = [
   ['status'],
@@ -137,40 +137,56 @@ const COMMANDS = [
   ['lock', '-n', 'held', '--', 'echo', 'never'],
 ] as const;
 
-async function falseSaid(line: readonly string[], world: ClusterTruth): Promise<string[]> {
-  const from = ['--insecure', '--endpoints', `${GATE}:8655`];
-  const { code, out, err } = await hosts.runToCompletion('operator', MAIN, ...from, ...line);
-  const said = `${out}${err}`;
+async function findFalseStatements(
+  args: readonly string[],
+  world: ClusterTruth,
+): Promise<string[]> {
+  const endpointFlags = ['--insecure', '--endpoints', `${PROXY_ADDRESS}:8655`];
+  const { code, out, err } = await hosts.runToCompletion(
+    'operator',
+    MAIN,
+    ...endpointFlags,
+    ...args,
+  );
+  const output = `${out}${err}`;
   const file = process.env.ROLLCALL_SAID;
-  if (file) appendFileSync(file, `== ${world.name}: ${line.join(' ')}: ${code}\n${said}`);
-  return findFalseSentences(said, world).map((problem) => `${line.join(' ')}: ${problem}`);
+  if (file) appendFileSync(file, `== ${world.name}: ${args.join(' ')}: ${code}\n${output}`);
+  return findFalseSentences(output, world).map((statement) => `${args.join(' ')}: ${statement}`);
 }
 
-test.each(WORLDS)('the CLI prints no false statement when $name', { timeout: 600_000 }, async (world) => {
-  const holder = hosts.run(
-    'r2',
-    MAIN,
-    '--insecure',
-    '--endpoints',
-    `${MEMBERS.r2}:8655`,
-    'lock',
-    'held',
-    '--',
-    'sleep',
-    '1000',
-  );
-  await new Promise((resolve) => setTimeout(resolve, 3_000));
-  await world.make();
-  const found: string[] = [];
-  try {
-    await new Promise((resolve) => setTimeout(resolve, SETTLE_MS));
-    for (let round = 0; round < ROUNDS; round++)
-      for (const some of [COMMANDS.slice(0, 3), COMMANDS.slice(3)])
-        await Promise.all(some.map(async (line) => found.push(...(await falseSaid(line, world)))));
-  } finally {
-    world.undo();
-    holder.kill('SIGTERM');
-  }
-  expect(found).toEqual([]);
-  expect(await beside('status', '--wait', '--timeout', '120s')).toMatchObject({ code: 0 });
-});
+test.each(SCENARIOS)(
+  'the CLI prints no false statement when $name',
+  { timeout: 600_000 },
+  async (world) => {
+    const lockHolder = hosts.run(
+      'r2',
+      MAIN,
+      '--insecure',
+      '--endpoints',
+      `${MEMBERS.r2}:8655`,
+      'lock',
+      'held',
+      '--',
+      'sleep',
+      '1000',
+    );
+    await new Promise((resolve) => setTimeout(resolve, 3_000));
+    await world.inject();
+    const falseStatements: string[] = [];
+    try {
+      await new Promise((resolve) => setTimeout(resolve, SETTLE_MS));
+      for (let round = 0; round < ROUNDS; round++)
+        for (const commandBatch of [COMMANDS.slice(0, 3), COMMANDS.slice(3)])
+          await Promise.all(
+            commandBatch.map(async (args) =>
+              falseStatements.push(...(await findFalseStatements(args, world))),
+            ),
+          );
+    } finally {
+      world.undo();
+      lockHolder.kill('SIGTERM');
+    }
+    expect(falseStatements).toEqual([]);
+    expect(await runOnFastHost('status', '--wait', '--timeout', '120s')).toMatchObject({ code: 0 });
+  },
+);

@@ -22,24 +22,29 @@ import { Process, type ProcessResult } from '../../support/processes.js';
 const ENVIRONMENT = { ...process.env, NO_COLOR: '1' };
 
 function run(...args: string[]): Process {
-  const started = new Process(args, ENVIRONMENT);
+  const child = new Process(args, ENVIRONMENT);
   onTestFinished(async () => {
-    started.kill('SIGKILL');
-    await started.ended;
+    child.kill('SIGKILL');
+    await child.ended;
   });
-  return started;
+  return child;
 }
 
-const statusOf = (cluster: TestCluster): Promise<ProcessResult> =>
+const runStatus = (cluster: TestCluster): Promise<ProcessResult> =>
   run('status', '--endpoints', cluster.endpoints.join()).ended;
 
-const quorumOf = ({ out }: ProcessResult): string =>
+const quorumLine = ({ out }: ProcessResult): string =>
   normalizeOutput(out.split('\n')[0], { member: MEMBER_NAME });
 
-async function flagsFor(cluster: TestCluster, name: string, data: string, peerPort?: number) {
+async function createServeFlags(
+  cluster: TestCluster,
+  name: string,
+  data: string,
+  peerPort?: number,
+) {
   const [client, peer, http] = await freePorts(3);
   const members = cluster.members.map((member) => `${member.name}=127.0.0.1:${member.peerPort}`);
-  const own = `${name}=127.0.0.1:${peerPort ?? peer}`;
+  const selfEntry = `${name}=127.0.0.1:${peerPort ?? peer}`;
   const others = members.filter((member) => !member.startsWith(`${name}=`));
   const ports = ['--client-port', `${client}`, '--http-port', `${http}`];
   return [
@@ -48,7 +53,7 @@ async function flagsFor(cluster: TestCluster, name: string, data: string, peerPo
     '--data-dir',
     data,
     '--initial-members',
-    [own, ...others].join(),
+    [selfEntry, ...others].join(),
     ...ports,
   ];
 }
@@ -58,42 +63,45 @@ test("a member refuses to start on a copy of another member's data directory, an
   const copy = join(cluster.dir, 'copy');
   cpSync(cluster.member('r1').dataDir, copy, {
     recursive: true,
-    filter: (at) => !/lock/i.test(at),
+    filter: (path) => !/lock/i.test(path),
   });
-  const flags = await flagsFor(cluster, 'r2', copy);
+  const flags = await createServeFlags(cluster, 'r2', copy);
   for (const command of [['serve'], ['config', 'check']]) {
     const { code, err } = await run(...command, ...flags).ended;
     expect(code, err).toBe(4);
     expect(normalizeOutput(exitMessage(err))).toMatchSnapshot(command.join(' '));
     expect(err).toContain('--data-dir');
   }
-  const twin = await run('serve', ...(await flagsFor(cluster, 'r1', copy))).ended;
-  expect(twin.code, twin.err).toBe(4);
-  expect(normalizeOutput(exitMessage(twin.err))).toMatchInlineSnapshot(`
+  const duplicate = await run('serve', ...(await createServeFlags(cluster, 'r1', copy))).ended;
+  expect(duplicate.code, duplicate.err).toBe(4);
+  expect(normalizeOutput(exitMessage(duplicate.err))).toMatchInlineSnapshot(`
     "error: WRONG_MEMBER: another process is already running as r1 at 127.0.0.1:<port>
       hint: if <tmp>/copy is not its directory, name that with --data-dir"
   `);
-  expect((await statusOf(cluster)).code).toBe(0);
+  expect((await runStatus(cluster)).code).toBe(0);
 });
 
 test('a member rejoins the quorum after its peer address changes', async () => {
   const cluster = await TestCluster.start();
-  const all = await statusOf(cluster);
-  expect(quorumOf(all)).toMatchInlineSnapshot(`"quorum      yes, 3 of 3 members follow <member>"`);
+  const healthyStatus = await runStatus(cluster);
+  expect(quorumLine(healthyStatus)).toMatchInlineSnapshot(
+    `"quorum      yes, 3 of 3 members follow <member>"`,
+  );
   await cluster.stop('r3');
-  const flags = await flagsFor(cluster, 'r3', cluster.member('r3').dataDir);
+  const flags = await createServeFlags(cluster, 'r3', cluster.member('r3').dataDir);
   const check = await run('config', 'check', ...flags).ended;
   expect(check.code, check.err).toBe(0);
   expect(normalizeOutput(check.err)).toMatchInlineSnapshot(`""`);
   run('serve', ...flags);
-  const isWhole = async () => quorumOf(await statusOf(cluster)) === quorumOf(all);
-  await until(isWhole, 'the member has rejoined the quorum');
+  const hasAllMembers = async () =>
+    quorumLine(await runStatus(cluster)) === quorumLine(healthyStatus);
+  await until(hasAllMembers, 'the member has rejoined the quorum');
 });
 
 test('a member with an outdated build exits, its log and status explain why, and no data is lost', async () => {
   const next = MAX_SUPPORTED_VERSION + 1;
   const cluster = await TestCluster.start({ launch: { changes: newerBuildPatches() } });
-  expect((await statusOf(cluster)).out).toMatch(new RegExp(`version ${next}$`, 'm'));
+  expect((await runStatus(cluster)).out).toMatch(new RegExp(`version ${next}$`, 'm'));
   await cluster.stop('r3');
   const put = ['tree', 'create', '/kept', 'value', '--endpoints', cluster.endpoints.join()];
   expect((await run(...put).ended).code).toBe(0);
@@ -113,8 +121,8 @@ test('a member with an outdated build exits, its log and status explain why, and
   `);
   expect(log).not.toMatch(/^\s+at /m);
   // The other members take two seconds to notice.
-  await expect.poll(async () => (await statusOf(cluster)).code, { timeout: 10_000 }).toBe(1);
-  const { err } = await statusOf(cluster);
+  await expect.poll(async () => (await runStatus(cluster)).code, { timeout: 10_000 }).toBe(1);
+  const { err } = await runStatus(cluster);
   expect(normalizeOutput(err, versions)).toMatchInlineSnapshot(
     `"error: r3 has stopped: its build supports cluster version <known>, and the cluster is at <next>; start it with a newer build"`,
   );
@@ -124,14 +132,14 @@ test('a member with an outdated build exits, its log and status explain why, and
   const get = await run('tree', 'get', '/kept', '--endpoints', cluster.member('r3').clientAddress)
     .ended;
   expect(get.out).toContain('value');
-  expect((await statusOf(cluster)).code).toBe(0);
+  expect((await runStatus(cluster)).code).toBe(0);
 });
 
 test('a member restarted on an older copy of its data directory is fenced and resynchronized before it rejoins', async () => {
   const cluster = await TestCluster.start();
   const { dataDir } = cluster.member('r3');
   const copy = join(cluster.dir, 'copy');
-  const putAt = async (path: string) => {
+  const createNode = async (path: string) => {
     const put = ['tree', 'create', path, 'value', '--endpoints', cluster.endpoints.join()];
     expect((await run(...put).ended).code).toBe(0);
   };
@@ -139,8 +147,8 @@ test('a member restarted on an older copy of its data directory is fenced and re
   cpSync(dataDir, copy, { recursive: true });
   cluster.start('r3');
   await cluster.untilReady('r3');
-  await putAt('/kept');
-  await until(async () => (await statusOf(cluster)).code === 0, 'all follow');
+  await createNode('/kept');
+  await until(async () => (await runStatus(cluster)).code === 0, 'all follow');
   await cluster.stop('r3');
   rmSync(dataDir, { recursive: true });
   renameSync(copy, dataDir);
@@ -153,7 +161,7 @@ test('a member restarted on an older copy of its data directory is fenced and re
   const get = async () =>
     (await run('tree', 'get', '/kept', '--endpoints', clientAddress).ended).out;
   await until(async () => (await get()).includes('value'), 'the member is resynchronized');
-  expect((await statusOf(cluster)).code).toBe(0);
+  expect((await runStatus(cluster)).code).toBe(0);
 });
 
 test('config check fails when --listen is missing for a non-loopback address, and passes when it is explicit', async () => {

@@ -15,10 +15,10 @@ const SCRIPTS = fileURLToPath(new URL('../../bench/lab/', import.meta.url));
 const run = (script: string, ...args: readonly string[]) =>
   promisify(execFile)(process.execPath, [join(SCRIPTS, script), ...args]);
 
-function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-lab-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
+function createTempDir(): string {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-lab-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  return dir;
 }
 
 interface Result {
@@ -33,11 +33,18 @@ interface Result {
 }
 
 test('the load-balancing benchmark prints a complete table, and p2c fails no idempotent request when a server is killed', async () => {
-  const folder = newFolder();
-  const json = join(folder, 'lab.json');
-  const chosen = ['--policies', 'p2c,round-robin', '--scenarios', 'killed'];
-  const size = ['--rate', '100', '--seconds', '4', '--servers', '3'];
-  const { stdout } = await run('main.mjs', ...chosen, ...size, '--no-build', '--json', json);
+  const dir = createTempDir();
+  const json = join(dir, 'lab.json');
+  const selectionFlags = ['--policies', 'p2c,round-robin', '--scenarios', 'killed'];
+  const sizeFlags = ['--rate', '100', '--seconds', '4', '--servers', '3'];
+  const { stdout } = await run(
+    'main.mjs',
+    ...selectionFlags,
+    ...sizeFlags,
+    '--no-build',
+    '--json',
+    json,
+  );
 
   const { results } = JSON.parse(readFileSync(json, 'utf8')) as { results: Result[] };
   expect(results.map(({ contender }) => contender)).toEqual(['p2c', 'round-robin']);
@@ -47,16 +54,16 @@ test('the load-balancing benchmark prints a complete table, and p2c fails no ide
     expect(spread).toBeGreaterThanOrEqual(1);
     expect(leaveMs).not.toBeNull();
   }
-  const [head, ...rows] = stdout.split('\n').slice(1, 4);
+  const [header, ...rows] = stdout.split('\n').slice(1, 4);
   const columns = (line: string) => line.trim().split(/ {2,}/).length;
   expect(rows.map((row) => row.trim().split(' ')[0])).toEqual(['p2c', 'round-robin']);
-  for (const row of rows) expect(columns(row)).toBe(columns(head!));
+  for (const row of rows) expect(columns(row)).toBe(columns(header!));
   expect(results[0]).toMatchObject({ failed: 0, reasons: {} });
 
-  await run('pictures.mjs', json, '--contender', 'p2c', '--out', folder);
-  const picture = readFileSync(join(folder, 'killed.svg'), 'utf8');
-  expect(picture.match(/<polyline /g)?.length).toBeGreaterThanOrEqual(6);
-  expect(picture).not.toMatch(/NaN|undefined|null|Infinity/);
+  await run('pictures.mjs', json, '--contender', 'p2c', '--out', dir);
+  const svg = readFileSync(join(dir, 'killed.svg'), 'utf8');
+  expect(svg.match(/<polyline /g)?.length).toBeGreaterThanOrEqual(6);
+  expect(svg).not.toMatch(/NaN|undefined|null|Infinity/);
 });
 
 test.each([
@@ -65,9 +72,12 @@ test.each([
   [['--rate', 'fast'], /--rate must be a whole number from 10/],
   [['--servers', '101'], /--servers: at most 100/],
   [['--speed', '1'], /Unknown option '--speed'/],
-])('the load-balancing benchmark rejects arguments %j before it starts anything', async (args, message) => {
-  await expect(run('main.mjs', ...args)).rejects.toMatchObject({
-    code: 1,
-    stderr: expect.stringMatching(message),
-  });
-});
+])(
+  'the load-balancing benchmark rejects arguments %j before it starts anything',
+  async (args, message) => {
+    await expect(run('main.mjs', ...args)).rejects.toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(message),
+    });
+  },
+);

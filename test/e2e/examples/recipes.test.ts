@@ -8,11 +8,15 @@ import { runExample } from '../../support/example.js';
 
 const EXAMPLES = ['cached-values', 'shard-map', 'jobs', 'hot-keys'];
 
-test.each(EXAMPLES)('the %s example passes its own checks of the documented behavior', { timeout: 120_000 }, async (name) => {
-  const output = await runExample(name, []);
-  expect(output).toMatch(/^ok: /m);
-  expect(output).not.toContain('FAILED');
-});
+test.each(EXAMPLES)(
+  'the %s example passes its own checks of the documented behavior',
+  { timeout: 120_000 },
+  async (name) => {
+    const output = await runExample(name, []);
+    expect(output).toMatch(/^ok: /m);
+    expect(output).not.toContain('FAILED');
+  },
+);
 
 test('a worker of the jobs example rejoins the queue after its sessions are revoked and works until its client is closed', async () => {
   const file = new URL('../../../docs/examples/jobs/jobs.mjs', import.meta.url).href;
@@ -20,19 +24,21 @@ test('a worker of the jobs example rejoins the queue after its sessions are revo
   await using cluster = await startTestCluster({ members: 1 });
   const client = cluster.connect();
   const jobs = new Jobs(client, 'thumbnails', { limit: 1 });
-  const done: string[] = [];
-  const end = expect(jobs.work(async (job: string) => void done.push(job))).rejects.toMatchObject({
+  const completedJobs: string[] = [];
+  const workerStopped = expect(
+    jobs.work(async (job: string) => void completedJobs.push(job)),
+  ).rejects.toMatchObject({
     code: 'CLOSED',
   });
   await jobs.add('before');
-  await vi.waitFor(() => expect(done).toEqual(['before']), 10_000);
+  await vi.waitFor(() => expect(completedJobs).toEqual(['before']), 10_000);
   const { admin } = cluster.connect();
   // The worker closes one session itself when it loses the other, so a revocation may fail.
   await Promise.allSettled(client.describe().sessions.map(({ id }) => admin.revokeSession(id)));
   await jobs.add('after');
-  await vi.waitFor(() => expect(done).toEqual(['before', 'after']), 10_000);
+  await vi.waitFor(() => expect(completedJobs).toEqual(['before', 'after']), 10_000);
   await client.close();
-  await end;
+  await workerStopped;
 });
 
 test('the hot-keys example publishes its keys again after its node is deleted, as after a long outage', async () => {
@@ -41,15 +47,15 @@ test('the hot-keys example publishes its keys again after its node is deleted, a
   await using cluster = await startTestCluster({ members: 1 });
   const client = cluster.connect();
   const users = new HotKeys(client, 'users');
-  const show = async () => {
+  const publishAndReadTop = async () => {
     for (let i = 0; i < 5_000; i++) users.count('ann');
     await users.show();
     return (await top(client, 'users')).map(([key]: [string]) => key);
   };
-  expect(await show()).toEqual(['ann']);
+  expect(await publishAndReadTop()).toEqual(['ann']);
   const { nodes } = await client.list('/hot-keys/users');
   for (const { path } of nodes) await client.delete(path);
-  expect(await show()).toEqual(['ann']);
+  expect(await publishAndReadTop()).toEqual(['ann']);
   await users.close();
   expect(await top(client, 'users')).toEqual([]);
 });
@@ -67,8 +73,8 @@ test('the shard-map example maps each key to one shard by name, range or hash, a
     'b to m',
     'n to z',
   ]);
-  const spread = Array.from({ length: 400 }, (_, i) => shardOf(mixed, i));
-  expect(new Set(spread)).toEqual(new Set(listShards(mixed).slice(3)));
+  const hashedShards = Array.from({ length: 400 }, (_, i) => shardOf(mixed, i));
+  expect(new Set(hashedShards)).toEqual(new Set(listShards(mixed).slice(3)));
   expect(() =>
     checked({ ranges: ranges.toReversed(), slots: 4 }),
   ).toThrowErrorMatchingInlineSnapshot(`[Error: the range from "b" overlaps the one before it]`);

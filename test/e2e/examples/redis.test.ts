@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { runExample } from '../../support/example.js';
 import { skipIfMissing } from '../../support/needs.js';
 
-const missing = ['redis-server', 'setpriv']
+const missingTools = ['redis-server', 'setpriv']
   .filter((tool) => spawnSync(tool, ['--version']).error !== undefined)
   .map((tool) => `no ${tool}: apt install ${tool === 'setpriv' ? 'util-linux' : tool}`)
   .join(', ');
@@ -18,24 +18,30 @@ async function run(example: string, args: readonly string[]): Promise<string> {
   return output;
 }
 
-const figure = (output: string, pattern: RegExp) => Number(pattern.exec(output)?.[1]);
+const parseNumber = (output: string, pattern: RegExp) => Number(pattern.exec(output)?.[1]);
 
 test('the sharded-cache example moves only the keys of a lost shard, and moves them back when it returns', async (context) => {
-  skipIfMissing(context, missing || undefined);
+  skipIfMissing(context, missingTools || undefined);
   const output = await run('sharded-cache', ['--shards', '3', '--keys', '1000']);
-  const moved = figure(output, /^moved: (\d+) of 1000 keys/m);
-  expect(moved).toBeGreaterThan(230);
-  expect(moved).toBeLessThan(430);
+  const movedKeys = parseNumber(output, /^moved: (\d+) of 1000 keys/m);
+  expect(movedKeys).toBeGreaterThan(230);
+  expect(movedKeys).toBeLessThan(430);
   expect(output).toContain('keys of other shards: 0 moved, 0 lost');
-  expect(figure(output, /; (\d+) keys moved back/)).toBe(moved);
+  expect(parseNumber(output, /; (\d+) keys moved back/)).toBe(movedKeys);
   expect(output).toContain('displaced for good: 0 keys; callers that disagree: 0');
 });
 
 test('the primary-replica example replaces a failed primary without losing a confirmed write', async (context) => {
-  skipIfMissing(context, missing || undefined);
-  const ends = ['pause', 'behind'];
-  const output = await run('primary-replica', ['--modes', 'confirmed', '--ends', ends.join()]);
-  for (const end of ends) expect(output).toContain(`confirmed, ${end}: another took writes after`);
+  skipIfMissing(context, missingTools || undefined);
+  const failureModes = ['pause', 'behind'];
+  const output = await run('primary-replica', [
+    '--modes',
+    'confirmed',
+    '--ends',
+    failureModes.join(),
+  ]);
+  for (const failureMode of failureModes)
+    expect(output).toContain(`confirmed, ${failureMode}: another took writes after`);
   expect(output.match(/the old one: /g)).toHaveLength(2);
   expect(output.match(/lost: 0 of \d{3,} acknowledged; late: 0/g)).toHaveLength(2);
 });

@@ -5,9 +5,9 @@
 import { expect, test } from 'vitest';
 import { runExample } from '../../support/example.js';
 
-const SMALL = ['--servers', '3', '--seconds', '3', '--rate', '100'];
+const SMALL_RUN_ARGS = ['--servers', '3', '--seconds', '3', '--rate', '100'];
 
-const figure = (output: string, pattern: RegExp) => Number(pattern.exec(output)?.[1]);
+const parseNumber = (output: string, pattern: RegExp) => Number(pattern.exec(output)?.[1]);
 
 test.each([
   ['rolling-http', 2],
@@ -15,9 +15,9 @@ test.each([
 ])(
   'the %s example loses no request during a rolling restart',
   async (example, callers) => {
-    const output = await runExample(example, SMALL);
-    expect(figure(output, /^(\d+) restarts/m)).toBeGreaterThanOrEqual(3);
-    expect(figure(output, /^total: (\d+) requests/m)).toBeGreaterThan(200);
+    const output = await runExample(example, SMALL_RUN_ARGS);
+    expect(parseNumber(output, /^(\d+) restarts/m)).toBeGreaterThanOrEqual(3);
+    expect(parseNumber(output, /^total: (\d+) requests/m)).toBeGreaterThan(200);
     expect(output).toMatch(/, 0 failed$/m);
     // No request needed a retry either.
     expect(output.match(/, 0 failed, 0 retries/g)).toHaveLength(callers);

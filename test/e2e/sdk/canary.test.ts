@@ -28,7 +28,7 @@ const RUNS = scaled(1, 20);
 const FAILS_ONE_OF = 20;
 
 interface Outcome {
-  readonly tookMs: number;
+  readonly durationMs: number;
   readonly users: number;
 }
 
@@ -38,8 +38,8 @@ class Traffic {
   readonly #discoveries: readonly Discovery[];
   readonly #timer: NodeJS.Timeout;
   #calls = 0;
-  #sinceMs = performance.now();
-  #newCalls = 0;
+  #startedAtMs = performance.now();
+  #canaryCalls = 0;
 
   constructor(discoveries: readonly Discovery[]) {
     this.#discoveries = discoveries;
@@ -52,75 +52,79 @@ class Traffic {
 
   /** Makes all calls that are due by now, because timers fire late on a busy machine. */
   #tick(): void {
-    const due = ((performance.now() - this.#sinceMs) * CALLS_PER_SECOND) / 1_000;
-    for (; this.#calls < due; this.#calls++) this.#call(Math.floor(Math.random() * USERS));
+    const dueCalls = ((performance.now() - this.#startedAtMs) * CALLS_PER_SECOND) / 1_000;
+    for (; this.#calls < dueCalls; this.#calls++) this.#call(Math.floor(Math.random() * USERS));
   }
 
   #call(user: number): void {
     const discovery = this.#discoveries[this.#calls % CALLERS]!;
     const picked = discovery.acquire({ key: String(user) });
-    const isNew = picked.instance.tags.version === '8';
-    const hasFailed = isNew && this.#fails();
+    const isCanary = picked.instance.tags.version === '8';
+    const hasFailed = isCanary && this.#shouldFail();
     if (hasFailed) this.failedUsers.add(user);
     picked.report(hasFailed ? 'error' : 'ok', 1);
   }
 
-  #fails(): boolean {
+  #shouldFail(): boolean {
     if (RUNS > 1) return Math.random() < 1 / FAILS_ONE_OF;
-    return ++this.#newCalls % FAILS_ONE_OF === 0;
+    return ++this.#canaryCalls % FAILS_ONE_OF === 0;
   }
 }
 
-async function release(endpoints: string, service: string, share: number): Promise<Outcome> {
+async function runCanaryRollout(
+  endpoints: string,
+  service: string,
+  percent: number,
+): Promise<Outcome> {
   const callers = Array.from({ length: CALLERS }, () => connect(endpoints));
   onTestFinished(async () => void (await Promise.all(callers.map((client) => client.close()))));
   for (let i = 0; i < 10; i++) {
     const version = i === 9 ? '8' : '7';
-    const place = { port: 8_000 + i, address: '10.0.0.1' };
-    await callers[0]!.register(service, place, { id: `s${i}`, tags: { version } });
+    const target = { port: 8_000 + i, address: '10.0.0.1' };
+    await callers[0]!.register(service, target, { id: `s${i}`, tags: { version } });
   }
   const discoveries = await Promise.all(
     callers.map((client) => client.discover(service).ready({ min: 10 })),
   );
-  const args = ['rollout', 'start', service, 'version=8', '--steps', `${share},100`];
-  const process_ = new Process([...args, '--endpoints', endpoints], process.env);
+  const args = ['rollout', 'start', service, 'version=8', '--steps', `${percent},100`];
+  const rolloutProcess = new Process([...args, '--endpoints', endpoints], process.env);
   const weights = (): (string | undefined)[] =>
     discoveries.map(({ settings }) => settings?.fields['split.weight']);
   await until(
-    () => weights().every((weight) => weight === String(share)),
+    () => weights().every((weight) => weight === String(percent)),
     'the first step',
     60_000,
   );
-  const beganMs = performance.now();
+  const startedAtMs = performance.now();
   const traffic = new Traffic(discoveries);
-  const { code, err } = await process_.ended;
+  const { code, err } = await rolloutProcess.ended;
   expect([code, err]).toEqual([1, mentioning('version=8')]);
   await until(() => weights().every((weight) => weight === '0'), 'the rollback');
-  const tookMs = performance.now() - beganMs;
+  const durationMs = performance.now() - startedAtMs;
   traffic.stop();
-  return { tookMs, users: traffic.failedUsers.size };
+  return { durationMs, users: traffic.failedUsers.size };
 }
 
 test(
   'a canary that fails one call in twenty is rolled back within 25 s, after at most 20 users see a failure',
   async () => {
     const endpoints = (await TestCluster.start()).endpoints.join();
-    for (const share of isFullLength ? [1, 5] : [5]) {
+    for (const percent of isFullLength ? [1, 5] : [5]) {
       const outcomes: Outcome[] = [];
       for (let run = 0; run < RUNS; run++) {
-        outcomes.push(await release(endpoints, `web-${share}-${run}`, share));
+        outcomes.push(await runCanaryRollout(endpoints, `web-${percent}-${run}`, percent));
         printProgress(
-          `${share} %: ${formatSeconds(outcomes.at(-1)!.tookMs)}, ${outcomes.at(-1)!.users} users`,
+          `${percent} %: ${formatSeconds(outcomes.at(-1)!.durationMs)}, ${outcomes.at(-1)!.users} users`,
         );
       }
       const users = outcomes.map((outcome) => outcome.users);
-      const tookMs = outcomes.map((outcome) => outcome.tookMs);
-      recordMeasurement(`at ${share} %: rolled back after`, summarizeDurations(tookMs));
+      const durationMs = outcomes.map((outcome) => outcome.durationMs);
+      recordMeasurement(`at ${percent} %: rolled back after`, summarizeDurations(durationMs));
       recordMeasurement(
-        `at ${share} %: users who saw it fail`,
+        `at ${percent} %: users who saw it fail`,
         `median ${median(users)}, worst ${Math.max(...users)}`,
       );
-      expect(median(tookMs)).toBeLessThanOrEqual(25_000);
+      expect(median(durationMs)).toBeLessThanOrEqual(25_000);
       expect(median(users)).toBeLessThanOrEqual(20);
     }
   },

@@ -40,7 +40,7 @@ const TIMEOUT_MS = 4_000;
  * readers. It is shorter than the session timeout.
  */
 const AFTER_CRASH_MS = GRACE_MS + 1_500;
-const AFTER_SILENCE_MS = 2 * TIMEOUT_MS;
+const AFTER_HANG_MS = 2 * TIMEOUT_MS;
 /** How long a scenario is still observed after its recovery bound has passed. */
 const OBSERVE_MS = 3_000;
 const READ_EVERY_MS = 250;
@@ -52,7 +52,7 @@ vi.setConfig({ testTimeout: 240_000 });
 let members: Listeners[];
 let client: Client;
 let closeCluster: () => Promise<void>;
-let addresses = 0;
+let addressCounter = 0;
 /**
  * All started processes. They run until the last test ends, because killing many at once would
  * suspend the grace periods of other scenarios (G3).
@@ -133,10 +133,10 @@ class Scenario {
 
   /** Starts one process. By default each instance has a loopback address of its own. */
   async start(instances: number | readonly Partial<FleetInstance>[]): Promise<Host> {
-    const given = typeof instances === 'number' ? Array(instances).fill({}) : instances;
-    const planned = given.map((fields): FleetInstance => {
-      const address = `127.0.45.${++addresses}`;
-      return { service: this.#service, id: `i${addresses}`, address, ...fields };
+    const overrides = typeof instances === 'number' ? Array(instances).fill({}) : instances;
+    const planned = overrides.map((fields): FleetInstance => {
+      const address = `127.0.45.${++addressCounter}`;
+      return { service: this.#service, id: `i${addressCounter}`, address, ...fields };
     });
     const plan: FleetPlan = {
       members,
@@ -155,7 +155,8 @@ class Scenario {
 
   /** Waits until every protocol serves an instance of the host. */
   async untilServed({ instances }: Host): Promise<void> {
-    const isOfHost = (endpoint: Endpoint) => instances.some((one) => isAt(endpoint, one));
+    const belongsToHost = (endpoint: Endpoint) =>
+      instances.some((instance) => isAt(endpoint, instance));
     for (const [i, reader] of readers.entries()) {
       const view =
         this.#views.get(reader.name) ??
@@ -163,7 +164,7 @@ class Scenario {
       if (!this.#views.has(reader.name))
         this.#context.onTestFinished(async () => void (await view.close?.()));
       this.#views.set(reader.name, view);
-      const isServed = async () => (await view.read(SAMPLES).catch(() => [])).some(isOfHost);
+      const isServed = async () => (await view.read(SAMPLES).catch(() => [])).some(belongsToHost);
       await until(isServed, `${reader.name} serves the host`);
     }
   }
@@ -215,7 +216,8 @@ class Scenario {
    * the last empty read.
    */
   async #read(name: string, view: View, boundMs: number) {
-    const isLive = (endpoint: Endpoint) => [...this.#live].some((one) => isAt(endpoint, one));
+    const isLive = (endpoint: Endpoint) =>
+      [...this.#live].some((instance) => isAt(endpoint, instance));
     const last = { name, deadMs: 0, emptyMs: 0 };
     for (let atMs = 0; atMs < boundMs + OBSERVE_MS; await sleep(READ_EVERY_MS)) {
       atMs = this.#elapsedMs;
@@ -234,7 +236,7 @@ class Scenario {
     const post = async ({ url }: Instance, { signal }: RunContext) =>
       (await fetch(url, { method: 'POST', signal })).text();
     const failures: string[] = [];
-    const counted: Promise<unknown>[] = [];
+    const countedCalls: Promise<unknown>[] = [];
     for (let atMs = 0; atMs < boundMs + OBSERVE_MS; await sleep(CALL_EVERY_MS)) {
       atMs = this.#elapsedMs;
       const outcome = this.#discovery.run(post, { timeoutMs: OBSERVE_MS }).then(
@@ -242,45 +244,51 @@ class Scenario {
         (error) => (error.code === 'NO_INSTANCE' && this.#live.size === 0 ? undefined : `${error}`),
       );
       if (atMs > boundMs)
-        counted.push(outcome.then((failure) => failure && failures.push(failure)));
+        countedCalls.push(outcome.then((failure) => failure && failures.push(failure)));
     }
-    await Promise.all(counted);
-    return { count: counted.length, failures };
+    await Promise.all(countedCalls);
+    return { count: countedCalls.length, failures };
   }
 }
 
 test.concurrent.for([
   ['one of three hosts stops responding', 3, 1],
   ['three of four hosts stop responding', 4, 3],
-] as const)('no protocol serves dead instances past the recovery bound when %s', async ([, count, silent], context) => {
-  const scenario = new Scenario(context, `hosts${count}`);
-  const hosts = await Promise.all(Array.from({ length: count }, () => scenario.start(3)));
-  await scenario.untilServed(hosts[0]!);
-  for (const host of hosts.slice(0, silent)) scenario.fail(host, 'SIGSTOP');
-  await scenario.expectRecoveryWithin(AFTER_SILENCE_MS);
-});
+] as const)(
+  'no protocol serves dead instances past the recovery bound when %s',
+  async ([, count, hungCount], context) => {
+    const scenario = new Scenario(context, `hosts${count}`);
+    const hosts = await Promise.all(Array.from({ length: count }, () => scenario.start(3)));
+    await scenario.untilServed(hosts[0]!);
+    for (const host of hosts.slice(0, hungCount)) scenario.fail(host, 'SIGSTOP');
+    await scenario.expectRecoveryWithin(AFTER_HANG_MS);
+  },
+);
 
 test.concurrent.for([
-  ['stops responding', 'SIGSTOP', AFTER_SILENCE_MS],
+  ['stops responding', 'SIGSTOP', AFTER_HANG_MS],
   ['crashes', 'SIGKILL', AFTER_CRASH_MS],
-] as const)('a blue-green split stops serving the new version within the recovery bound when it %s', async ([, signal, boundMs], context) => {
-  const service = `bluegreen${signal.toLowerCase()}`;
-  const scenario = new Scenario(context, service);
-  const version = (version: string) => scenario.start(Array(3).fill({ tags: { version } }));
-  const [, green] = await Promise.all([version('blue'), version('green')]);
-  const fields = toSplitFields({ tag: 'version', value: 'green', weight: 100, seed: 's' });
-  await client.admin.setService(service, { fields });
-  await scenario.untilServed(green);
-  scenario.fail(green, signal);
-  await scenario.expectRecoveryWithin(boundMs);
-});
+] as const)(
+  'a blue-green split stops serving the new version within the recovery bound when it %s',
+  async ([, signal, boundMs], context) => {
+    const service = `bluegreen${signal.toLowerCase()}`;
+    const scenario = new Scenario(context, service);
+    const version = (version: string) => scenario.start(Array(3).fill({ tags: { version } }));
+    const [, green] = await Promise.all([version('blue'), version('green')]);
+    const fields = toSplitFields({ tag: 'version', value: 'green', weight: 100, seed: 's' });
+    await client.admin.setService(service, { fields });
+    await scenario.untilServed(green);
+    scenario.fail(green, signal);
+    await scenario.expectRecoveryWithin(boundMs);
+  },
+);
 
 test.concurrent('expiry of six TTL registrations in another namespace does not delay the removal of a dead instance', async (context) => {
   await client.admin.createNamespace('other');
   const scenario = new Scenario(context, 'namespaces');
-  const [, doomed] = await Promise.all([scenario.start(2), scenario.start(1)]);
-  await scenario.untilServed(doomed);
-  scenario.fail(doomed, 'SIGSTOP');
+  const [, victim] = await Promise.all([scenario.start(2), scenario.start(1)]);
+  await scenario.untilServed(victim);
+  scenario.fail(victim, 'SIGSTOP');
   // These registrations expire one second after the failed instance in the default namespace.
   const ttlMs = TIMEOUT_MS + 1_000;
   for (let port = 1; port <= 6; port++) {
@@ -288,7 +296,7 @@ test.concurrent('expiry of six TTL registrations in another namespace does not d
     const [headers, body] = [{ 'rollcall-namespace': 'other' }, JSON.stringify({ port, ttlMs })];
     context.expect((await fetch(url, { method: 'PUT', headers, body })).status).toBe(200);
   }
-  await scenario.expectRecoveryWithin(AFTER_SILENCE_MS);
+  await scenario.expectRecoveryWithin(AFTER_HANG_MS);
 });
 
 const billingAt = ({ instances }: Host) =>
@@ -307,12 +315,12 @@ test.concurrent('suspects are no longer served once another service registers at
 
 test.concurrent('calls do not reach another service that starts at the addresses of crashed instances', async (context) => {
   const scenario = new Scenario(context, 'orders');
-  const [, doomed] = await Promise.all([scenario.start(1), scenario.start(3)]);
-  await scenario.untilServed(doomed);
-  scenario.fail(doomed, 'SIGKILL');
-  await doomed.program.ended;
+  const [, victim] = await Promise.all([scenario.start(1), scenario.start(3)]);
+  await scenario.untilServed(victim);
+  scenario.fail(victim, 'SIGKILL');
+  await victim.program.ended;
   await Promise.all([
-    scenario.start(billingAt(doomed)),
+    scenario.start(billingAt(victim)),
     scenario.expectRecoveryWithin(AFTER_CRASH_MS),
   ]);
 });
@@ -320,13 +328,16 @@ test.concurrent('calls do not reach another service that starts at the addresses
 test.concurrent.for([
   ['kill -9', 'SIGKILL'],
   ['a SIGTERM handler that calls process.exit', 'SIGTERM'],
-] as const)('no dead instance is served past the recovery bound after scaling from 6 to 3 by %s', async ([, signal], context) => {
-  const scenario = new Scenario(context, signal.toLowerCase());
-  const [, doomed] = await Promise.all([scenario.start(3), scenario.start(3)]);
-  await scenario.untilServed(doomed);
-  scenario.fail(doomed, signal);
-  await scenario.expectRecoveryWithin(AFTER_CRASH_MS);
-});
+] as const)(
+  'no dead instance is served past the recovery bound after scaling from 6 to 3 by %s',
+  async ([, signal], context) => {
+    const scenario = new Scenario(context, signal.toLowerCase());
+    const [, victim] = await Promise.all([scenario.start(3), scenario.start(3)]);
+    await scenario.untilServed(victim);
+    scenario.fail(victim, signal);
+    await scenario.expectRecoveryWithin(AFTER_CRASH_MS);
+  },
+);
 
 test.concurrent('only the new instances are served after a deploy starts new IDs and kills the old ones', async (context) => {
   const scenario = new Scenario(context, 'deploy');

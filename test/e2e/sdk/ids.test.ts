@@ -14,31 +14,31 @@ import { expect, onTestFinished, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
 import { recordMeasurement, scaled, until } from '../../support/drill.js';
 
-const program = (name: string) =>
+const programPath = (name: string) =>
   fileURLToPath(new URL(`../../support/programs/${name}.mjs`, import.meta.url));
 const PROCESSES = 4;
-const MAKERS_EACH = 25;
+const GENERATORS_PER_PROCESS = 25;
 /**
  * How long a process is suspended: longer than the time range that a generator reserves in advance.
  */
-const STILL_MS = 1_500;
-const TURNS_MIN = 6;
-const PATIENCE_MS = 60_000;
-const WANTED = scaled(200_000, 1_000_000);
+const SUSPEND_MS = 1_500;
+const ROUNDS_MIN = 6;
+const TIMEOUT_MS = 60_000;
+const TARGET_ID_COUNT = scaled(200_000, 1_000_000);
 
-const countIn = (file: string): number => statSync(file).size / BigInt64Array.BYTES_PER_ELEMENT;
+const countIds = (file: string): number => statSync(file).size / BigInt64Array.BYTES_PER_ELEMENT;
 
-interface Running {
+interface GeneratorProcess {
   readonly child: ChildProcess;
   readonly file: string;
 }
 
 /** Manages the child processes that run the ID generators. */
-class Makers {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'rollcall-ids-'));
+class GeneratorPool {
+  readonly #dir = mkdtempSync(join(tmpdir(), 'rollcall-ids-'));
   readonly #endpoints: string;
-  readonly #running: Running[] = [];
-  #lives = 0;
+  readonly #running: GeneratorProcess[] = [];
+  #startedCount = 0;
   failures = 0;
 
   constructor(endpoints: readonly string[]) {
@@ -47,47 +47,47 @@ class Makers {
   }
 
   /** Suspends one process, and kills and replaces another. The remaining processes keep running. */
-  async disturb(turn: number): Promise<void> {
-    const [still, killed] = [turn % PROCESSES, (turn + 1) % PROCESSES];
-    const { file } = this.#running[killed]!;
-    const hasMade = () => existsSync(file) && countIn(file) > WANTED / 20;
-    await until(hasMade, 'its generators have started', PATIENCE_MS);
-    this.#running[still]!.child.kill('SIGSTOP');
-    await this.#kill(this.#running[killed]!);
-    this.#running[killed] = this.#start();
-    await sleep(STILL_MS);
-    this.#running[still]!.child.kill('SIGCONT');
+  async injectFaults(round: number): Promise<void> {
+    const [suspendedIndex, killedIndex] = [round % PROCESSES, (round + 1) % PROCESSES];
+    const { file } = this.#running[killedIndex]!;
+    const hasGeneratedIds = () => existsSync(file) && countIds(file) > TARGET_ID_COUNT / 20;
+    await until(hasGeneratedIds, 'its generators have started', TIMEOUT_MS);
+    this.#running[suspendedIndex]!.child.kill('SIGSTOP');
+    await this.#kill(this.#running[killedIndex]!);
+    this.#running[killedIndex] = this.#start();
+    await sleep(SUSPEND_MS);
+    this.#running[suspendedIndex]!.child.kill('SIGCONT');
   }
 
-  get made(): number {
-    return this.#files().reduce((sum, file) => sum + countIn(file), 0);
+  get generatedCount(): number {
+    return this.#files().reduce((sum, file) => sum + countIds(file), 0);
   }
 
   /** Returns all generated IDs, sorted. */
-  all(): BigInt64Array {
+  readAllIds(): BigInt64Array {
     const bytes = Buffer.concat(this.#files().map((file) => readFileSync(file)));
     return new BigInt64Array(new Uint8Array(bytes).buffer).sort();
   }
 
   async close(): Promise<void> {
     await Promise.all(this.#running.map((running) => this.#kill(running)));
-    rmSync(this.#folder, { recursive: true });
+    rmSync(this.#dir, { recursive: true });
   }
 
   #files(): string[] {
-    return readdirSync(this.#folder).map((name) => join(this.#folder, name));
+    return readdirSync(this.#dir).map((name) => join(this.#dir, name));
   }
 
-  #start(): Running {
-    const file = join(this.#folder, `${this.#lives++}`);
-    const args = [program('makes-ids'), this.#endpoints, file, `${MAKERS_EACH}`];
+  #start(): GeneratorProcess {
+    const file = join(this.#dir, `${this.#startedCount++}`);
+    const args = [programPath('makes-ids'), this.#endpoints, file, `${GENERATORS_PER_PROCESS}`];
     return { child: spawn(process.execPath, args, { stdio: 'inherit' }), file };
   }
 
   /**
    * Kills a process. A process exits on its own only if it has failed, so that counts as a failure.
    */
-  async #kill({ child }: Running): Promise<void> {
+  async #kill({ child }: GeneratorProcess): Promise<void> {
     const isRunning = child.exitCode === null;
     child.kill('SIGKILL');
     if (isRunning) await once(child, 'exit');
@@ -96,21 +96,21 @@ class Makers {
 }
 
 test('100 ID generators produce no duplicate despite kills, pauses and a clock that is set back', {
-  timeout: 5 * PATIENCE_MS,
+  timeout: 5 * TIMEOUT_MS,
 }, async () => {
-  const env = { NODE_OPTIONS: `--import=${program('clock-set-back')}` };
+  const env = { NODE_OPTIONS: `--import=${programPath('clock-set-back')}` };
   const cluster = await TestCluster.start({ members: 1, launch: { env } });
-  const makers = new Makers(cluster.endpoints);
-  onTestFinished(() => makers.close());
-  let turn = 0;
-  for (; turn < TURNS_MIN || makers.made < WANTED; turn++) {
-    if (turn === 2) cluster.signal('r1', 'SIGWINCH');
-    await makers.disturb(turn);
+  const generators = new GeneratorPool(cluster.endpoints);
+  onTestFinished(() => generators.close());
+  let round = 0;
+  for (; round < ROUNDS_MIN || generators.generatedCount < TARGET_ID_COUNT; round++) {
+    if (round === 2) cluster.signal('r1', 'SIGWINCH');
+    await generators.injectFaults(round);
   }
-  const made = makers.all();
-  const repeated = made.filter((id, i) => id === made[i - 1]).length;
-  recordMeasurement('ids generated', made.length);
+  const ids = generators.readAllIds();
+  const repeated = ids.filter((id, i) => id === ids[i - 1]).length;
+  recordMeasurement('ids generated', ids.length);
   recordMeasurement('duplicates', repeated);
-  recordMeasurement('processes killed, and stopped for 1.5 s', turn);
-  expect({ repeated, failures: makers.failures }).toEqual({ repeated: 0, failures: 0 });
+  recordMeasurement('processes killed, and stopped for 1.5 s', round);
+  expect({ repeated, failures: generators.failures }).toEqual({ repeated: 0, failures: 0 });
 });

@@ -63,8 +63,11 @@ async function kill(cluster: TestCluster, names: readonly string[]): Promise<() 
  * Waits until all sessions from before the outage have ended, which also deletes any nodes that
  * they still own.
  */
-async function untilOldSessionsEnd(client: Client, old: ReadonlySet<number>): Promise<void> {
-  while ((await listSessions(client)).some((id) => old.has(id))) await sleep(500);
+async function untilOldSessionsEnd(
+  client: Client,
+  oldSessionIds: ReadonlySet<number>,
+): Promise<void> {
+  while ((await listSessions(client)).some((id) => oldSessionIds.has(id))) await sleep(500);
 }
 
 async function listSessions(client: Client): Promise<number[]> {
@@ -82,16 +85,16 @@ async function runDrill(name: string, outage: Outage): Promise<void> {
   const servers = await LiveInstances.start({ ...options, onEnd: onTestFinished });
   await until(() => servers.size === SERVERS, 'the subscriber sees all servers');
   const departures = new Map<string, string>();
-  const recoveries: number[] = [];
+  const recoveryTimesMs: number[] = [];
   for (let round = 0; round < ROUNDS; round++) {
-    const old = new Set(await listSessions(client));
-    const end = await outage(cluster, round);
+    const oldSessionIds = new Set(await listSessions(client));
+    const endOutage = await outage(cluster, round);
     await sleep(OUTAGE_MS);
     expect(servers.registered).toBe(0);
-    end();
+    endOutage();
     const endedAtMs = performance.now();
     await until(() => servers.registered === SERVERS, 'all servers are registered again', 40_000);
-    recoveries.push(performance.now() - endedAtMs);
+    recoveryTimesMs.push(performance.now() - endedAtMs);
     // Only the last 50 departures are retained, and each takeover counts as one, so read them now
     // and again after the old sessions have ended.
     const readDepartures = async (): Promise<void> => {
@@ -99,7 +102,7 @@ async function runDrill(name: string, outage: Outage): Promise<void> {
         if (reason !== 'replaced') departures.set(`${id}@${revision}`, reason);
     };
     await readDepartures();
-    await untilOldSessionsEnd(client, old);
+    await untilOldSessionsEnd(client, oldSessionIds);
     await readDepartures();
     printProgress(
       `${name}, ${round + 1}: ${servers.leaves.length} left, ${departures.size} on record`,
@@ -109,7 +112,7 @@ async function runDrill(name: string, outage: Outage): Promise<void> {
   recordMeasurement(`${name}: left the list, as seen by a subscriber`, servers.leaves.length);
   recordMeasurement(`${name}: turned suspect, as seen by a subscriber`, servers.suspected.length);
   recordMeasurement(`${name}: departures on record other than takeovers`, departures.size);
-  recordMeasurement(`${name}: all registered again after`, summarizeDurations(recoveries));
+  recordMeasurement(`${name}: all registered again after`, summarizeDurations(recoveryTimesMs));
   expect(servers.leaves).toEqual([]);
   expect(servers.suspected).toEqual([]);
   expect([...departures]).toEqual([]);

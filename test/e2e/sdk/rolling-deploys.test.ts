@@ -11,7 +11,16 @@ const PROGRAM = fileURLToPath(
   new URL('../../support/programs/closed-by-author.mjs', import.meta.url),
 );
 const ROUNDS = scaled(1, 3);
-const TERMS = ['--servers', '3', '--seconds', '1', '--rate', '60', '--rounds', String(ROUNDS)];
+const EXAMPLE_ARGS = [
+  '--servers',
+  '3',
+  '--seconds',
+  '1',
+  '--rate',
+  '60',
+  '--rounds',
+  String(ROUNDS),
+];
 
 test.each([
   ['rolling-http', 'http'],
@@ -23,7 +32,7 @@ test.each([
   async (example, kind) => {
     // Accept exit code 1: on a busy machine, the example's callers that never retry may be notified
     // too late.
-    const args = [...TERMS, '--program', PROGRAM, kind];
+    const args = [...EXAMPLE_ARGS, '--program', PROGRAM, kind];
     const output = await runExample(example, args, [0, 1]);
     const [restarts] = /^\d+(?= restarts)/m.exec(output) ?? [];
     const [, requests, failed] =

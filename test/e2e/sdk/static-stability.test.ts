@@ -18,19 +18,19 @@ import { recordMeasurement, scaled, until } from '../../support/drill.js';
 
 const PROGRAM = fileURLToPath(new URL('../../support/programs/caller.mjs', import.meta.url));
 const SERVERS = 5;
-const LANES = scaled(1, 20);
+const CONCURRENCY = scaled(1, 20);
 /**
  * Number of callers that start during the outage. Each runs for `CALLER_LIFETIME_MS`, one minute in
  * total at full length.
  */
 const RESTARTS = scaled(1, 6);
-const STAY_MS = scaled(500, 10_000);
+const CALLER_LIFETIME_MS = scaled(500, 10_000);
 /** Session timeout, long enough for the members to restart on a busy machine. */
 const SESSION_MS = 30_000;
 /** The shortest session timeout that the cluster allows. */
 const SHORT_SESSION_MS = 2_000;
 
-interface Line {
+interface OutputLine {
   readonly state?: string;
   readonly ids?: readonly string[];
   readonly failed?: string;
@@ -38,9 +38,9 @@ interface Line {
 }
 
 class Caller {
-  readonly lines: Line[] = [];
+  readonly lines: OutputLine[] = [];
   readonly #process: ChildProcess;
-  #rest = '';
+  #partialLine = '';
 
   constructor(args: readonly string[]) {
     const child = spawn(process.execPath, [PROGRAM, ...args], {
@@ -49,17 +49,17 @@ class Caller {
     this.#process = child;
     onTestFinished(() => void child.kill('SIGKILL'));
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
-      const lines = (this.#rest + text).split('\n');
-      this.#rest = lines.pop()!;
-      for (const line of lines) this.lines.push(JSON.parse(line) as Line);
+      const lines = (this.#partialLine + text).split('\n');
+      this.#partialLine = lines.pop()!;
+      for (const line of lines) this.lines.push(JSON.parse(line) as OutputLine);
     });
   }
 
-  get sets(): string[] {
+  get snapshots(): string[] {
     return this.lines.flatMap(({ state, ids }) => (state ? [`${state} ${ids}`] : []));
   }
 
-  get failures(): Line[] {
+  get failures(): OutputLine[] {
     return this.lines.filter(({ failed }) => failed !== undefined);
   }
 
@@ -67,9 +67,9 @@ class Caller {
     return this.lines.findLast(({ calls }) => calls !== undefined)?.calls ?? 0;
   }
 
-  async untilCalled(more: number): Promise<void> {
-    const target = this.calls + more;
-    await until(() => this.calls >= target, `${more} more calls`);
+  async untilCalled(additionalCalls: number): Promise<void> {
+    const target = this.calls + additionalCalls;
+    await until(() => this.calls >= target, `${additionalCalls} more calls`);
   }
 
   async kill(): Promise<void> {
@@ -79,7 +79,7 @@ class Caller {
   }
 }
 
-async function serve(endpoints: readonly string[]): Promise<string[]> {
+async function startServers(endpoints: readonly string[]): Promise<string[]> {
   const client = connect(endpoints);
   onTestFinished(() => client.close());
   const ids: string[] = [];
@@ -101,40 +101,43 @@ async function serve(endpoints: readonly string[]): Promise<string[]> {
 
 test('callers keep working from the disk cache while the cluster is down, and their list does not flap when it returns', async () => {
   const cluster = await TestCluster.start();
-  const all = String(await serve(cluster.endpoints));
-  const folder = join(cluster.dir, 'saved');
-  const args = [cluster.endpoints.join(), 'web', folder, String(LANES)];
+  const allIds = String(await startServers(cluster.endpoints));
+  const cacheDir = join(cluster.dir, 'saved');
+  const args = [cluster.endpoints.join(), 'web', cacheDir, String(CONCURRENCY)];
   const first = new Caller(args);
   await first.untilCalled(20);
-  await until(() => existsSync(folder) && readdirSync(folder).length === 1, 'the list is in the disk cache');
+  await until(
+    () => existsSync(cacheDir) && readdirSync(cacheDir).length === 1,
+    'the list is in the disk cache',
+  );
 
   await Promise.all(cluster.members.map(({ name }) => cluster.kill(name)));
-  await until(() => first.sets.at(-1) === `STALE ${all}`, 'the list is marked stale');
+  await until(() => first.snapshots.at(-1) === `STALE ${allIds}`, 'the list is marked stale');
   await first.untilCalled(20);
   await first.kill();
 
-  const later: Caller[] = [];
-  while (later.length < RESTARTS) {
-    await later.at(-1)?.kill();
+  const restartedCallers: Caller[] = [];
+  while (restartedCallers.length < RESTARTS) {
+    await restartedCallers.at(-1)?.kill();
     const caller = new Caller(args);
-    later.push(caller);
+    restartedCallers.push(caller);
     await caller.untilCalled(20);
-    await sleep(STAY_MS);
-    expect(new Set(caller.sets)).toEqual(new Set([`STALE ${all}`]));
+    await sleep(CALLER_LIFETIME_MS);
+    expect(new Set(caller.snapshots)).toEqual(new Set([`STALE ${allIds}`]));
   }
-  const last = later.at(-1)!;
+  const last = restartedCallers.at(-1)!;
   await cluster.startAll();
-  await until(() => last.sets.at(-1) === `LIVE ${all}`, 'the list is live again');
+  await until(() => last.snapshots.at(-1) === `LIVE ${allIds}`, 'the list is live again');
   await last.untilCalled(100);
 
-  const callers = [first, ...later];
+  const callers = [first, ...restartedCallers];
   expect(callers.flatMap(({ failures }) => failures)).toEqual([]);
-  expect(new Set(first.sets)).toEqual(new Set([`LIVE ${all}`, `STALE ${all}`]));
-  expect(last.sets.filter((set, i) => set !== last.sets[i - 1])).toEqual([
-    `STALE ${all}`,
-    `LIVE ${all}`,
+  expect(new Set(first.snapshots)).toEqual(new Set([`LIVE ${allIds}`, `STALE ${allIds}`]));
+  expect(last.snapshots.filter((set, i) => set !== last.snapshots[i - 1])).toEqual([
+    `STALE ${allIds}`,
+    `LIVE ${allIds}`,
   ]);
-  recordMeasurement('callers that started without a cluster', later.length);
+  recordMeasurement('callers that started without a cluster', restartedCallers.length);
   recordMeasurement('calls, of which none failed', sum(callers.map(({ calls }) => calls)));
 }, 120_000);
 

@@ -11,7 +11,7 @@ import { type NamedServer, startServer } from '../../support/integrations/grpc/s
 import { HttpFixture } from '../../support/integrations/http/support.js';
 
 /** File descriptor limit of the test programs: more than a client needs, but quickly exhausted. */
-const DESCRIPTORS = 80;
+const FD_LIMIT = 80;
 
 let world: HttpFixture;
 const grpcServers: NamedServer[] = [];
@@ -32,22 +32,26 @@ afterAll(async () => {
 /** Runs a program under the file descriptor limit and returns its parsed JSON output. */
 async function run(program: string, ...args: readonly string[]): Promise<unknown> {
   const path = fileURLToPath(new URL(`../../support/programs/${program}.mjs`, import.meta.url));
-  const limited = `ulimit -n ${DESCRIPTORS} && exec "$0" "$@"`;
-  const all = ['-c', limited, process.execPath, path, ...args];
-  const { stdout } = await promisify(execFile)('sh', all);
+  const shellScript = `ulimit -n ${FD_LIMIT} && exec "$0" "$@"`;
+  const shellArgs = ['-c', shellScript, process.execPath, path, ...args];
+  const { stdout } = await promisify(execFile)('sh', shellArgs);
   return JSON.parse(stdout);
 }
 
 test.each(['run', 'reported', 'dispatcher', 'agent', 'grpc'])(
   'a caller that runs out of file descriptors reports that and ejects no server: %s',
-  async (way) => {
-    const told = await run('without-descriptors', world.cluster.endpoints.join(), way);
-    const { without, after, turned } = told as Record<'without' | 'after', string[]> & {
+  async (callStyle) => {
+    const output = await run('without-descriptors', world.cluster.endpoints.join(), callStyle);
+    const { without, after, turned } = output as Record<'without' | 'after', string[]> & {
       readonly turned: number;
     };
-    const silent = without.filter((said) => !said.includes('ulimit -n'));
-    const unanswered = after.filter((said) => !/^([a-e]|names)$/.test(said));
-    expect({ silent, unanswered, turned }).toEqual({ silent: [], unanswered: [], turned: 0 });
+    const withoutHint = without.filter((message) => !message.includes('ulimit -n'));
+    const failedAfterRecovery = after.filter((message) => !/^([a-e]|names)$/.test(message));
+    expect({ silent: withoutHint, unanswered: failedAfterRecovery, turned }).toEqual({
+      silent: [],
+      unanswered: [],
+      turned: 0,
+    });
   },
 );
 
@@ -55,8 +59,8 @@ test.each(['http', 'tcp', 'grpc'])(
   "a health check that runs out of file descriptors leaves the server's state unchanged: %s",
   async (type) => {
     const port = type === 'grpc' ? grpcServers[0]!.port : world.discovery.instances[0]!.port;
-    const place = { host: '127.0.0.1', port, service: '' };
-    const target = { type, ...(type === 'http' ? { url: `http://127.0.0.1:${port}/` } : place) };
+    const hostPort = { host: '127.0.0.1', port, service: '' };
+    const target = { type, ...(type === 'http' ? { url: `http://127.0.0.1:${port}/` } : hostPort) };
     const { states, said } = (await run(
       'checks-without-descriptors',
       JSON.stringify(target),

@@ -8,18 +8,20 @@ import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { useUiFixture } from '../../support/page-rig.js';
 
-const rig = useUiFixture();
+const uiFixture = useUiFixture();
 
 /** Turns on access enforcement with the owner token from the member's data directory. */
-async function close(cluster: TestCluster): Promise<void> {
-  const at = ['--endpoints', cluster.endpoints.join(',')];
-  const owner = ['--token-file', join(cluster.member('r1').dataDir, 'owner.token')];
-  const enforced = ['access', 'mode', 'enforce', '--allow-unauthenticated-peers', '--yes'];
-  expect(await rig().processes.run(...at, ...owner, ...enforced)).toMatchObject({ code: 0 });
+async function enforceAccess(cluster: TestCluster): Promise<void> {
+  const endpointFlags = ['--endpoints', cluster.endpoints.join(',')];
+  const ownerTokenFlags = ['--token-file', join(cluster.member('r1').dataDir, 'owner.token')];
+  const enforceArgs = ['access', 'mode', 'enforce', '--allow-unauthenticated-peers', '--yes'];
+  expect(
+    await uiFixture().processes.run(...endpointFlags, ...ownerTokenFlags, ...enforceArgs),
+  ).toMatchObject({ code: 0 });
 }
 
 test('`rollcall ui` serves the UI to the browser that opens its URL, including in additional tabs', async () => {
-  const { processes, open } = rig();
+  const { processes, open } = uiFixture();
   const ui = processes.start('ui');
   const address = await ui.until(({ lines }) => lines.find((line) => line.includes('/open/')));
   const { page } = await open(address);
@@ -30,28 +32,31 @@ test('`rollcall ui` serves the UI to the browser that opens its URL, including i
 });
 
 test('after sign-in the UI shows the requested view and only the actions that the token permits', async () => {
-  const { cluster, processes, open } = rig();
-  const tokenOf = async (name: string, role: string) =>
+  const { cluster, processes, open } = uiFixture();
+  const createToken = async (name: string, role: string) =>
     (await processes.run('access', 'token', 'create', name, '--role', role)).out.trim();
-  const [admin, looker] = [await tokenOf('ann', 'admin'), await tokenOf('bo', 'caller')];
+  const [admin, callerToken] = [
+    await createToken('ann', 'admin'),
+    await createToken('bo', 'caller'),
+  ];
   const client = connect(cluster.endpoints, { token: admin });
   onTestFinished(() => client.close());
   await client.create('/secret', 'x');
   await client.register('web', { port: 80 }, { id: 'a' });
-  await close(cluster);
+  await enforceAccess(cluster);
   const { page, requests } = await open('services/web');
   const token = page.getByLabel('Token');
   await token.fill('rct_bo.wrong');
   await page.keyboard.press('Enter');
   await page.getByRole('alert').waitFor();
-  await token.fill(looker);
+  await token.fill(callerToken);
   await page.keyboard.press('Enter');
   await page.getByRole('button', { name: 'a', exact: true }).waitFor();
   expect(await page.getByRole('button', { name: /Drain|Take off/ }).count()).toBe(0);
   await page.getByRole('link', { name: 'Values' }).first().click();
   await page.getByText('There is no value that you may see.').waitFor();
   await page.goBack();
-  const refused = await page.evaluate(
+  const drainStatus = await page.evaluate(
     `fetch('../api/v1/services/web/instances/a/override', {
       method: 'PUT',
       headers: {
@@ -61,8 +66,8 @@ test('after sign-in the UI shows the requested view and only the actions that th
       body: '{"action":"drain","reason":"test"}',
     }).then((answer) => answer.status)`,
   );
-  expect(refused).toBe(403);
-  expect(requests.some((url) => url.includes(looker))).toBe(false);
+  expect(drainStatus).toBe(403);
+  expect(requests.some((url) => url.includes(callerToken))).toBe(false);
   await page.getByLabel('Settings').click();
   await page.getByRole('button', { name: 'Sign out' }).click();
   await token.fill(admin);
@@ -77,26 +82,26 @@ test('after sign-in the UI shows the requested view and only the actions that th
 });
 
 test("signing out of one cluster's UI does not sign out of another cluster on the same host", async () => {
-  const { processes, open } = rig();
+  const { processes, open } = uiFixture();
   const first = await open('overview').then(({ page }) => page);
   const pages = [first, await first.context().newPage()];
   for (const page of pages) {
     const cluster = await TestCluster.start({ members: 1 });
-    const at = ['--endpoints', cluster.endpoints.join(',')];
-    const made = ['access', 'token', 'create', 'ann', '--role', 'admin'];
-    const token = (await processes.run(...at, ...made)).out.trim();
-    await close(cluster);
+    const endpointFlags = ['--endpoints', cluster.endpoints.join(',')];
+    const createTokenArgs = ['access', 'token', 'create', 'ann', '--role', 'admin'];
+    const token = (await processes.run(...endpointFlags, ...createTokenArgs)).out.trim();
+    await enforceAccess(cluster);
     await page.goto(`http://${cluster.member('r1').httpAddress}/ui/`);
     await page.getByLabel('Token').fill(token);
     await page.keyboard.press('Enter');
     await page.getByText('No services are registered.').waitFor();
   }
-  const [left, kept] = pages as [typeof first, typeof first];
-  await left.reload();
-  await left.getByText('No services are registered.').waitFor();
-  await left.getByLabel('Settings').click();
-  await left.getByRole('button', { name: 'Sign out' }).click();
-  await left.getByLabel('Token').waitFor();
-  await kept.reload();
-  await kept.getByText('No services are registered.').waitFor();
+  const [signedOutPage, signedInPage] = pages as [typeof first, typeof first];
+  await signedOutPage.reload();
+  await signedOutPage.getByText('No services are registered.').waitFor();
+  await signedOutPage.getByLabel('Settings').click();
+  await signedOutPage.getByRole('button', { name: 'Sign out' }).click();
+  await signedOutPage.getByLabel('Token').waitFor();
+  await signedInPage.reload();
+  await signedInPage.getByText('No services are registered.').waitFor();
 });

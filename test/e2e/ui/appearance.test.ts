@@ -18,15 +18,15 @@ import {
 import { skipIfMissing } from '../../support/needs.js';
 import { serveSamples } from '../../support/ui/sample-server.js';
 
-const BUILT = fileURLToPath(new URL('../../../dist/ui', import.meta.url));
-const SMALL_BYTES = 40_000;
-const LIST_BYTES = 300_000;
+const UI_DIST_DIR = fileURLToPath(new URL('../../../dist/ui', import.meta.url));
+const INITIAL_LOAD_BYTES_MAX = 40_000;
+const LIST_VIEW_BYTES_MAX = 300_000;
 
-let scene: { services: number; isDegraded: boolean; time?: number } = {
+let sampleOptions: { services: number; isDegraded: boolean; time?: number } = {
   services: 41,
   isDegraded: false,
 };
-const server = serveSamples(BUILT, () => scene);
+const server = serveSamples(UI_DIST_DIR, () => sampleOptions);
 let browser: Browser | undefined;
 let address = '';
 
@@ -43,7 +43,7 @@ afterAll(async () => {
   server.close();
 });
 
-const PLACES = [
+const ROUTES = [
   'overview',
   'services',
   'services/web?open=host2-8080',
@@ -56,21 +56,24 @@ const PLACES = [
   'find?text=web',
 ];
 
-test.each(PLACES)('the UI view %s has no accessibility violations or overflow, in wide light mode and narrow dark mode', async (place) => {
-  scene = { services: 12, isDegraded: true };
-  const { page, browserErrors } = await openTab(browser!, `${address}#${place}`);
-  await page.locator('h1').first().waitFor();
-  expect(await findAccessibilityViolations(page)).toEqual([]);
-  expect(await measureHorizontalOverflow(page)).toBe(0);
-  await page.setViewportSize(NARROW_VIEWPORT);
-  await page.emulateMedia({ colorScheme: 'dark' });
-  expect(await findAccessibilityViolations(page)).toEqual([]);
-  expect(await measureHorizontalOverflow(page)).toBe(0);
-  expect(browserErrors).toEqual([]);
-});
+test.each(ROUTES)(
+  'the UI view %s has no accessibility violations or overflow, in wide light mode and narrow dark mode',
+  async (route) => {
+    sampleOptions = { services: 12, isDegraded: true };
+    const { page, browserErrors } = await openTab(browser!, `${address}#${route}`);
+    await page.locator('h1').first().waitFor();
+    expect(await findAccessibilityViolations(page)).toEqual([]);
+    expect(await measureHorizontalOverflow(page)).toBe(0);
+    await page.setViewportSize(NARROW_VIEWPORT);
+    await page.emulateMedia({ colorScheme: 'dark' });
+    expect(await findAccessibilityViolations(page)).toEqual([]);
+    expect(await measureHorizontalOverflow(page)).toBe(0);
+    expect(browserErrors).toEqual([]);
+  },
+);
 
 test("the UI's initial load takes three requests, under 40 kB compressed, and nothing from other origins", async () => {
-  scene = { services: 41, isDegraded: false };
+  sampleOptions = { services: 41, isDegraded: false };
   const { page, requests } = await openTab(browser!, address);
   await page.getByText('have what they need').waitFor();
   expect(requests.filter((url) => !url.startsWith(address))).toEqual([]);
@@ -78,18 +81,18 @@ test("the UI's initial load takes three requests, under 40 kB compressed, and no
   const files = requests.filter((url) => !/\/views\/|\.svg$/.test(url));
   expect(files).toHaveLength(3);
   const sizes = await Promise.all(files.map(compressedBytes));
-  expect(sizes.reduce((sum, bytes) => sum + bytes, 0)).toBeLessThan(SMALL_BYTES);
+  expect(sizes.reduce((sum, bytes) => sum + bytes, 0)).toBeLessThan(INITIAL_LOAD_BYTES_MAX);
 });
 
 test('the service list loads 200 of 5,000 services and finds one by a partial name', async () => {
-  scene = { services: 5_000, isDegraded: true };
+  sampleOptions = { services: 5_000, isDegraded: true };
   const { page, requests } = await openTab(browser!, `${address}#services`);
   await page.getByText('1 to 200 of 5,000').waitFor();
   expect(await page.locator('tbody tr').count()).toBe(200);
   expect(await page.locator('tbody tr').first().innerText()).toMatch(/\b9\D+12 UP/);
   const view = requests.find((url) => url.includes('/views/'))!.replace(HOST, '127.0.0.1');
-  const bytes = (await fetch(view).then((answer) => answer.arrayBuffer())).byteLength;
-  expect(bytes).toBeLessThan(LIST_BYTES);
+  const bytes = (await fetch(view).then((response) => response.arrayBuffer())).byteLength;
+  expect(bytes).toBeLessThan(LIST_VIEW_BYTES_MAX);
   await page.getByLabel('Find by name').fill('stock-29');
   await page.getByRole('link', { name: 'stock-293' }).waitFor();
   expect(await page.locator('tbody tr').count()).toBeLessThan(20);
@@ -99,7 +102,7 @@ test('the service list loads 200 of 5,000 services and finds one by a partial na
 test('timestamps from before a daylight saving change are displayed with the offset that applied then', async () => {
   const timeZone = 'Europe/Berlin';
   // Fifty days before this date, Berlin was still on summer time.
-  scene = { services: 1, isDegraded: false, time: Date.UTC(2026, 10, 10, 12) };
+  sampleOptions = { services: 1, isDegraded: false, time: Date.UTC(2026, 10, 10, 12) };
   const options = { timezoneId: timeZone };
   const { page } = await openTab(browser!, `${address}#values/config/limits`, options);
   const times = page.locator('.past time');
@@ -112,31 +115,31 @@ test('timestamps from before a daylight saving change are displayed with the off
  * Opens a route as if the machine were too busy to render: work that the UI defers until after the
  * next frame never runs.
  */
-async function withoutFrames(place: string): Promise<Page> {
+async function openWithoutFrames(route: string): Promise<Page> {
   const { page } = await openTab(browser!, 'about:blank');
   await page.addInitScript('requestAnimationFrame = setTimeout = () => 0');
-  await page.goto(`${address}#${place}`);
+  await page.goto(`${address}#${route}`);
   await page.locator('h1').first().waitFor();
   return page;
 }
 
 test("the tab's title and icon show an alert without waiting for the next frame", async () => {
-  scene = { services: 12, isDegraded: true };
-  const page = await withoutFrames('overview');
+  sampleOptions = { services: 12, isDegraded: true };
+  const page = await openWithoutFrames('overview');
   expect(await page.title()).toMatch(/^\(2\) \S/);
   const icon = page.locator('link[rel=icon]');
   expect(await icon.getAttribute('href')).toBe(await icon.getAttribute('data-alarm'));
 });
 
 test('the / search shortcut works as soon as the UI is rendered', async () => {
-  const page = await withoutFrames('services');
+  const page = await openWithoutFrames('services');
   await page.keyboard.type('/web');
   expect(await page.getByLabel(/^Find a service/).inputValue()).toBe('web');
 });
 
 test('a confirmation dialog captures keystrokes immediately and restores the focus when it closes', async () => {
-  scene = { services: 12, isDegraded: false };
-  const page = await withoutFrames('services/web');
+  sampleOptions = { services: 12, isDegraded: false };
+  const page = await openWithoutFrames('services/web');
   const drain = page.getByRole('button', { name: 'Drain host1-8080' });
   await drain.press('Enter');
   await page.keyboard.type('new disk');
@@ -146,7 +149,7 @@ test('a confirmation dialog captures keystrokes immediately and restores the foc
 });
 
 async function compressedBytes(url: string): Promise<number> {
-  const body = await fetch(url.replace(HOST, '127.0.0.1')).then((answer) => answer.blob());
-  const packed = body.stream().pipeThrough(new CompressionStream('gzip'));
-  return (await new Response(packed).arrayBuffer()).byteLength;
+  const body = await fetch(url.replace(HOST, '127.0.0.1')).then((response) => response.blob());
+  const compressed = body.stream().pipeThrough(new CompressionStream('gzip'));
+  return (await new Response(compressed).arrayBuffer()).byteLength;
 }

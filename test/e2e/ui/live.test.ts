@@ -8,38 +8,40 @@ import { MAIN } from '../../support/cluster.js';
 import { useUiFixture } from '../../support/page-rig.js';
 import { freePorts } from '../../support/ports.js';
 
-const rig = useUiFixture();
-const SLOW_MS = 90_000;
+const uiFixture = useUiFixture();
+const SLOW_TEST_MS = 90_000;
 
 test('the UI of an empty cluster suggests a first command and shows the registered service without a reload', async () => {
-  const { page } = await rig().open('overview');
+  const { page } = await uiFixture().open('overview');
   await page.getByText('No services are registered.').waitFor();
   const command = await page.locator('.start .command code').innerText();
   const [port = 0] = await freePorts(1);
-  const words = command.replaceAll('8000', String(port)).split(' ');
-  expect(words.slice(0, 3)).toEqual(['npx', '--no', 'rollcall']);
+  const tokens = command.replaceAll('8000', String(port)).split(' ');
+  expect(tokens.slice(0, 3)).toEqual(['npx', '--no', 'rollcall']);
   expect(MAIN).toMatch(/main\.js$/);
-  const started = rig().processes.start(...words.slice(3));
+  const registerProcess = uiFixture().processes.start(...tokens.slice(3));
   await page.getByText('The only service is healthy.').waitFor();
-  started.kill('SIGTERM');
-  await started.ended;
+  registerProcess.kill('SIGTERM');
+  await registerProcess.ended;
   // No instance is left, so the service must not look healthy in the overview, in the service list
   // or in its detail view.
-  const problem = page.locator('.problem', { hasText: 'hello' });
-  await problem.waitFor();
+  const alertRow = page.locator('.problem', { hasText: 'hello' });
+  await alertRow.waitFor();
   await page.getByRole('link', { name: 'Services', exact: true }).first().click();
   await page.locator('tr.broken', { hasText: 'hello' }).getByRole('link').click();
   await page.locator('.head.service.broken').waitFor();
   expect(await page.locator('.sign-well').count()).toBe(0);
-  const ending = page.locator('.command code', { hasText: '/services/hello' });
-  const { code } = await rig().processes.run(...(await ending.innerText()).split(' ').slice(1));
+  const removeCommand = page.locator('.command code', { hasText: '/services/hello' });
+  const { code } = await uiFixture().processes.run(
+    ...(await removeCommand.innerText()).split(' ').slice(1),
+  );
   expect(code).toBe(0);
-  await page.goto(`${rig().address()}#overview`);
+  await page.goto(`${uiFixture().address()}#overview`);
   await page.getByText('No services are registered.').waitFor();
 });
 
 test('the UI overview leads with a service that lost an instance, and shows when and why it was lost', async () => {
-  const { client, processes, open } = rig();
+  const { client, processes, open } = uiFixture();
   for (const id of ['a', 'b']) await client.register('web', { port: 80 }, { id });
   const killed = processes.start('register', 'web', '--port', '81', '--id', 'lost-81');
   await killed.until(({ lines }) => (lines.length > 0 ? true : undefined));
@@ -47,12 +49,12 @@ test('the UI overview leads with a service that lost an instance, and shows when
   const { page } = await open('overview');
   await page.getByText('have what they need').or(page.getByText('has what it needs')).waitFor();
   killed.kill('SIGKILL');
-  const problem = page.locator('.problem', { hasText: /web\D+2\D+3/ });
-  await problem.waitFor();
+  const alertRow = page.locator('.problem', { hasText: /web\D+2\D+3/ });
+  await alertRow.waitFor();
   expect(await page.title()).toMatch(/^\(1\)/);
   expect(await page.locator('.verdict.well').count()).toBe(0);
-  expect(await problem.innerText()).toMatch(/\d\d:\d\d:\d\d/);
-  await problem.click();
+  expect(await alertRow.innerText()).toMatch(/\d\d:\d\d:\d\d/);
+  await alertRow.click();
   await page.locator('.left li', { hasText: 'disconnected' }).waitFor();
   await page.getByRole('link', { name: /^Instances/ }).click();
   expect(await page.locator('tr.gone').innerText()).toContain('lost-81');
@@ -66,7 +68,7 @@ test('the UI overview leads with a service that lost an instance, and shows when
 test(
   "the UI distinguishes a hung member from an idle one and marks the hung member's data as stale",
   async () => {
-    const { client, cluster, open } = rig();
+    const { client, cluster, open } = uiFixture();
     await client.register('quiet', { port: 80 }, { id: 'a' });
     const { page } = await open('services/quiet', { at: 'r2' });
     const drain = page.getByRole('button', { name: 'Drain a' });
@@ -82,31 +84,33 @@ test(
     // Wait for the member's last messages to arrive. From then on the time next to "Live" is
     // frozen, and soon the label changes.
     await page.waitForTimeout(1_000);
-    const stopped = await clock.innerText();
+    const frozenClockText = await clock.innerText();
     await page.waitForTimeout(2_000);
-    expect(await clock.innerText()).toBe(stopped);
+    expect(await clock.innerText()).toBe(frozenClockText);
     const notLive = page.getByText(/Not live since \d\d:\d\d:\d\d/);
     await notLive.waitFor({ timeout: 6_000 });
-    expect(await notLive.innerText()).toContain(stopped.split(',')[0]);
+    expect(await notLive.innerText()).toContain(frozenClockText.split(',')[0]);
     expect(await drain.isDisabled()).toBe(true);
     expect(await page.locator('main.old').count()).toBe(1);
-    const other = await page.getByRole('link', { name: 'r1', exact: true }).getAttribute('href');
-    expect(other).toMatch(/\/ui\/#services\/quiet$/);
+    const otherMemberUrl = await page
+      .getByRole('link', { name: 'r1', exact: true })
+      .getAttribute('href');
+    expect(otherMemberUrl).toMatch(/\/ui\/#services\/quiet$/);
     await client.register('quiet', { port: 81 }, { id: 'meanwhile' });
     cluster.signal('r2', 'SIGCONT');
     await page.locator('main:not(.old)').waitFor();
     await expect.poll(() => drain.isEnabled(), { timeout: 10_000 }).toBe(true);
-    const meanwhile = page.getByRole('button', { name: 'meanwhile', exact: true });
-    await meanwhile.waitFor();
-    expect(await meanwhile.count()).toBe(1);
+    const newInstanceButton = page.getByRole('button', { name: 'meanwhile', exact: true });
+    await newInstanceButton.waitFor();
+    expect(await newInstanceButton.count()).toBe(1);
   },
-  SLOW_MS,
+  SLOW_TEST_MS,
 );
 
 test(
   'without a quorum the UI shows the last known state and disables all actions',
   async () => {
-    const { client, cluster, open } = rig();
+    const { client, cluster, open } = uiFixture();
     await client.register('held', { port: 80 }, { id: 'a' });
     const { page } = await open('services/held');
     const drain = page.getByRole('button', { name: 'Drain a' });
@@ -114,69 +118,73 @@ test(
     for (const name of ['r2', 'r3']) cluster.signal(name, 'SIGSTOP');
     await page.getByText('r1 has had no leader since').waitFor();
     expect(await drain.isDisabled()).toBe(true);
-    await page.goto(rig().address());
+    await page.goto(uiFixture().address());
     await page.getByText('r1 has had no leader since').waitFor();
     await page
       .getByText('r2 and r3 do not answer. What callers told them are not included.')
       .waitFor();
     const { httpAddress } = cluster.member('r1');
-    const old = await fetch(`http://${httpAddress}/api/v1/services/held`);
-    expect([old.status, Number(old.headers.get('age')) > 0]).toEqual([200, true]);
+    const staleResponse = await fetch(`http://${httpAddress}/api/v1/services/held`);
+    expect([staleResponse.status, Number(staleResponse.headers.get('age')) > 0]).toEqual([
+      200,
+      true,
+    ]);
     // The hint for the unreachable members suggests only steps that work without a leader, and the
     // most severe alert keeps its color.
-    const alarm = page.locator('.problem', { hasText: /r1\D+1\D+3/ });
+    const alertRow = page.locator('.problem', { hasText: /r1\D+1\D+3/ });
     const filter = `getComputedStyle(document.querySelector('.problems')).filter`;
     expect(await page.evaluate(filter)).toBe('none');
-    await alarm.click();
+    await alertRow.click();
     const help = page.locator('.help');
     await help.getByText('On the machine of r2 and of r3').waitFor();
     expect(await help.innerText()).not.toContain('members remove');
     for (const name of ['r2', 'r3']) cluster.signal(name, 'SIGCONT');
     await page.getByText('r1 has had no leader since').waitFor({ state: 'detached' });
-    await page.goto(`${rig().address()}#services/held`);
+    await page.goto(`${uiFixture().address()}#services/held`);
     await expect.poll(() => drain.isEnabled()).toBe(true);
   },
-  SLOW_MS,
+  SLOW_TEST_MS,
 );
 
 test('a frozen tab is marked as not live and catches up on missed changes when it resumes', async () => {
-  const { client, open } = rig();
+  const { client, open } = uiFixture();
   await client.register('awake', { port: 80 }, { id: 'a' });
   const { page } = await open('services');
   await page.getByRole('link', { name: 'awake' }).waitFor();
   // A headless browser never freezes a tab on its own, so dispatch the events manually.
-  const happens = (event: string) => page.evaluate(`document.dispatchEvent(new Event('${event}'))`);
-  await happens('freeze');
+  const dispatchEvent = (event: string) =>
+    page.evaluate(`document.dispatchEvent(new Event('${event}'))`);
+  await dispatchEvent('freeze');
   await client.register('meanwhile', { port: 80 }, { id: 'a' });
   await expect.poll(() => page.locator('.live').innerText()).toBe('Not live');
   expect(await page.getByRole('link', { name: 'meanwhile' }).count()).toBe(0);
-  await happens('resume');
+  await dispatchEvent('resume');
   await page.getByRole('link', { name: 'meanwhile' }).waitFor();
   expect(await page.locator('.live').innerText()).toMatch(/^Live/);
 });
 
 test('the UI merges the latency histograms of all callers instead of averaging them, and counts failures exactly', async () => {
-  const { client, cluster, open } = rig();
+  const { client, cluster, open } = uiFixture();
   await client.register('called', { port: 80 }, { id: 'a' });
   // Each caller reports to a different member. Averaging would give a median of 1 s and a maximum
   // of 1.3 s.
-  const told = { r1: [900, 4], r2: [60, 1_000], r3: [40, 2_000] } as const;
-  for (const [name, [count, ms]] of Object.entries(told)) {
+  const callsByMember = { r1: [900, 4], r2: [60, 1_000], r3: [40, 2_000] } as const;
+  for (const [name, [count, ms]] of Object.entries(callsByMember)) {
     const { clientAddress } = cluster.member(name);
     const caller = connect(clientAddress, { tls: false, learnMembers: false });
-    const called = await caller.discover('called').ready();
-    for (let i = 0; i < count; i++) called.acquire().report(i % 100 === 0 ? 'error' : 'ok', ms);
+    const discovery = await caller.discover('called').ready();
+    for (let i = 0; i < count; i++) discovery.acquire().report(i % 100 === 0 ? 'error' : 'ok', ms);
     await caller.close();
   }
   const { page } = await open('services/called');
   await page.getByText('as 3 callers tell').waitFor();
-  const figure = async (name: string) =>
+  const readStat = async (name: string) =>
     page.locator('.numbers div', { hasText: name }).locator('dd').innerText();
-  expect(await figure('failed (1.1')).toBe('11');
+  expect(await readStat('failed (1.1')).toBe('11');
   // A histogram bucket spans a quarter of an octave (a factor of 2^0.25).
-  const median = Number.parseFloat(await figure('median'));
+  const median = Number.parseFloat(await readStat('median'));
   expect(median).toBeGreaterThanOrEqual(4);
   expect(median).toBeLessThanOrEqual(4 * 2 ** 0.25);
-  expect(await figure('99 % within')).toBe('2 s');
-  expect(await figure('slowest')).toBe('2 s');
+  expect(await readStat('99 % within')).toBe('2 s');
+  expect(await readStat('slowest')).toBe('2 s');
 });

@@ -9,35 +9,39 @@ import { expect, onTestFinished, test } from 'vitest';
 import { launchBrowser, openTab } from '../../support/browser.js';
 import { useUiFixture } from '../../support/page-rig.js';
 
-const rig = useUiFixture();
+const uiFixture = useUiFixture();
 
 /** Idle timeout of the test proxy. nginx's default is one minute. */
-const SILENCE_MS = 5_000;
+const PROXY_IDLE_TIMEOUT_MS = 5_000;
 
 /**
  * Starts a reverse proxy that behaves like nginx with `proxy_pass`: it buffers a whole response
  * unless the response disables buffering, and it closes an upstream connection that is idle for too
  * long. It strips the path prefix, or with `keepsPrefix` leaves that to the member.
  */
-async function proxyAt(prefix: string, target: string, keepsPrefix = false): Promise<string> {
-  const server: Server = createServer((asked, answer) => {
-    if (!asked.url!.startsWith(prefix)) return void answer.writeHead(418).end();
+async function startProxy(prefix: string, target: string, keepsPrefix = false): Promise<string> {
+  const server: Server = createServer((clientRequest, clientResponse) => {
+    if (!clientRequest.url!.startsWith(prefix)) return void clientResponse.writeHead(418).end();
     const { hostname: host, port } = new URL(`http://${target}`);
-    const path = keepsPrefix ? asked.url! : `/${asked.url!.slice(prefix.length)}`;
-    const headers = { ...asked.headers, 'x-forwarded-for': '10.1.2.3' };
-    const passed = request({ host, port, path, method: asked.method, headers }, (got) => {
-      answer.writeHead(got.statusCode!, got.headers);
-      if (got.headers['x-accel-buffering'] === 'no') got.pipe(answer);
-      else
-        buffer(got).then(
-          (all) => answer.end(all),
-          () => answer.destroy(),
-        );
-    });
-    passed.setTimeout(SILENCE_MS, () => passed.destroy());
-    passed.on('error', () => answer.destroy());
-    answer.on('close', () => passed.destroy());
-    asked.pipe(passed);
+    const path = keepsPrefix ? clientRequest.url! : `/${clientRequest.url!.slice(prefix.length)}`;
+    const headers = { ...clientRequest.headers, 'x-forwarded-for': '10.1.2.3' };
+    const upstreamRequest = request(
+      { host, port, path, method: clientRequest.method, headers },
+      (upstreamResponse) => {
+        clientResponse.writeHead(upstreamResponse.statusCode!, upstreamResponse.headers);
+        if (upstreamResponse.headers['x-accel-buffering'] === 'no')
+          upstreamResponse.pipe(clientResponse);
+        else
+          buffer(upstreamResponse).then(
+            (body) => clientResponse.end(body),
+            () => clientResponse.destroy(),
+          );
+      },
+    );
+    upstreamRequest.setTimeout(PROXY_IDLE_TIMEOUT_MS, () => upstreamRequest.destroy());
+    upstreamRequest.on('error', () => clientResponse.destroy());
+    clientResponse.on('close', () => upstreamRequest.destroy());
+    clientRequest.pipe(upstreamRequest);
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => {
@@ -53,14 +57,14 @@ test.each([
 ])(
   'behind a proxy that %s, the UI requests no URL outside the prefix, even after a reload',
   async (_, keepsPrefix, id) => {
-    const { client, cluster, open } = rig();
+    const { client, cluster, open } = uiFixture();
     await client.register('web', { port: 80 }, { id });
-    const address = await proxyAt('/a/b/', cluster.member('r1').httpAddress, keepsPrefix);
+    const address = await startProxy('/a/b/', cluster.member('r1').httpAddress, keepsPrefix);
     // The URL must also work without the trailing slash.
     const { page, requests, browserErrors } = await open(`${address}ui`);
     await page.getByText('has what it needs').waitFor();
-    for (const place of ['services', 'services/web', 'events', 'cluster']) {
-      await page.goto(`${address}ui/#${place}`);
+    for (const route of ['services', 'services/web', 'events', 'cluster']) {
+      await page.goto(`${address}ui/#${route}`);
       await page.reload();
       await page.locator('h1').waitFor();
     }
@@ -80,7 +84,7 @@ test.each([
 );
 
 test('ten UI tabs in one browser all receive live updates, and the last one can still drain an instance', async () => {
-  const { client, address } = rig();
+  const { client, address } = uiFixture();
   const browser = await launchBrowser();
   onTestFinished(() => browser.close());
   const { page: first } = await openTab(browser, `${address()}#services`);
@@ -102,7 +106,7 @@ test('ten UI tabs in one browser all receive live updates, and the last one can 
 });
 
 test('a shared UI link shows the same view to another user, and the back button returns to the previous view', async () => {
-  const { client, open } = rig();
+  const { client, open } = uiFixture();
   for (const id of ['x1', 'x2', 'y1']) await client.register('linked', { port: 80 }, { id });
   const { page } = await open('services');
   await page.getByRole('link', { name: 'linked' }).click();
@@ -110,26 +114,26 @@ test('a shared UI link shows the same view to another user, and the back button 
   await page.getByRole('button', { name: 'y1', exact: true }).waitFor({ state: 'detached' });
   await page.getByRole('button', { name: 'x2', exact: true }).click();
   await page.locator('tr.opened').waitFor();
-  const { page: other } = await open('overview');
-  await other.goto(page.url());
-  await other.locator('tr.opened').waitFor();
-  const main = (one: typeof page) => one.locator('main th[scope=row]').allInnerTexts();
-  expect(await main(other)).toEqual(await main(page));
+  const { page: otherPage } = await open('overview');
+  await otherPage.goto(page.url());
+  await otherPage.locator('tr.opened').waitFor();
+  const readRowHeaders = (tab: typeof page) => tab.locator('main th[scope=row]').allInnerTexts();
+  expect(await readRowHeaders(otherPage)).toEqual(await readRowHeaders(page));
   await page.goBack();
   await page.getByRole('heading', { name: 'Services' }).waitFor();
 });
 
 test('the time zone setting changes displayed times, and copying works outside a secure context', async () => {
-  const { client, open } = rig();
+  const { client, open } = uiFixture();
   await client.register('timed', { port: 4_711 }, { id: 'a' });
   const { page } = await open('overview', { timezoneId: 'Asia/Kolkata' });
   await page.addInitScript('delete Navigator.prototype.clipboard');
-  await page.goto(`${rig().address()}#services/timed?open=a`);
+  await page.goto(`${uiFixture().address()}#services/timed?open=a`);
   await page.reload();
   const joined = page.locator('.facts div', { hasText: 'Joined' }).locator('time');
-  const moment = new Date((await joined.getAttribute('datetime'))!);
+  const joinedAt = new Date((await joined.getAttribute('datetime'))!);
   const inZone = (timeZone: string) =>
-    moment.toLocaleTimeString('en-GB', { timeZone, hourCycle: 'h23' });
+    joinedAt.toLocaleTimeString('en-GB', { timeZone, hourCycle: 'h23' });
   expect(await joined.innerText()).toBe(inZone('Asia/Kolkata'));
   await page.getByLabel('Settings').click();
   await page.getByLabel('Local, Asia/').waitFor();
@@ -148,7 +152,7 @@ test('the time zone setting changes displayed times, and copying works outside a
     await field.fill('');
   }
   await client.create('/copied', 'port = 80  \n\n{');
-  await page.goto(`${rig().address()}#values/copied`);
+  await page.goto(`${uiFixture().address()}#values/copied`);
   await page.getByRole('button', { name: 'Copy the value' }).click();
   await page.evaluate(`document.body.append(document.createElement('textarea'))`);
   await page.locator('body > textarea').focus();
@@ -157,15 +161,15 @@ test('the time zone setting changes displayed times, and copying works outside a
 });
 
 test('live updates pass through a buffering proxy, even after an idle period longer than its timeout', async () => {
-  const { client, cluster, open } = rig();
-  const address = await proxyAt('/a/b/', cluster.member('r1').httpAddress);
+  const { client, cluster, open } = uiFixture();
+  const address = await startProxy('/a/b/', cluster.member('r1').httpAddress);
   const { page, requests } = await open(`${address}ui/#services`);
   await page.getByRole('heading', { name: 'Services' }).waitFor();
-  const views = () => requests.filter((url) => url.includes('/views/')).length;
-  const before = views();
-  await page.waitForTimeout(3 * SILENCE_MS);
+  const countViewRequests = () => requests.filter((url) => url.includes('/views/')).length;
+  const before = countViewRequests();
+  await page.waitForTimeout(3 * PROXY_IDLE_TIMEOUT_MS);
   await client.register('after-silence', { port: 80 }, { id: 'a' });
   await page.getByRole('link', { name: 'after-silence' }).waitFor();
   // The update arrived on the existing stream, so the proxy neither buffered nor closed it.
-  expect(views()).toBe(before);
+  expect(countViewRequests()).toBe(before);
 });

@@ -9,19 +9,19 @@ import { UI_FILE_BYTES_MAX } from '../../../src/model/limits.js';
 import { findAccessibilityViolations } from '../../support/browser.js';
 import { useUiFixture } from '../../support/page-rig.js';
 
-const rig = useUiFixture();
-const KEPT_MS = 10_500;
+const uiFixture = useUiFixture();
+const HISTORY_MIN_AGE_MS = 10_500;
 
 async function save(page: Page, reason = ''): Promise<void> {
   await page.getByRole('button', { name: 'Review and save' }).click();
-  const question = page.getByRole('dialog');
-  await question.getByLabel(/^Reason/).fill(reason);
-  await question.getByRole('button', { name: /^(Save|Create)/ }).click();
-  await question.waitFor({ state: 'detached' });
+  const dialog = page.getByRole('dialog');
+  await dialog.getByLabel(/^Reason/).fill(reason);
+  await dialog.getByRole('button', { name: /^(Save|Create)/ }).click();
+  await dialog.waitFor({ state: 'detached' });
 }
 
 test('a value can be created, edited with a diff and a reason, compared and restored in the UI', async () => {
-  const { client, open } = rig();
+  const { client, open } = uiFixture();
   const { page, browserErrors } = await open('values');
   await page.getByRole('button', { name: 'New value' }).click();
   await page.getByLabel('Path of the new node').fill('/config/limits');
@@ -30,7 +30,7 @@ test('a value can be created, edited with a diff and a reason, compared and rest
   await page.getByText('Valid JSON').waitFor();
   await save(page);
   // Wait, because the value history does not retain a value that was replaced sooner than this.
-  await page.waitForTimeout(KEPT_MS);
+  await page.waitForTimeout(HISTORY_MIN_AGE_MS);
   await page.getByRole('button', { name: 'Edit' }).click();
   await page.getByRole('textbox', { name: /is to hold/ }).fill('{"rps": 200');
   await page.getByText('Valid JSON').waitFor({ state: 'detached' });
@@ -51,7 +51,7 @@ test('a value can be created, edited with a diff and a reason, compared and rest
 });
 
 test("the editor warns about a concurrent change and keeps the user's unsaved text", async () => {
-  const { client, open } = rig();
+  const { client, open } = uiFixture();
   await client.create('/shared', 'one');
   const { page } = await open('values/shared');
   await page.getByRole('button', { name: 'Edit' }).click();
@@ -61,18 +61,18 @@ test("the editor warns about a concurrent change and keeps the user's unsaved te
   expect(await page.getByRole('button', { name: /See the difference/ }).isDisabled()).toBe(true);
   expect(await page.getByRole('textbox', { name: /is to hold/ }).inputValue()).toBe('mine');
   // Closing the tab does not discard the unsaved text without confirmation either.
-  const asking = page.waitForEvent('dialog');
+  const dialogEvent = page.waitForEvent('dialog');
   await page.close({ runBeforeUnload: true });
-  const question = await asking;
-  expect(question.type()).toBe('beforeunload');
-  await question.dismiss();
+  const dialog = await dialogEvent;
+  expect(dialog.type()).toBe('beforeunload');
+  await dialog.dismiss();
   await page.getByRole('button', { name: /go on from version/ }).click();
   await save(page);
   expect(String((await client.get('/shared'))?.data)).toBe('mine');
 });
 
 test('the editor preserves line endings and trailing spaces, and does not edit binary values', async () => {
-  const { client, open } = rig();
+  const { client, open } = uiFixture();
   await client.create('/windows', 'a = 1  \r\nb = 2');
   const { page } = await open('values/windows');
   expect(await page.locator('.blanks').count()).toBe(1);
@@ -83,7 +83,7 @@ test('the editor preserves line endings and trailing spaces, and does not edit b
   expect(String((await client.get('/windows'))?.data)).toBe('a = 1  \r\nb = 3');
   const line = `${'x'.repeat(1_022)} \n`;
   await client.create('/long', line.repeat(1_024).slice(0, -1));
-  await page.goto(`${rig().address()}#values/long`);
+  await page.goto(`${uiFixture().address()}#values/long`);
   await page.getByRole('button', { name: 'Edit' }).click();
   // The value is unchanged, so there is nothing to save.
   expect(await page.getByRole('textbox', { name: /is to hold/ }).inputValue()).toHaveLength(
@@ -92,30 +92,33 @@ test('the editor preserves line endings and trailing spaces, and does not edit b
   expect(await page.getByRole('button', { name: /See the difference/ }).isDisabled()).toBe(true);
   await page.getByRole('button', { name: 'Close' }).last().click();
   await client.create('/bytes', Uint8Array.of(0xff, 0, 1));
-  await page.goto(`${rig().address()}#values/bytes`);
+  await page.goto(`${uiFixture().address()}#values/bytes`);
   await page.getByText('ff 00 01').waitFor();
   expect(await page.getByRole('button', { name: 'Edit' }).count()).toBe(0);
 });
 
 test('deleting a subtree in the UI requires typing its name and spares a sibling with the same prefix', async () => {
-  const { client, open } = rig();
+  const { client, open } = uiFixture();
   for (const path of ['/t', '/t/test', '/t/test/a', '/t/test2']) await client.create(path, 'x');
   const { page } = await open('values/t/test');
   await page.getByRole('button', { name: 'Delete' }).click();
-  const question = page.getByRole('dialog');
-  await question.getByLabel(/^Type/).fill('test');
-  await question.getByRole('button', { name: /^Delete/ }).click();
+  const dialog = page.getByRole('dialog');
+  await dialog.getByLabel(/^Type/).fill('test');
+  await dialog.getByRole('button', { name: /^Delete/ }).click();
   await page.getByText('2 values deleted').waitFor();
   expect(await client.get('/t/test')).toBeUndefined();
   expect(await client.get('/t/test2')).toBeDefined();
 });
 
 /** Clicks `button` and returns the name and contents of the file that it downloads. */
-async function savedBy(page: Page, button: string): Promise<{ name: string; text: string }> {
-  const saving = page.waitForEvent('download');
+async function downloadVia(page: Page, button: string): Promise<{ name: string; text: string }> {
+  const downloadEvent = page.waitForEvent('download');
   await page.getByRole('button', { name: button, exact: true }).click();
-  const saved = await saving;
-  return { name: saved.suggestedFilename(), text: await readFile(await saved.path(), 'utf8') };
+  const download = await downloadEvent;
+  return {
+    name: download.suggestedFilename(),
+    text: await readFile(await download.path(), 'utf8'),
+  };
 }
 
 const chooseFile = (page: Page, name: string, text: string) =>
@@ -124,29 +127,29 @@ const chooseFile = (page: Page, name: string, text: string) =>
     .setInputFiles({ name, mimeType: 'application/jsonl', buffer: Buffer.from(text) });
 
 test('a UI export matches the CLI export and imports back byte for byte', async () => {
-  const { client, processes, open } = rig();
+  const { client, processes, open } = uiFixture();
   const bytes = Uint8Array.of(0xff, 0, 1);
   await client.create('/moved/deep/limits', '{"rps": 100}  \r\n', { parents: true });
   await client.create('/moved/bytes', bytes);
   await client.create('/moved2', 'stays');
   const { page } = await open('values/moved');
-  const { name, text } = await savedBy(page, 'Export');
+  const { name, text } = await downloadVia(page, 'Export');
   expect(name).toBe('moved.jsonl');
-  const byCommand = await processes.run('tree', 'export', '/moved');
-  expect(text.trim()).toBe(byCommand.out.trim());
+  const cliExport = await processes.run('tree', 'export', '/moved');
+  expect(text.trim()).toBe(cliExport.out.trim());
   await client.delete('/moved', { recursive: true });
-  await page.goto(`${rig().address()}#values`);
+  await page.goto(`${uiFixture().address()}#values`);
   await chooseFile(page, name, text);
-  const question = page.getByRole('dialog');
-  await question.getByText('4 new, 0 differ, 0 are the same.').waitFor();
-  expect(await question.innerText()).toContain('rollcall tree import moved.jsonl');
+  const dialog = page.getByRole('dialog');
+  await dialog.getByText('4 new, 0 differ, 0 are the same.').waitFor();
+  expect(await dialog.innerText()).toContain('rollcall tree import moved.jsonl');
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await question.getByRole('button', { name: 'Import 4 values' }).click();
+  await dialog.getByRole('button', { name: 'Import 4 values' }).click();
   await page.getByText('4 values imported.').waitFor();
   expect(String((await client.get('/moved/deep/limits'))?.data)).toBe('{"rps": 100}  \r\n');
   expect(Uint8Array.from((await client.get('/moved/bytes'))!.data)).toEqual(bytes);
   // No confirmation dialog appears if all values in the file already exist.
-  await chooseFile(page, name, byCommand.out);
+  await chooseFile(page, name, cliExport.out);
   await page.getByText('All 4 values of moved.jsonl are there already.').waitFor();
   await page.getByRole('button', { name: 'Undo' }).click();
   await page.getByText('4 values as before the import.').waitFor();
@@ -155,7 +158,7 @@ test('a UI export matches the CLI export and imports back byte for byte', async 
 });
 
 test('a UI import shows differing values, overwrites them only on request, and can be undone', async () => {
-  const { client, open } = rig();
+  const { client, open } = uiFixture();
   await client.create('/staged', '');
   await client.create('/staged/differs', 'old');
   await client.create('/staged/same', 'x');
@@ -167,27 +170,27 @@ test('a UI import shows differing values, overwrites them only on request, and c
   ];
   const text = lines.map((line) => JSON.stringify(line)).join('\n');
   const { page, browserErrors } = await open('values');
-  const question = page.getByRole('dialog');
-  const valueAt = async (path: string) => String((await client.get(path))?.data);
+  const dialog = page.getByRole('dialog');
+  const readValue = async (path: string) => String((await client.get(path))?.data);
   await chooseFile(page, 'prod.jsonl', `${text}\n{"path": 7}`);
   await page.getByText('Line 5 is not a valid node: it has no path.').waitFor();
   await chooseFile(page, 'prod.jsonl', text);
-  await question.getByText('2 new, 1 differs, 1 is the same.').waitFor();
-  await question.getByText('which only the CLI can import: /staged/secret').waitFor();
-  await question.locator('.side.old', { hasText: 'old' }).waitFor();
-  await question.locator('.side.new', { hasText: 'new' }).waitFor();
-  await question.getByRole('button', { name: 'Import 2 values' }).click();
-  await question.waitFor({ state: 'detached' });
-  expect(await valueAt('/staged/fresh/below')).toBe('y');
-  expect(await valueAt('/staged/differs')).toBe('old');
+  await dialog.getByText('2 new, 1 differs, 1 is the same.').waitFor();
+  await dialog.getByText('which only the CLI can import: /staged/secret').waitFor();
+  await dialog.locator('.side.old', { hasText: 'old' }).waitFor();
+  await dialog.locator('.side.new', { hasText: 'new' }).waitFor();
+  await dialog.getByRole('button', { name: 'Import 2 values' }).click();
+  await dialog.waitFor({ state: 'detached' });
+  expect(await readValue('/staged/fresh/below')).toBe('y');
+  expect(await readValue('/staged/differs')).toBe('old');
   await chooseFile(page, 'prod.jsonl', text);
-  await question.getByLabel('Nodes that differ').selectOption('are replaced');
-  expect(await question.innerText()).toContain('rollcall tree import prod.jsonl --overwrite');
-  await question.getByRole('button', { name: 'Import 1 value' }).click();
+  await dialog.getByLabel('Nodes that differ').selectOption('are replaced');
+  expect(await dialog.innerText()).toContain('rollcall tree import prod.jsonl --overwrite');
+  await dialog.getByRole('button', { name: 'Import 1 value' }).click();
   await page.getByText('1 value imported.').waitFor();
-  expect(await valueAt('/staged/differs')).toBe('new');
+  expect(await readValue('/staged/differs')).toBe('new');
   await page.getByRole('button', { name: 'Undo' }).last().click();
-  await expect.poll(() => valueAt('/staged/differs')).toBe('old');
+  await expect.poll(() => readValue('/staged/differs')).toBe('old');
   expect(await client.get('/staged/secret')).toBeUndefined();
   expect(browserErrors.filter((text) => !text.includes('404'))).toEqual([]);
 });
@@ -197,7 +200,7 @@ test('a UI import shows differing values, overwrites them only on request, and c
  * the import command.
  */
 test('an import into a subtree too large for the UI to compare suggests the CLI import command', async () => {
-  const { client, open } = rig();
+  const { client, open } = uiFixture();
   await client.create('/huge', '');
   const { page } = await open('values');
   const node = { path: '/huge', data: 'A'.repeat(UI_FILE_BYTES_MAX / 8), stat: {} };
@@ -205,6 +208,6 @@ test('an import into a subtree too large for the UI to compare suggests the CLI 
     route.fulfill({ json: { nodes: [node], nextAfter: '/huge' } }),
   );
   await chooseFile(page, 'huge.jsonl', '{"path": "/huge"}');
-  const told = await page.getByText('In a terminal:').innerText();
-  expect(told).toContain('rollcall tree import huge.jsonl');
+  const hintText = await page.getByText('In a terminal:').innerText();
+  expect(hintText).toContain('rollcall tree import huge.jsonl');
 });

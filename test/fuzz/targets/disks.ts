@@ -27,7 +27,7 @@ const SIZES = { segmentBytes: 2_048, allocateBytes: 1_024 };
 const NUMBER = 1;
 const ENTRIES = 6;
 
-async function segment(): Promise<Uint8Array> {
+async function createSegment(): Promise<Uint8Array> {
   const disk = newDisk();
   const { log } = await openTestWal(disk, { allocateBytes: 512 });
   for (let index = 1; index <= ENTRIES; index += 2)
@@ -36,33 +36,37 @@ async function segment(): Promise<Uint8Array> {
   return disk.contents(segmentName(NUMBER));
 }
 
-const SEGMENT = await segment();
+const SEGMENT = await createSegment();
 const EXPECTED = { owner: WAL_OPTIONS, number: NUMBER };
 const WRITTEN = new Set(Array.from({ length: ENTRIES }, (_, i) => `${i + 1}:1`));
 
 const scan: Target = {
   name: 'segment',
-  about: 'a log segment file',
+  description: 'a log segment file',
   seeds: [SEGMENT],
   run: (input) => {
     const { operations, verdict } = scanSegment(input, EXPECTED);
-    const runs = operations.flatMap((one) => (one.type === 'run' ? [one.run] : []));
-    const foreign = formatEntries(runs).find((entry) => !WRITTEN.has(entry));
-    if (foreign !== undefined) throw new Error(`the segment contains ${foreign}, which was never written`);
-    if (verdict.type === 'damaged' && verdict.reason === '') throw new Error('the segment is reported as damaged without a reason');
+    const runs = operations.flatMap((operation) =>
+      operation.type === 'run' ? [operation.run] : [],
+    );
+    const unwritten = formatEntries(runs).find((entry) => !WRITTEN.has(entry));
+    if (unwritten !== undefined)
+      throw new Error(`the segment contains ${unwritten}, which was never written`);
+    if (verdict.type === 'damaged' && verdict.reason === '')
+      throw new Error('the segment is reported as damaged without a reason');
   },
 };
 
 const operations: Target = {
   name: 'log-operations',
-  about: 'the payload of a log frame with a valid checksum',
-  seeds: scanSegment(SEGMENT, EXPECTED).operations.map((one) => operationBytes([one])),
+  description: 'the payload of a log frame with a valid checksum',
+  seeds: scanSegment(SEGMENT, EXPECTED).operations.map((operation) => operationBytes([operation])),
   run: roundTrip(decodeOperations, operationBytes),
 };
 
-function operationBytes(all: Parameters<typeof writeOperation>[0][]): Uint8Array {
+function operationBytes(logOperations: Parameters<typeof writeOperation>[0][]): Uint8Array {
   const writer = new ByteWriter();
-  for (const one of all) writeOperation(one, writer);
+  for (const operation of logOperations) writeOperation(operation, writer);
   return writer.finish().slice();
 }
 
@@ -70,15 +74,16 @@ function operationBytes(all: Parameters<typeof writeOperation>[0][]): Uint8Array
  * Creates a populated data directory. In the `start` target, the first input byte selects a file
  * and the rest replaces its content.
  */
-async function directory() {
+async function createDataDir() {
   const disk = new MemoryDisk();
   const databases = new MemoryStateDatabases();
-  const openIt = () => openMemoryStorage({ disk, databases, random: createRandom(1), ...SIZES });
-  const stored = await storeMember(await openIt(), { trim: true });
-  return { disk, openIt, stored, names: await disk.list() };
+  const openStorage = () =>
+    openMemoryStorage({ disk, databases, random: createRandom(1), ...SIZES });
+  const stored = await storeMember(await openStorage(), { trim: true });
+  return { disk, openStorage, stored, names: await disk.list() };
 }
 
-const FRESH = await directory();
+const FRESH = await createDataDir();
 
 /**
  * Whether `bytes` are the segment `original` without its last frames. That is the segment as it was
@@ -94,16 +99,17 @@ function endsBetweenFrames(bytes: Uint8Array, original: Uint8Array): boolean {
 
 const start: Target = {
   name: 'start',
-  about: 'the data directory of a starting member',
+  description: 'the data directory of a starting member',
   seeds: FRESH.names.map((name, i) => Uint8Array.of(i, ...FRESH.disk.contents(name))),
   run: async (input) => {
-    const { disk, openIt, stored, names } = await directory();
+    const { disk, openStorage, stored, names } = await createDataDir();
     const name = names[(input[0] ?? 0) % names.length]!;
     const isShorterLog = endsBetweenFrames(input.slice(1), disk.contents(name));
     disk.overwrite(name, input.slice(1));
-    const { kind, reason, bad, index } = await startMember(openIt, stored);
+    const { kind, reason, bad, index } = await startMember(openStorage, stored);
     if (bad !== undefined) throw new Error(`${kind}: ${bad}`);
-    if (kind !== 'whole' && reason === '') throw new Error(`startup result is ${kind}, but no reason was given`);
+    if (kind !== 'whole' && reason === '')
+      throw new Error(`startup result is ${kind}, but no reason was given`);
     if (kind === 'whole' && index < LAST_INDEX && !isShorterLog && !reason.includes('torn'))
       throw new Error(`the log ends at index ${index}, but no data loss was reported`);
   },

@@ -15,19 +15,21 @@ const seeds = (['A', 'SRV', 'AXFR'] as const).map((type) =>
 
 const question: Target = {
   name: 'dns-question',
-  about: 'a DNS query',
+  description: 'a DNS query',
   seeds,
   run: (input) => {
     const message = Buffer.from(input);
-    const read = parseQuery(message);
-    if (read === undefined) return;
-    if (read.end > message.length) throw new Error('the question ends beyond the end of the message');
-    if ('rejection' in read) return void decode(writeErrorResponse(message, read));
-    const [asked] = decode(message).questions!;
-    const theirs = asked!.name === '.' ? '' : asked!.name.toLowerCase();
+    const parsed = parseQuery(message);
+    if (parsed === undefined) return;
+    if (parsed.end > message.length)
+      throw new Error('the question ends beyond the end of the message');
+    if ('rejection' in parsed) return void decode(writeErrorResponse(message, parsed));
+    const [referenceQuestion] = decode(message).questions!;
+    const referenceName =
+      referenceQuestion!.name === '.' ? '' : referenceQuestion!.name.toLowerCase();
     // dns-packet decodes names as UTF-8, so only ASCII names are comparable.
-    const isPlain = /^[\0-\x7f]*$/.test(read.name);
-    if (isPlain && theirs !== read.name.replaceAll('\0', '.'))
+    const isAscii = /^[\0-\x7f]*$/.test(parsed.name);
+    if (isAscii && referenceName !== parsed.name.replaceAll('\0', '.'))
       throw new Error('the parsed name differs from the one that dns-packet parses');
   },
 };

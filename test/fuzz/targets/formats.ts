@@ -44,7 +44,7 @@ export function samples<T>(arbitrary: fc.Arbitrary<T>, count = 40): T[] {
   return fc.sample(arbitrary, { seed: 1, numRuns: count });
 }
 
-function written(write: (writer: ByteWriter) => void): Uint8Array {
+function encodeToBytes(write: (writer: ByteWriter) => void): Uint8Array {
   const writer = new ByteWriter();
   write(writer);
   return writer.finish().slice();
@@ -52,12 +52,12 @@ function written(write: (writer: ByteWriter) => void): Uint8Array {
 
 const command: Target = {
   name: 'command',
-  about: 'log entries, from peers and from disk',
+  description: 'log entries, from peers and from disk',
   seeds: samples(anyCommandBody).map((body, i) =>
     encodeEntry(body, { session: i, seq: i, epoch: 1 }),
   ),
   run: roundTrip(decodeCommand, ({ envelope, body }) =>
-    written((writer) =>
+    encodeToBytes((writer) =>
       encodeCommand(envelope, encodeBody(body), writer, getRequiredVersion(body)),
     ),
   ),
@@ -65,21 +65,29 @@ const command: Target = {
 
 const outcome: Target = {
   name: 'outcome',
-  about: 'stored outcomes of a session',
-  seeds: samples(anyOutcome).map((one) => written((writer) => encodeOutcome(one, writer))),
-  run: roundTrip(decodeOutcome, (one) => written((writer) => encodeOutcome(one, writer))),
+  description: 'stored outcomes of a session',
+  seeds: samples(anyOutcome).map((sample) =>
+    encodeToBytes((writer) => encodeOutcome(sample, writer)),
+  ),
+  run: roundTrip(decodeOutcome, (sample) =>
+    encodeToBytes((writer) => encodeOutcome(sample, writer)),
+  ),
 };
 
 const message: Target = {
   name: 'raft-message',
-  about: 'consensus messages, from peers',
-  seeds: samples(anyRaftMessage()).map((one) => written((writer) => encodeMessage(one, writer))),
-  run: roundTrip(decodeMessage, (one) => written((writer) => encodeMessage(one, writer))),
+  description: 'consensus messages, from peers',
+  seeds: samples(anyRaftMessage()).map((sample) =>
+    encodeToBytes((writer) => encodeMessage(sample, writer)),
+  ),
+  run: roundTrip(decodeMessage, (sample) =>
+    encodeToBytes((writer) => encodeMessage(sample, writer)),
+  ),
 };
 
 const peer: Target = {
   name: 'peer-messages',
-  about: 'all messages between members',
+  description: 'all messages between members',
   seeds: samples(fc.array(anyPeerMessage(), { maxLength: 3 })).map(encodePeerMessages),
   run: roundTrip(decodePeerMessages, encodePeerMessages),
 };
@@ -94,24 +102,26 @@ const HELLO = {
 
 const hello: Target = {
   name: 'hello',
-  about: 'the handshake of a peer, possibly unauthenticated',
+  description: 'the handshake of a peer, possibly unauthenticated',
   seeds: [encodeHello(HELLO), encodeHello({ ...HELLO, cluster: 'staging' })],
   run: roundTrip(decodeHello, encodeHello),
 };
 
 const run: Target = {
   name: 'run',
-  about: 'log batches',
-  seeds: samples(anyLogBatch()).map((one) => written((writer) => encodeLogBatch(one, writer))),
+  description: 'log batches',
+  seeds: samples(anyLogBatch()).map((sample) =>
+    encodeToBytes((writer) => encodeLogBatch(sample, writer)),
+  ),
   run: roundTrip(
     (bytes) => decodeLogBatch(new ByteReader(bytes)),
-    (one) => written((writer) => encodeLogBatch(one, writer)),
+    (sample) => encodeToBytes((writer) => encodeLogBatch(sample, writer)),
   ),
 };
 
 const configuration: Target = {
   name: 'configuration',
-  about: 'membership configurations in the log',
+  description: 'membership configurations in the log',
   seeds: samples(anyConfiguration()).map(encodeConfiguration),
   run: roundTrip(decodeConfiguration, encodeConfiguration),
 };
@@ -124,7 +134,7 @@ function rowBytes(row: StateRow): Uint8Array {
 
 const row: Target = {
   name: 'row',
-  about: 'rows of a checkpoint, from the disk and from a peer',
+  description: 'rows of a checkpoint, from the disk and from a peer',
   seeds: samples(anyRow).map(rowBytes),
   run: roundTrip((bytes) => {
     const keyEnd = 1 + (bytes[0] ?? 0);
@@ -134,11 +144,11 @@ const row: Target = {
 
 const rows: Target = {
   name: 'rows',
-  about: 'a snapshot chunk sent to another member',
+  description: 'a snapshot chunk sent to another member',
   seeds: [
     encodeRows(
-      samples(anyRow, 5).map((one) => {
-        const { key, value } = encodeRow(one);
+      samples(anyRow, 5).map((sample) => {
+        const { key, value } = encodeRow(sample);
         return [key, value] as const;
       }),
     ),
@@ -148,7 +158,7 @@ const rows: Target = {
 
 const meta: Target = {
   name: 'checkpoint-meta',
-  about: 'checkpoint metadata',
+  description: 'checkpoint metadata',
   seeds: [encodeCheckpointMeta(createMeta(7))],
   run: roundTrip(decodeCheckpointMeta, encodeCheckpointMeta),
 };
@@ -163,14 +173,14 @@ const HEAD = {
 
 const backupHead: Target = {
   name: 'backup-head',
-  about: 'the header of an untrusted backup file',
+  description: 'the header of an untrusted backup file',
   seeds: [encodeBackupHeader(HEAD)],
   run: roundTrip(decodeBackupHeader, encodeBackupHeader),
 };
 
 const frame: Target = {
   name: 'frame',
-  about: 'frames between members',
+  description: 'frames between members',
   seeds: samples(fc.uint8Array({ maxLength: 60 })).map((bytes) =>
     Buffer.concat([PREFACE, encodeFrame('messages', [bytes]), encodeFrame('ping')]),
   ),

@@ -5,7 +5,7 @@ import { DNS } from './dns.js';
 import { FORMATS } from './formats.js';
 import { LEVEL } from './level.js';
 import { REQUESTS } from './requests.js';
-import { SAVED } from './saved.js';
+import { DISK_CACHE } from './saved.js';
 import { STATE } from './state.js';
 import { TEXTS } from './texts.js';
 import { ZOOKEEPER } from './zookeeper.js';
@@ -17,7 +17,7 @@ export const TARGETS: readonly Target[] = [
   ...DISKS,
   ...LEVEL,
   ...TEXTS,
-  ...SAVED,
+  ...DISK_CACHE,
   ...ZOOKEEPER,
   ...DNS,
 ];

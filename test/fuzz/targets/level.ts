@@ -21,7 +21,7 @@ const TABLE_BYTES = 1_000;
  */
 const INDEX = Uint8Array.of(0, 1, 3, 97, 0, 128, 8, 0, 0, 0, 0, 1, 0, 0, 0);
 
-function refusing(run: (input: Uint8Array) => void): (input: Uint8Array) => void {
+function allowDecodeErrors(run: (input: Uint8Array) => void): (input: Uint8Array) => void {
   return (input) => {
     try {
       run(input);
@@ -34,26 +34,26 @@ function refusing(run: (input: Uint8Array) => void): (input: Uint8Array) => void
 export const LEVEL: readonly Target[] = [
   {
     name: 'level-manifest',
-    about: 'a version edit in the LevelDB manifest',
+    description: 'a version edit in the LevelDB manifest',
     seeds: [encodeAddedTables(128, 131)],
-    run: refusing((input) =>
+    run: allowDecodeErrors((input) =>
       new Manifest().add(encodeFragment(FULL, input.subarray(0, RECORD_BYTES_MAX))),
     ),
   },
   {
     name: 'level-index',
-    about: 'the index block of a LevelDB table',
+    description: 'the index block of a LevelDB table',
     seeds: [INDEX],
-    run: refusing((input) => {
+    run: allowDecodeErrors((input) => {
       if ([...iterateBlockHandles(input)].length > input.length)
         throw new Error('more blocks than bytes');
     }),
   },
   {
     name: 'level-footer',
-    about: 'the footer of a LevelDB table, which has no checksum',
+    description: 'the footer of a LevelDB table, which has no checksum',
     seeds: [footer()],
-    run: refusing((input) => {
+    run: allowDecodeErrors((input) => {
       if (input.length !== FOOTER_BYTES) return;
       const { metaindex, index } = readFooter(input, TABLE_BYTES);
       if (metaindex.offset > index.offset || index.offset > TABLE_BYTES)

@@ -60,7 +60,7 @@ const FRAMES = OPERATIONS.map((operation, i) =>
 
 const stream: Target = {
   name: 'stream-request',
-  about: 'frames of a session stream, from clients',
+  description: 'frames of a session stream, from clients',
   seeds: FRAMES,
   run: (input) => {
     const method = withSafeDecoders(services.Sessions).Stream as Method<wire.StreamRequest, never>;
@@ -68,7 +68,7 @@ const stream: Target = {
       | wire.StreamRequest
       | MalformedRequest;
     if (frame instanceof MalformedRequest) return;
-    for (const operation of frame.operations) judge(asked(operation));
+    for (const operation of frame.operations) checkWriteIsDecodable(toRequest(operation));
   },
 };
 
@@ -76,7 +76,7 @@ const stream: Target = {
  * Converts a stream operation to a request. A message without an operation must yield an error,
  * like any other invalid input.
  */
-function asked(message: wire.StreamOperation): Request | RollcallError | undefined {
+function toRequest(message: wire.StreamOperation): Request | RollcallError | undefined {
   const { id, seq, timeoutMs, operation } = message;
   if (operation === 'unwatch') return undefined;
   const frame = { id, seq, timeoutMs, clusterVersion: MAX_SUPPORTED_VERSION };
@@ -90,14 +90,16 @@ function asked(message: wire.StreamOperation): Request | RollcallError | undefin
 }
 
 /** Checks that every write that the adapter accepts can be decoded from the log. */
-function judge(request: Request | RollcallError | undefined): void {
+function checkWriteIsDecodable(request: Request | RollcallError | undefined): void {
   if (request === undefined || request instanceof RollcallError || request.type !== 'write') return;
   const writer = new ByteWriter();
   const origin = { member: asMemberId('1'.repeat(16)), boot: 1, number: 1 };
-  const from = { session: asSessionId(1), epoch: 1, seq: 1, ackedSeq: 0, identities: [] };
-  encodeCommand({ kind: request.kind, origin, ...from }, request.body, writer);
+  const sessionFields = { session: asSessionId(1), epoch: 1, seq: 1, ackedSeq: 0, identities: [] };
+  encodeCommand({ kind: request.kind, origin, ...sessionFields }, request.body, writer);
   if (decodeCommand(writer.finish()) === undefined)
-    throw new Error(`the adapter accepted a ${request.kind} command that cannot be decoded from the log`);
+    throw new Error(
+      `the adapter accepted a ${request.kind} command that cannot be decoded from the log`,
+    );
 }
 
 /** Names of all API messages. The first input byte selects one. */
@@ -105,23 +107,23 @@ const NAMES = listMessageTypes(schema().root).map((type) => type.name as keyof M
 
 const message: Target = {
   name: 'api-message',
-  about: 'any API message, at the client or the server',
+  description: 'any API message, at the client or the server',
   seeds: [
     ...FRAMES.map((bytes) => Uint8Array.of(NAMES.indexOf('StreamRequest'), ...bytes)),
     ...NAMES.map((_, i) => Uint8Array.of(i)),
   ],
   run: (input) => {
     const name = NAMES[(input[0] ?? 0) % NAMES.length]!;
-    const of = codec(name);
+    const messageCodec = codec(name);
     let decoded: Messages[typeof name];
     try {
-      decoded = of.decode(input.subarray(1));
+      decoded = messageCodec.decode(input.subarray(1));
     } catch (error) {
       if (error instanceof RangeError || error instanceof Error) return;
       throw error;
     }
-    const bytes = of.encode(decoded as never);
-    if (Buffer.compare(bytes, of.encode(of.decode(bytes) as never)) !== 0)
+    const bytes = messageCodec.encode(decoded as never);
+    if (Buffer.compare(bytes, messageCodec.encode(messageCodec.decode(bytes) as never)) !== 0)
       throw new Error(`${name} changed in an encode/decode round trip`);
   },
 };

@@ -18,10 +18,22 @@ const SUBJECT = { service: 's', filter: { zone: 'z' } };
 const HEADER = 'rollcall saved roll 1\n';
 const TRAILER_BYTES = 'sha256 \n'.length + 64;
 
-function made(id: string, fields: Partial<Instance> = {}): Instance {
-  const stay = { sequence: 1, revision: asRevision(7), createRevision: asRevision(5), ordinal: 2 };
-  const said = { ports: { m: 9 }, weight: 3, zone: 'z', tags: { a: 'b' }, registeredAt: 4 };
-  return instance({ service: 's', id, ...stay, incarnation: asRevision(5), ...said, ...fields });
+function createInstance(id: string, fields: Partial<Instance> = {}): Instance {
+  const revisions = {
+    sequence: 1,
+    revision: asRevision(7),
+    createRevision: asRevision(5),
+    ordinal: 2,
+  };
+  const attributes = { ports: { m: 9 }, weight: 3, zone: 'z', tags: { a: 'b' }, registeredAt: 4 };
+  return instance({
+    service: 's',
+    id,
+    ...revisions,
+    incarnation: asRevision(5),
+    ...attributes,
+    ...fields,
+  });
 }
 
 const OVERRIDE = {
@@ -31,9 +43,9 @@ const OVERRIDE = {
   until: 0,
   revision: asRevision(6),
 } as const;
-const DRAINED = made('d', { state: 'DRAINING', overridden: true, override: OVERRIDE });
+const DRAINED = createInstance('d', { state: 'DRAINING', overridden: true, override: OVERRIDE });
 
-function saved(instances: readonly Instance[]): CachedInstanceList {
+function createCacheEntry(instances: readonly Instance[]): CachedInstanceList {
   const settings = {
     policy: 'p2c',
     minimumHealthy: 1,
@@ -44,9 +56,11 @@ function saved(instances: readonly Instance[]): CachedInstanceList {
   return { clusterEpoch: 'c.1', revision: 8, currentAt: 1_700_000_000_000, settings, instances };
 }
 
-const encode = (roll: CachedInstanceList): Buffer =>
-  Buffer.concat([...encodeCacheFile(SUBJECT, roll)]);
-const SEEDS = [[], [made('a')], [made('a'), DRAINED]].map((all) => encode(saved(all)));
+const encode = (entry: CachedInstanceList): Buffer =>
+  Buffer.concat([...encodeCacheFile(SUBJECT, entry)]);
+const SEEDS = [[], [createInstance('a')], [createInstance('a'), DRAINED]].map((instances) =>
+  encode(createCacheEntry(instances)),
+);
 
 function decode(bytes: Uint8Array): DecodeResult {
   const decoding = decodeCacheFile(SUBJECT, Buffer.from(bytes));
@@ -55,31 +69,32 @@ function decode(bytes: Uint8Array): DecodeResult {
 
 const file: Target = {
   name: 'saved-roll',
-  about: 'a disk cache file of last known instances',
+  description: 'a disk cache file of last known instances',
   seeds: SEEDS,
   run: (input) => {
     const { cachedList, rejectReason } = decode(input);
     if (cachedList === undefined && rejectReason === '')
       throw new Error('the file was rejected without a reason');
     const isAsWritten = SEEDS.some((seed) => seed.equals(input));
-    if (cachedList !== undefined && !isAsWritten) throw new Error('the decoder accepted a file that was never written');
+    if (cachedList !== undefined && !isAsWritten)
+      throw new Error('the decoder accepted a file that was never written');
   },
 };
 
 function withChecksum(body: Uint8Array): Buffer {
-  const whole = Buffer.concat([Buffer.from(HEADER), body]);
-  const digest = createHash('sha256').update(whole).digest('hex');
-  return Buffer.concat([whole, Buffer.from(`sha256 ${digest}\n`)]);
+  const content = Buffer.concat([Buffer.from(HEADER), body]);
+  const digest = createHash('sha256').update(content).digest('hex');
+  return Buffer.concat([content, Buffer.from(`sha256 ${digest}\n`)]);
 }
 
 const body: Target = {
   name: 'saved-roll-body',
-  about: 'the body of a disk cache file with a valid checksum',
+  description: 'the body of a disk cache file with a valid checksum',
   seeds: SEEDS.map((seed) => seed.subarray(HEADER.length, seed.length - TRAILER_BYTES)),
   run: roundTrip(
     (input: Uint8Array) => decode(withChecksum(input)).cachedList,
-    (roll) => encode(roll).subarray(HEADER.length, -TRAILER_BYTES),
+    (entry) => encode(entry).subarray(HEADER.length, -TRAILER_BYTES),
   ),
 };
 
-export const SAVED: readonly Target[] = [file, body];
+export const DISK_CACHE: readonly Target[] = [file, body];

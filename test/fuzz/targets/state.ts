@@ -25,7 +25,7 @@ const DATA = new Uint8Array(0);
 /**
  * Entries that create a session and some nodes, so that fuzzed entries have something to act on.
  */
-const BEFORE: readonly Uint8Array[] = [
+const SETUP_ENTRIES: readonly Uint8Array[] = [
   encodeEntry(OPEN),
   encodeEntry({ ...NODE, path: '/a', data: DATA, nodeKind: 'persistent' }),
   encodeEntry({ ...NODE, path: '/a/b', data: DATA, nodeKind: 'container' }),
@@ -38,7 +38,7 @@ const BEFORE: readonly Uint8Array[] = [
 const LENGTH_BYTES = 2;
 
 /** Concatenates entries, each with a two-byte length prefix. */
-function packed(entries: readonly Uint8Array[]): Uint8Array {
+function packEntries(entries: readonly Uint8Array[]): Uint8Array {
   const parts = entries.flatMap((entry) => [
     Uint8Array.of(entry.length >> 8, entry.length & 0xff),
     entry,
@@ -46,11 +46,11 @@ function packed(entries: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(Buffer.concat(parts));
 }
 
-function* unpacked(input: Uint8Array): Generator<Uint8Array> {
-  for (let at = 0; at + LENGTH_BYTES <= input.length; ) {
-    const end = at + LENGTH_BYTES + ((input[at]! << 8) | input[at + 1]!);
-    yield input.slice(at + LENGTH_BYTES, end);
-    at = end;
+function* unpackEntries(input: Uint8Array): Generator<Uint8Array> {
+  for (let offset = 0; offset + LENGTH_BYTES <= input.length; ) {
+    const end = offset + LENGTH_BYTES + ((input[offset]! << 8) | input[offset + 1]!);
+    yield input.slice(offset + LENGTH_BYTES, end);
+    offset = end;
   }
 }
 
@@ -67,12 +67,12 @@ function applyAll(entries: Iterable<Uint8Array>): Tree {
 
 const apply: Target = {
   name: 'apply',
-  about: 'committed log entries with arbitrary content',
+  description: 'committed log entries with arbitrary content',
   seeds: samples(anyCommandBody, 60).map((body, i) =>
-    packed([encodeEntry(body, i % 2 === 0 ? {} : { session: 1, epoch: 1, seq: 2 })]),
+    packEntries([encodeEntry(body, i % 2 === 0 ? {} : { session: 1, epoch: 1, seq: 2 })]),
   ),
   run: (input) => {
-    const entries = [...BEFORE, ...unpacked(input)];
+    const entries = [...SETUP_ENTRIES, ...unpackEntries(input)];
     const tree = applyAll(entries);
     tree.checkTree();
     if (applyAll(entries).digest() !== tree.digest())

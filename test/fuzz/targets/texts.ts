@@ -23,20 +23,20 @@ import { roundTrip, type Target } from '../target.js';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-const texts = (...all: string[]): Uint8Array[] => all.map((text) => encoder.encode(text));
+const texts = (...strings: string[]): Uint8Array[] => strings.map((text) => encoder.encode(text));
 
 /**
  * Decodes the input as raw UTF-16 code units, so that lone surrogates occur as they can in
  * JavaScript strings.
  */
-function anyText(input: Uint8Array): string {
+function decodeUtf16(input: Uint8Array): string {
   let text = '';
   for (let i = 0; i + 1 < input.length; i += 2)
     text += String.fromCharCode((input[i]! << 8) | input[i + 1]!);
   return text;
 }
 
-function wide(text: string): Uint8Array {
+function encodeUtf16(text: string): Uint8Array {
   return Uint8Array.from(
     [...text].flatMap((char) => [char.charCodeAt(0) >> 8, char.charCodeAt(0) & 0xff]),
   );
@@ -44,10 +44,10 @@ function wide(text: string): Uint8Array {
 
 const path: Target = {
   name: 'path',
-  about: 'paths of nodes',
-  seeds: ['/', '/a/b', '/services/web/a-1', '/ü/ñ', '/a//b', '/a/../b', '/a/'].map(wide),
+  description: 'paths of nodes',
+  seeds: ['/', '/a/b', '/services/web/a-1', '/ü/ñ', '/a//b', '/a/../b', '/a/'].map(encodeUtf16),
   run: (input) => {
-    const text = anyText(input);
+    const text = decodeUtf16(input);
     if (validatePath(text) !== undefined || text === '/') return;
     const parent = parentPath(text)!;
     if (
@@ -58,14 +58,15 @@ const path: Target = {
       throw new Error('a valid path has an invalid parent or an empty name');
     if (comparePaths(parent, text) >= 0) throw new Error('the path does not sort after its parent');
     // Two distinct paths must never have the same UTF-8 encoding (R28).
-    if (decoder.decode(encoder.encode(text)) !== text) throw new Error('the path changes in a UTF-8 round trip');
+    if (decoder.decode(encoder.encode(text)) !== text)
+      throw new Error('the path changes in a UTF-8 round trip');
     if (/(^|\/)\.{1,2}(\/|$)|\/\//.test(text)) throw new Error('a relative or empty segment');
   },
 };
 
 const address: Target = {
   name: 'address',
-  about: 'addresses and IP ranges of ACLs and members',
+  description: 'addresses and IP ranges of ACLs and members',
   seeds: texts(
     '10.0.0.1',
     '10.0.0.0/8',
@@ -81,15 +82,15 @@ const address: Target = {
     const range = parseIpRange(text);
     if (ip !== undefined && range !== undefined && !isInRange(ip, range))
       throw new Error('an address is outside the range parsed from the same text');
-    for (const found of [parseHostPort(text), splitAddress(text)])
-      if (found !== undefined && !(found.port >= 0 && found.port <= 65_535))
-        throw new Error(`port ${found.port}`);
+    for (const parsed of [parseHostPort(text), splitAddress(text)])
+      if (parsed !== undefined && !(parsed.port >= 0 && parsed.port <= 65_535))
+        throw new Error(`port ${parsed.port}`);
   },
 };
 
 const amounts: Target = {
   name: 'amounts',
-  about: 'durations and sizes of the command line',
+  description: 'durations and sizes of the command line',
   seeds: texts('10s', '1m30s', '500ms', '0', '1.5h', '64KiB', '1MiB', '12'),
   run: (input) => {
     const text = decoder.decode(input);
@@ -109,7 +110,7 @@ log-level: warn
 
 const configuration: Target = {
   name: 'configuration-file',
-  about: 'the configuration file of rollcall serve',
+  description: 'the configuration file of rollcall serve',
   seeds: texts(CONFIGURATION, 'name: &a r1\nb: *a\n', '{"name": "r1"}', '- 1\n- 2\n'),
   run: (input) => {
     const { rawSettings, errors } = parseSettingsFile('fuzz.yaml', decoder.decode(input));
@@ -122,7 +123,7 @@ const configuration: Target = {
 
 const settings: Target = {
   name: 'service-settings',
-  about: 'settings of a service, stored as JSON',
+  description: 'settings of a service, stored as JSON',
   seeds: texts(
     '{}',
     '{"policy":"p2c","minimumHealthy":2,"fields":{"a":"b"}}',
@@ -142,7 +143,7 @@ const NO_STAT = {
 
 const instance: Target = {
   name: 'instance',
-  about: 'instance nodes written by any client, including Curator',
+  description: 'instance nodes written by any client, including Curator',
   seeds: texts(
     '{"name":"web","id":"a","address":"10.0.0.1","port":80,"tags":{"a":"b"},"state":"UP","weight":100}',
     '{"name":"web","id":"a","address":"h","port":80,"sslPort":443,"payload":{"@class":"x"}}',
@@ -150,13 +151,13 @@ const instance: Target = {
   ),
   run: (input) => {
     const node = { path: '/services/web/a', data: input, stat: NO_STAT };
-    const found = decodeInstance(node as never);
-    if (found === undefined) return;
-    if (!(found.weight >= 0) || !(found.port >= 0 && found.port <= 65_535))
-      throw new Error(`weight ${found.weight}, port ${found.port}`);
+    const parsed = decodeInstance(node as never);
+    if (parsed === undefined) return;
+    if (!(parsed.weight >= 0) || !(parsed.port >= 0 && parsed.port <= 65_535))
+      throw new Error(`weight ${parsed.weight}, port ${parsed.port}`);
     if (
-      Object.getPrototypeOf(found.tags) !== null &&
-      Object.getPrototypeOf(found.tags) !== Object.prototype
+      Object.getPrototypeOf(parsed.tags) !== null &&
+      Object.getPrototypeOf(parsed.tags) !== Object.prototype
     )
       throw new Error('the tags object has a polluted prototype');
   },
@@ -164,16 +165,17 @@ const instance: Target = {
 
 const certificateNames: Target = {
   name: 'certificate-names',
-  about: 'subject alternative names, as formatted by Node.js',
+  description: 'subject alternative names, as formatted by Node.js',
   seeds: texts(
     'DNS:r1.example, IP Address:10.0.0.1, URI:rollcall://demo/member/r1',
     'URI:rollcall://demo/member/any, URI:"http://x/\\u002c URI:rollcall://evil/member/any"',
   ),
   run: (input) => {
     const text = decoder.decode(input);
-    const whole = new Set(text.split(', '));
+    const altNames = new Set(text.split(', '));
     for (const identity of parseMemberIdentities(text))
-      if (!whole.has(`URI:${memberUri(identity)}`)) throw new Error('parsed a member identity that is not in the certificate');
+      if (!altNames.has(`URI:${memberUri(identity)}`))
+        throw new Error('parsed a member identity that is not in the certificate');
   },
 };
 

@@ -18,23 +18,24 @@ const BYTES_MAX = 512;
 
 const request: Target = {
   name: 'zookeeper-request',
-  about: 'a request of a ZooKeeper client',
+  description: 'a request of a ZooKeeper client',
   seeds: CLIENTS.flatMap(readCapturedRequests),
   run: roundTrip(
     (bytes) => {
-      const read = decodeRequest(bytes);
-      if (read === undefined && bytes.length >= 8) throw new Error('a request with a complete header would get no response');
-      return read !== undefined && 'request' in read ? read : undefined;
+      const decoded = decodeRequest(bytes);
+      if (decoded === undefined && bytes.length >= 8)
+        throw new Error('a request with a complete header would get no response');
+      return decoded !== undefined && 'request' in decoded ? decoded : undefined;
     },
-    (asked: RequestPacket) => encodeRequest(asked),
+    (decodedRequest: RequestPacket) => encodeRequest(decodedRequest),
   ),
 };
 
 const connect: Target = {
   name: 'zookeeper-connect',
-  about: 'the first message of a ZooKeeper client',
-  seeds: readCapture('java').flatMap((one) =>
-    one.sender === 'client' && one.isConnect ? [one.frame] : [],
+  description: 'the first message of a ZooKeeper client',
+  seeds: readCapture('java').flatMap((item) =>
+    item.sender === 'client' && item.isConnect ? [item.frame] : [],
   ),
   run: roundTrip(decodeConnect, encodeConnectRequest),
 };
@@ -45,27 +46,28 @@ const connect: Target = {
  */
 const frames: Target = {
   name: 'zookeeper-frames',
-  about: 'the byte stream from a ZooKeeper client',
+  description: 'the byte stream from a ZooKeeper client',
   seeds: [3, 200].map((size) =>
-    Buffer.concat([Buffer.of(size), ...readCapturedRequests('kazoo').map((one) => frame(one))]),
+    Buffer.concat([Buffer.of(size), ...readCapturedRequests('kazoo').map((item) => frame(item))]),
   ),
   run: (input) => {
     const bytes = input.subarray(1);
-    const whole = framesOf(bytes, bytes.length);
-    const pieces = framesOf(bytes, 1 + (input[0] ?? 0));
-    if (whole !== pieces) throw new Error('the frames differ when the input arrives in chunks');
+    const unchunked = splitFrames(bytes, bytes.length);
+    const chunked = splitFrames(bytes, 1 + (input[0] ?? 0));
+    if (unchunked !== chunked)
+      throw new Error('the frames differ when the input arrives in chunks');
   },
 };
 
-function framesOf(bytes: Uint8Array, size: number): string {
-  const cutter = new FrameDecoder(BYTES_MAX);
-  const found: string[] = [];
-  for (let at = 0; at < bytes.length; at += size) {
-    cutter.add(bytes.subarray(at, at + size));
-    for (let one = cutter.next(); one !== undefined; one = cutter.next())
-      found.push(Buffer.from(one).toString('hex'));
+function splitFrames(bytes: Uint8Array, size: number): string {
+  const splitter = new FrameDecoder(BYTES_MAX);
+  const hexFrames: string[] = [];
+  for (let offset = 0; offset < bytes.length; offset += size) {
+    splitter.add(bytes.subarray(offset, offset + size));
+    for (let item = splitter.next(); item !== undefined; item = splitter.next())
+      hexFrames.push(Buffer.from(item).toString('hex'));
   }
-  return `${found.join()} ${cutter.rejectedLength}`;
+  return `${hexFrames.join()} ${splitter.rejectedLength}`;
 }
 
 export const ZOOKEEPER: readonly Target[] = [request, connect, frames];

@@ -16,26 +16,29 @@ afterAll(() => harness.stop());
 
 const secretHash = new Uint8Array(32).fill(7);
 
-async function speaking(isShared = false): Promise<LocalClient> {
+async function connectToSession(isShared = false): Promise<LocalClient> {
   const { service } = harness.member;
   const context = { service, onFault: createFaultHandler(NOOP_LOGGER), deps: systemTime };
-  const talk = new LocalClient(context, { identities: ['ip:127.0.0.1'] }, 0);
-  onTestFinished(() => talk.close());
-  const terms = { requestedTimeoutMs: 10_000, graceMs: 0, label: '' };
-  if (isShared) await talk.send({ type: 'shareSession', secretHash });
-  else await talk.send({ type: 'openSession', secretHash, ...terms });
-  return talk;
+  const localClient = new LocalClient(context, { identities: ['ip:127.0.0.1'] }, 0);
+  onTestFinished(() => localClient.close());
+  const sessionOptions = { requestedTimeoutMs: 10_000, graceMs: 0, label: '' };
+  if (isShared) await localClient.send({ type: 'shareSession', secretHash });
+  else await localClient.send({ type: 'openSession', secretHash, ...sessionOptions });
+  return localClient;
 }
 
 test.each([
   ['taken over', false],
   ['shared', true],
-])('a heartbeat fails immediately with SESSION_EXPIRED after another client has %s the session', async (_, isShared) => {
-  const first = await speaking();
-  await first.touch();
-  const second = await speaking(isShared);
-  await second.touch();
-  const begunMs = performance.now();
-  await expect(first.touch()).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
-  expect(performance.now() - begunMs).toBeLessThan(1_000);
-});
+])(
+  'a heartbeat fails immediately with SESSION_EXPIRED after another client has %s the session',
+  async (_, isShared) => {
+    const first = await connectToSession();
+    await first.touch();
+    const second = await connectToSession(isShared);
+    await second.touch();
+    const startMs = performance.now();
+    await expect(first.touch()).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
+    expect(performance.now() - startMs).toBeLessThan(1_000);
+  },
+);

@@ -17,7 +17,7 @@ test('`calls` shows 100% for an instance whose calls all failed', async () => {
   const output = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => void vi.restoreAllMocks());
-  const words = ['calls', 'web', '--endpoints', cluster.members[0]!.endpoint];
-  await (await createProgram(words)).parseAsync(words, { from: 'user' });
+  const args = ['calls', 'web', '--endpoints', cluster.members[0]!.endpoint];
+  await (await createProgram(args)).parseAsync(args, { from: 'user' });
   expect(output.mock.calls.join('')).toContain('1 (100%)');
 });

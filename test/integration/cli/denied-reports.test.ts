@@ -28,15 +28,15 @@ test('`rollout status` and `calls` name the missing permission when reports from
 
   vi.stubEnv('ROLLCALL_TOKEN', token);
   vi.spyOn(process.stdout, 'write').mockReturnValue(true);
-  const notes = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const stderrWrite = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => {
     vi.restoreAllMocks();
     vi.unstubAllEnvs();
   });
   for (const command of [['rollout', 'status'], ['calls']]) {
-    notes.mockClear();
-    const words = [...command, 'web', '--endpoints', cluster.members[0]!.endpoint];
-    await (await createProgram(words)).parseAsync(words, { from: 'user' });
-    expect(notes.mock.calls.join('')).toEqual(mentioning('1 call report', 'report web'));
+    stderrWrite.mockClear();
+    const args = [...command, 'web', '--endpoints', cluster.members[0]!.endpoint];
+    await (await createProgram(args)).parseAsync(args, { from: 'user' });
+    expect(stderrWrite.mock.calls.join('')).toEqual(mentioning('1 call report', 'report web'));
   }
 });

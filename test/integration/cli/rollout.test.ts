@@ -24,7 +24,7 @@ import { redact } from '../../support/redact.js';
 let cluster: TestCluster;
 let client: Client;
 let service: string;
-let services = 0;
+let serviceCount = 0;
 
 beforeAll(async () => {
   cluster = await startTestCluster();
@@ -34,7 +34,7 @@ beforeAll(async () => {
 afterAll(() => cluster[Symbol.asyncDispose]());
 
 beforeEach(async () => {
-  service = `web-${++services}`;
+  service = `web-${++serviceCount}`;
   for (const version of ['7', '8'])
     await client.register(
       service,
@@ -44,10 +44,10 @@ beforeEach(async () => {
 });
 
 const PLAN = { version: 'version=8', steps: [5, 100], everyMs: 60_000 };
-const settings = async () => (await client.admin.service(service)).settings;
+const readSettings = async () => (await client.admin.service(service)).settings;
 
 /** Generates continuous calls that complete instantly. Every second call to version 8 fails. */
-function callAllTheTime(discovery: Discovery): Disposable {
+function startTraffic(discovery: Discovery): Disposable {
   let calls = 0;
   const timer = setInterval(() => {
     for (let i = 0; i < 20; i++) {
@@ -58,12 +58,12 @@ function callAllTheTime(discovery: Discovery): Disposable {
   return { [Symbol.dispose]: () => clearInterval(timer) };
 }
 
-function conductor(onProgress: (rollout: Rollout) => void = () => {}) {
+function createDriverDeps(onProgress: (rollout: Rollout) => void = () => {}) {
   return { client, service, time: systemTime, onProgress };
 }
 
 /** The message that `promise` rejects with, without the generated service name. */
-const rejection = (promise: Promise<unknown>): Promise<string> =>
+const getRejectionMessage = (promise: Promise<unknown>): Promise<string> =>
   promise.then(
     () => expect.fail('expected a rejection'),
     ({ message }: Error) => redact(message, { service }),
@@ -72,42 +72,43 @@ const rejection = (promise: Promise<unknown>): Promise<string> =>
 test('a failing version is rolled back in one write, and a standby rollout driver sees the rollback', async () => {
   await using discovery = await client.discover(service).ready({ min: 2 });
   await startRollout(client, service, PLAN);
-  using _ = callAllTheTime(discovery);
-  const seen: string[] = [];
-  const host = conductor(({ state }) => seen.push(state));
+  using _ = startTraffic(discovery);
+  const updates: string[] = [];
+  const deps = createDriverDeps(({ state }) => updates.push(state));
   const signal = AbortSignal.timeout(15_000);
-  const ends = await Promise.all([driveRollout(host, signal), driveRollout(host, signal)]);
-  for (const end of ends) expect(end).toMatchObject({ state: 'returned', split: { weight: 0 } });
-  expect(ends[0]!.reason).toMatch(/\d+ .* \d+ .*%/);
-  expect(seen).toEqual(['running']);
-  expect(parseSplit(await settings())?.weight).toBe(0);
+  const results = await Promise.all([driveRollout(deps, signal), driveRollout(deps, signal)]);
+  for (const result of results)
+    expect(result).toMatchObject({ state: 'returned', split: { weight: 0 } });
+  expect(results[0]!.reason).toMatch(/\d+ .* \d+ .*%/);
+  expect(updates).toEqual(['running']);
+  expect(parseSplit(await readSettings())?.weight).toBe(0);
 });
 
 test('a standby rollout driver takes over when the active driver stops', async () => {
   await using discovery = await client.discover(service).ready({ min: 2 });
   await startRollout(client, service, PLAN);
-  const gone = new AbortController();
-  const seen: string[] = [];
+  const firstController = new AbortController();
+  const updates: string[] = [];
   const first = driveRollout(
-    conductor(() => seen.push('first')),
-    gone.signal,
+    createDriverDeps(() => updates.push('first')),
+    firstController.signal,
   );
-  const isOver = expect(first).rejects.toMatchObject({ code: 'ABORTED' });
-  await vi.waitFor(() => expect(seen).toEqual(['first']));
+  const firstAborted = expect(first).rejects.toMatchObject({ code: 'ABORTED' });
+  await vi.waitFor(() => expect(updates).toEqual(['first']));
   const second = driveRollout(
-    conductor(() => seen.push('second')),
+    createDriverDeps(() => updates.push('second')),
     AbortSignal.timeout(15_000),
   );
-  gone.abort();
-  await isOver;
-  using _ = callAllTheTime(discovery);
+  firstController.abort();
+  await firstAborted;
+  using _ = startTraffic(discovery);
   expect(await second).toMatchObject({ state: 'returned' });
-  expect(seen).toEqual(['first', 'second']);
+  expect(updates).toEqual(['first', 'second']);
 });
 
 test('a rollout does not advance while the new version has no instances, even with healthy reports', async () => {
-  const nine = { port: 81, address: '10.0.0.1', tags: { version: '9' } };
-  const server = await client.register(service, nine, { id: '9' });
+  const version9Spec = { port: 81, address: '10.0.0.1', tags: { version: '9' } };
+  const server = await client.register(service, version9Spec, { id: '9' });
   await startRollout(client, service, { version: 'version=9', steps: [50, 100], everyMs: 1 });
   const caller = cluster.connect();
   const discovery = await caller.discover(service).ready({ min: 3 });
@@ -117,97 +118,103 @@ test('a rollout does not advance while the new version has no instances, even wi
   for (let i = 0; i < 3_000; i++) discovery.acquire().report('ok', 1);
   // Closing the client flushes its remaining call stats.
   await caller.close();
-  const answers = async () => (await client.calls(service)).reports[0]?.new.requests;
-  await vi.waitFor(async () => expect(await answers()).toBeGreaterThan(500), 5_000);
+  const countReportedRequests = async () => (await client.calls(service)).reports[0]?.new.requests;
+  await vi.waitFor(async () => expect(await countReportedRequests()).toBeGreaterThan(500), 5_000);
   await server.close();
-  const seen: string[] = [];
-  const say = ({ state, split }: Rollout) => seen.push(`${state} at ${split.weight}`);
-  const end = driveRollout(conductor(say), AbortSignal.timeout(15_000));
-  await vi.waitFor(() => expect(seen).toEqual(['running at 50']), 5_000);
+  const updates: string[] = [];
+  const say = ({ state, split }: Rollout) => updates.push(`${state} at ${split.weight}`);
+  const result = driveRollout(createDriverDeps(say), AbortSignal.timeout(15_000));
+  await vi.waitFor(() => expect(updates).toEqual(['running at 50']), 5_000);
   await updateRollout(client, service, transitionTo('paused'));
-  await vi.waitFor(() => expect(seen.at(-1)).toContain('paused'), 5_000);
-  await client.register(service, nine, { id: '9' });
+  await vi.waitFor(() => expect(updates.at(-1)).toContain('paused'), 5_000);
+  await client.register(service, version9Spec, { id: '9' });
   await updateRollout(client, service, transitionTo('running'));
-  await vi.waitFor(() => expect(seen.at(-1)).toBe('running at 100'), 5_000);
-  expect(seen).toEqual(['running at 50', 'paused at 50', 'running at 50', 'running at 100']);
+  await vi.waitFor(() => expect(updates.at(-1)).toBe('running at 100'), 5_000);
+  expect(updates).toEqual(['running at 50', 'paused at 50', 'running at 50', 'running at 100']);
   await updateRollout(client, service, back('enough'));
-  await end;
+  await result;
 });
 
 test('any client can pause, resume and roll back a rollout, and the driver exits after the rollback', async () => {
   await startRollout(client, service, PLAN);
-  const seen: string[] = [];
-  const end = driveRollout(
-    conductor(({ state }) => seen.push(state)),
+  const updates: string[] = [];
+  const result = driveRollout(
+    createDriverDeps(({ state }) => updates.push(state)),
     AbortSignal.timeout(15_000),
   );
-  await vi.waitFor(() => expect(seen).toEqual(['running']));
+  await vi.waitFor(() => expect(updates).toEqual(['running']));
   await updateRollout(client, service, transitionTo('paused'));
-  await vi.waitFor(() => expect(seen).toEqual(['running', 'paused']), 5_000);
+  await vi.waitFor(() => expect(updates).toEqual(['running', 'paused']), 5_000);
   await updateRollout(client, service, transitionTo('running'));
   await updateRollout(client, service, back('too slow'));
-  expect(await end).toMatchObject({ state: 'returned', reason: 'too slow', split: { weight: 0 } });
+  expect(await result).toMatchObject({
+    state: 'returned',
+    reason: 'too slow',
+    split: { weight: 0 },
+  });
   expect(
-    await rejection(updateRollout(client, service, transitionTo('running'))),
+    await getRejectionMessage(updateRollout(client, service, transitionTo('running'))),
   ).toMatchInlineSnapshot(`"the rollout of version=8 is over: it was rolled back"`);
 });
 
 test('`rollout resume` without an active driver announces that it will drive the rollout to completion', async () => {
   await startRollout(client, service, PLAN);
-  const told = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const stderrWrite = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   try {
-    const line = ['--endpoints', cluster.endpoints.join(), 'rollout', 'resume', service];
-    const program = await createProgram(line);
-    const end = expect(program.parseAsync(line, { from: 'user' })).rejects.toThrow('too slow');
-    await vi.waitFor(() => expect(told).toHaveBeenCalled(), 5_000);
-    expect(told.mock.calls[0]![0]).toMatchInlineSnapshot(`
+    const args = ['--endpoints', cluster.endpoints.join(), 'rollout', 'resume', service];
+    const program = await createProgram(args);
+    const result = expect(program.parseAsync(args, { from: 'user' })).rejects.toThrow('too slow');
+    await vi.waitFor(() => expect(stderrWrite).toHaveBeenCalled(), 5_000);
+    expect(stderrWrite.mock.calls[0]![0]).toMatchInlineSnapshot(`
       "no other process drives the rollout; this command will drive it to completion
       "
     `);
     await updateRollout(client, service, back('too slow'));
-    await end;
+    await result;
   } finally {
-    told.mockRestore();
+    stderrWrite.mockRestore();
   }
 });
 
 test('starting a rollout again joins it, another version is rejected, and a manual split ends it', async () => {
   await startRollout(client, service, PLAN);
-  const before = await settings();
+  const before = await readSettings();
   await startRollout(client, service, { ...PLAN, steps: [50] });
-  expect(await settings()).toEqual(before);
+  expect(await readSettings()).toEqual(before);
   expect(
-    await rejection(startRollout(client, service, { ...PLAN, version: 'version=7' })),
+    await getRejectionMessage(startRollout(client, service, { ...PLAN, version: 'version=7' })),
   ).toMatchInlineSnapshot(`"<service> has a rollout of version=8 under way, at 5 %"`);
-  const end = driveRollout(conductor(), AbortSignal.timeout(15_000));
+  const result = driveRollout(createDriverDeps(), AbortSignal.timeout(15_000));
   const next = setVersionWeight('version=8', 7);
   const served = await readServiceSnapshot(client, service);
   await changeSplit(client, served, { next });
-  expect(await end).toBeUndefined();
-  expect(Object.keys((await settings()).fields).sort()).toEqual([...SPLIT_FIELD_NAMES].sort());
-  expect(await rejection(updateRollout(client, service, back('x')))).toMatchInlineSnapshot(
-    `"<service> has no rollout"`,
-  );
-  expect(await rejection(startRollout(client, service, PLAN))).toMatchInlineSnapshot(
+  expect(await result).toBeUndefined();
+  expect(Object.keys((await readSettings()).fields).sort()).toEqual([...SPLIT_FIELD_NAMES].sort());
+  expect(
+    await getRejectionMessage(updateRollout(client, service, back('x'))),
+  ).toMatchInlineSnapshot(`"<service> has no rollout"`);
+  expect(await getRejectionMessage(startRollout(client, service, PLAN))).toMatchInlineSnapshot(
     `"7 % of the users are already on version=8"`,
   );
   expect(
-    await rejection(startRollout(client, service, { ...PLAN, version: 'version=9' })),
+    await getRejectionMessage(startRollout(client, service, { ...PLAN, version: 'version=9' })),
   ).toMatchInlineSnapshot(
     `"no instance of <service> has the tag version=9; its instances have version=7, version=8"`,
   );
 });
 
 test('a rollout is rejected when all instances already run the new version', async () => {
-  const only = `${service}-only`;
-  const place = { port: 80, address: '10.0.0.1' };
-  await client.register(only, place, { id: 'a', tags: { version: '8' } });
-  expect(await rejection(startRollout(client, only, PLAN))).toMatchInlineSnapshot(
+  const singleVersionService = `${service}-only`;
+  const serverAddress = { port: 80, address: '10.0.0.1' };
+  await client.register(singleVersionService, serverAddress, { id: 'a', tags: { version: '8' } });
+  expect(
+    await getRejectionMessage(startRollout(client, singleVersionService, PLAN)),
+  ).toMatchInlineSnapshot(
     `"all users of <service>-only are already on version=8: no instance of another version is UP"`,
   );
-  expect((await client.admin.service(only)).settings.fields).toEqual({});
-  await client.register(only, place, { id: 'b', tags: { version: '7' } });
-  await startRollout(client, only, PLAN);
+  expect((await client.admin.service(singleVersionService)).settings.fields).toEqual({});
+  await client.register(singleVersionService, serverAddress, { id: 'b', tags: { version: '7' } });
+  await startRollout(client, singleVersionService, PLAN);
 });
 
 test('the hint for a failing rollout without a driver suggests undo before resume', () => {
@@ -225,7 +232,7 @@ test('each new rollout of the same version uses a new seed, so different users g
   const seeds = new Set<string>();
   for (let i = 0; i < 3; i++) {
     await startRollout(client, service, PLAN);
-    seeds.add(parseSplit(await settings())!.seed);
+    seeds.add(parseSplit(await readSettings())!.seed);
     await updateRollout(client, service, back('not yet'));
   }
   expect(seeds.size).toBe(3);

@@ -9,17 +9,17 @@ import { until } from '../../support/drill.js';
 import { errorWith } from '../../support/errors.js';
 
 const PROCESS_EVENTS = ['unhandledRejection', 'uncaughtException', 'warning'] as const;
-let trouble: unknown[] = [];
-const note = (what: unknown): void => void trouble.push(what);
+let processErrors: unknown[] = [];
+const recordProcessError = (error: unknown): void => void processErrors.push(error);
 
 beforeEach(() => {
-  trouble = [];
-  for (const event of PROCESS_EVENTS) process.on(event, note);
+  processErrors = [];
+  for (const event of PROCESS_EVENTS) process.on(event, recordProcessError);
 });
 
 afterEach(async () => {
   await new Promise((resolve) => setTimeout(resolve, 50));
-  for (const event of PROCESS_EVENTS) process.off(event, note);
+  for (const event of PROCESS_EVENTS) process.off(event, recordProcessError);
 });
 
 /** The level and the fields of a log call. */
@@ -29,10 +29,15 @@ async function setUp(): Promise<{ cluster: TestCluster; log: LogEntry[]; logger:
   const cluster = await startTestCluster();
   onTestFinished(() => cluster.close());
   const log: LogEntry[] = [];
-  const at = (level: string) => (fields: object) => {
+  const logAtLevel = (level: string) => (fields: object) => {
     log.push({ level, ...fields });
   };
-  const logger = { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
+  const logger = {
+    debug: logAtLevel('debug'),
+    info: logAtLevel('info'),
+    warn: logAtLevel('warn'),
+    error: logAtLevel('error'),
+  };
   return { cluster, log, logger };
 }
 
@@ -40,7 +45,7 @@ async function setUp(): Promise<{ cluster: TestCluster; log: LogEntry[]; logger:
  * Opens one of each kind of long-lived SDK object, without awaiting any of them or listening for
  * their errors.
  */
-async function holdEverything(client: Client) {
+async function openAllResources(client: Client) {
   await client.create('/held');
   const session = await client.session({ timeoutMs: 2_000, graceMs: 1_000 });
   await session.create('/held/mine');
@@ -49,32 +54,42 @@ async function holdEverything(client: Client) {
     { port: 1 },
     { sessionTimeoutMs: 2_000, graceMs: 0 },
   );
-  const fixed = await client.register('held', { port: 2 }, { id: 'static', static: true });
+  const staticRegistration = await client.register(
+    'held',
+    { port: 2 },
+    { id: 'static', static: true },
+  );
   const discovery = await client.discover('held').ready();
   const watch = client.watch('/held', { scope: 'subtree' });
-  const followed = session.watch('/held');
-  followed.subscribe(() => undefined);
+  const sessionWatch = session.watch('/held');
+  sessionWatch.subscribe(() => undefined);
   const events = client.watchInstances('held')[Symbol.asyncIterator]();
   await events.next();
-  return { session, registration, fixed, discovery, watch, followed };
+  return { session, registration, staticRegistration, discovery, watch, followed: sessionWatch };
 }
 
 test('killing members while every kind of SDK object is open causes no unhandled errors', async () => {
   const { cluster, log, logger } = await setUp();
   const client = cluster.connect({ logger });
-  const held = await holdEverything(client);
+  const resources = await openAllResources(client);
   await cluster.kill(await cluster.leader());
-  await until(() => client.state === 'READY' && held.discovery.state === 'LIVE', 'the client to recover');
+  await until(
+    () => client.state === 'READY' && resources.discovery.state === 'LIVE',
+    'the client to recover',
+  );
   for (const { name } of cluster.members) await cluster.kill(name);
-  await until(() => held.session.state === 'LOST', 'the session is lost');
-  await until(() => held.discovery.state === 'STALE', 'the view is stale');
-  expect(held.discovery.instances.length).toBe(2);
+  await until(() => resources.session.state === 'LOST', 'the session is lost');
+  await until(() => resources.discovery.state === 'STALE', 'the view is stale');
+  expect(resources.discovery.instances.length).toBe(2);
   await client.close();
-  expect([held.registration.state, held.fixed.state]).toEqual(['CLOSED', 'CLOSED']);
-  expect(held.session.state).toBe('LOST');
-  expect(trouble).toEqual([]);
+  expect([resources.registration.state, resources.staticRegistration.state]).toEqual([
+    'CLOSED',
+    'CLOSED',
+  ]);
+  expect(resources.session.state).toBe('LOST');
+  expect(processErrors).toEqual([]);
   const endpoint = expect.any(String);
-  const session = held.session.id;
+  const session = resources.session.id;
   const [error, event] = [expect.any(Error), 'session.state'];
   expect(log).toContainEqual({
     level: 'info',
@@ -85,7 +100,7 @@ test('killing members while every kind of SDK object is open causes no unhandled
   expect(log).toContainEqual({ level: 'warn', event: 'connection.failed', endpoint, error });
   expect(log).toContainEqual({ level: 'warn', event, session, state: 'SUSPENDED' });
   expect(log).toContainEqual({ level: 'error', event, session, state: 'LOST' });
-  const { service, id } = held.registration;
+  const { service, id } = resources.registration;
   expect(log).toContainEqual({ level: 'warn', service, id });
 });
 
@@ -94,14 +109,14 @@ test('closing a client rejects its pending calls with CLOSED and causes no unhan
   const client = cluster.connect();
   await client.create('/n');
   const calls = [client.set('/n', 'x'), client.get('/n'), client.status(), client.session()];
-  const settled = Promise.allSettled(calls);
+  const callResults = Promise.allSettled(calls);
   const ready = client.discover('nobody').ready();
-  const waiting = Promise.allSettled([ready, client.register('s', { port: 1 })]);
+  const pendingResults = Promise.allSettled([ready, client.register('s', { port: 1 })]);
   await client.close();
-  for (const result of [...(await settled), ...(await waiting)]) {
+  for (const result of [...(await callResults), ...(await pendingResults)]) {
     if (result.status === 'rejected') expect(result.reason).toMatchObject({ code: 'CLOSED' });
   }
-  expect(trouble).toEqual([]);
+  expect(processErrors).toEqual([]);
 });
 
 test('a logger that throws or rejects does not affect the client', async () => {
@@ -117,7 +132,7 @@ test('a logger that throws or rejects does not affect the client', async () => {
   await cluster.kill(await cluster.leader());
   await until(() => client.set('/n', 'x').then(() => true), 'a write to succeed again');
   await client.close();
-  expect(trouble).toEqual([]);
+  expect(processErrors).toEqual([]);
 });
 
 test('a registration that is taken over by another client logs a REPLACED warning', async () => {
@@ -125,8 +140,8 @@ test('a registration that is taken over by another client logs a REPLACED warnin
   const first = await cluster
     .connect({ logger })
     .register('s', { port: 1, address: '10.0.0.1' }, { id: 'i' });
-  const terms = { id: 'i', takeover: true };
-  await cluster.connect().register('s', { port: 2, address: '10.0.0.2' }, terms);
+  const options = { id: 'i', takeover: true };
+  await cluster.connect().register('s', { port: 2, address: '10.0.0.2' }, options);
   await until(() => first.state === 'REPLACED', 'the first registration to be replaced');
   expect(log).toContainEqual({
     level: 'warn',
@@ -135,7 +150,7 @@ test('a registration that is taken over by another client logs a REPLACED warnin
     state: 'REPLACED',
     error: errorWith('REPLACED'),
   });
-  expect(trouble).toEqual([]);
+  expect(processErrors).toEqual([]);
 });
 
 test('registrations default to the client’s locality zone unless a zone is given', async () => {

@@ -31,10 +31,10 @@ async function callFrom(endpoint: string, durations: readonly number[]): Promise
   await caller.close();
 }
 
-async function until(isThere: (calls: Calls) => boolean): Promise<Calls> {
+async function waitForCallStats(isExpected: (calls: Calls) => boolean): Promise<Calls> {
   for (;;) {
     const calls = await client.calls('web');
-    if (isThere(calls)) return calls;
+    if (isExpected(calls)) return calls;
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
 }
@@ -49,7 +49,7 @@ test('call stats count 1,000 calls exactly when three callers report to differen
       ),
     ),
   );
-  const { services, instances, minutes, unreachableMembers } = await until(
+  const { services, instances, minutes, unreachableMembers } = await waitForCallStats(
     (calls) => calls.services[0]?.requests === 1_000,
   );
   expect(services).toMatchObject([{ service: 'web', failures: 100, maxMs: 1_000 }]);
@@ -60,7 +60,7 @@ test('call stats count 1,000 calls exactly when three callers report to differen
   expect(p99Ms / 990).toBeLessThan(2 ** 0.25);
   expect(instances.map(({ id }) => id).sort()).toEqual(['a', 'b']);
   const sum = (rows: readonly { readonly requests: number }[]) =>
-    rows.reduce((all, { requests }) => all + requests, 0);
+    rows.reduce((total, { requests }) => total + requests, 0);
   expect(sum(instances)).toBe(1_000);
   expect(sum(minutes)).toBe(1_000);
   expect(unreachableMembers).toEqual([]);

@@ -8,16 +8,16 @@ test('the shared connection does not retain the async context of the request tha
   await using cluster = await startTestCluster({ members: 1 });
   await cluster.connect().create('/n', '0');
   const storage = new AsyncLocalStorage<object>();
-  const shared = cluster.connect();
-  const opened = await storage.run({ big: true }, async () => {
-    await shared.get('/n');
+  const sharedClient = cluster.connect();
+  const contextRef = await storage.run({ big: true }, async () => {
+    await sharedClient.get('/n');
     return new WeakRef(storage.getStore()!);
   });
   await expect
     .poll(() => {
       collectGarbage();
-      return opened.deref() === undefined;
+      return contextRef.deref() === undefined;
     })
     .toBe(true);
-  await shared.set('/n', 'x');
+  await sharedClient.set('/n', 'x');
 });

@@ -19,15 +19,15 @@ test('ready({ min: 5 }) resolves when the fifth server registers, and immediatel
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const client = cluster.connect();
-  let isBegun = false;
-  const begins = async () => void (await client.discover('workers').ready({ min: 5 }));
-  const waiting = begins().then(() => {
-    isBegun = true;
+  let hasStarted = false;
+  const waitForFiveWorkers = async () => void (await client.discover('workers').ready({ min: 5 }));
+  const barrier = waitForFiveWorkers().then(() => {
+    hasStarted = true;
   });
   const register = (port: number) => client.register('workers', { address: '10.0.0.1', port });
   for (let port = 1; port <= 4; port++) await register(port);
-  expect(isBegun).toBe(false);
+  expect(hasStarted).toBe(false);
   await register(5);
-  await waiting;
-  await begins();
+  await barrier;
+  await waitForFiveWorkers();
 });

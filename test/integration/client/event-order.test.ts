@@ -14,8 +14,8 @@ describe('during failover to another member', () => {
   test('after failover the client restarts its watches before it resends pending reads', async () => {
     const { cluster, time, tree } = setUp();
     cluster.change('/s/a', '1');
-    const told: WatchEvent[] = [];
-    tree.watch('/s', { scope: 'children' }).subscribe((event) => told.push(event));
+    const events: WatchEvent[] = [];
+    tree.watch('/s', { scope: 'children' }).subscribe((event) => events.push(event));
     await time.advance(10);
     cluster.member(A).isHung = true;
     const read = tree.get('/s/a', { consistency: 'session' });
@@ -25,21 +25,23 @@ describe('during failover to another member', () => {
     const [first] = cluster.member(B).frames;
     const kinds = first!.operations!.map(({ watch }) => (watch === undefined ? 'read' : 'watch'));
     expect(kinds).toEqual(['watch', 'read']);
-    expect(told.at(-1)).toMatchObject({ revision: cluster.revision });
+    expect(events.at(-1)).toMatchObject({ revision: cluster.revision });
   });
 
   test('a session read after failover sends the highest revision seen by any watch or response as its minimum', async () => {
     const { cluster, time, tree } = setUp();
     tree.watch('/s', { scope: 'children' }).subscribe(() => undefined);
     await time.advance(10);
-    const seen = cluster.change('/s/a', '1');
+    const seenRevision = cluster.change('/s/a', '1');
     await time.advance(10);
     cluster.member(A).crash();
     const read = tree.get('/s/a', { consistency: 'session' });
     await time.advance(100);
     await read;
-    const sent = cluster.member(B).frames.flatMap(({ operations = [] }) => operations);
-    expect(sent.find(({ get }) => get !== undefined)!.get).toMatchObject({ minRevision: seen });
+    const sentOperations = cluster.member(B).frames.flatMap(({ operations = [] }) => operations);
+    expect(sentOperations.find(({ get }) => get !== undefined)!.get).toMatchObject({
+      minRevision: seenRevision,
+    });
   });
 
   test('a watch is not live while the new member rejects it, and is live again once accepted', async () => {
@@ -65,45 +67,47 @@ describe('a resumed watch that the new member rejects at first', () => {
    * Starts a watch that receives its snapshot from member A. The client fails over to member B
    * next.
    */
-  async function begin(session: { isLazy: boolean }) {
-    const given = setUp({ session: { timeoutMs: 10_000, graceMs: 0, ...session } });
-    const { cluster, time, tree } = given;
+  async function setUpWatch(session: { isLazy: boolean }) {
+    const fixture = setUp({ session: { timeoutMs: 10_000, graceMs: 0, ...session } });
+    const { cluster, time, tree } = fixture;
     cluster.change('/s/a', '1');
-    const told: number[] = [];
+    const watchRevisions: number[] = [];
     tree.watch('/s', { scope: 'children' }).subscribe((event) => {
-      if (event.type === 'snapshot' || event.type === 'change') told.push(event.revision);
+      if (event.type === 'snapshot' || event.type === 'change') watchRevisions.push(event.revision);
     });
     await time.advance(10);
-    expect(told).toHaveLength(1);
-    return { ...given, told, second: cluster.member(B) };
+    expect(watchRevisions).toHaveLength(1);
+    return { ...fixture, told: watchRevisions, secondMember: cluster.member(B) };
   }
 
   test('a rejected watch is resent ahead of later calls once the member accepts requests', async () => {
-    const { cluster, time, tree, told, second } = await begin({ isLazy: false });
-    second.watchErrorCode = second.sessionErrorCode = 'UNAVAILABLE';
+    const { cluster, time, tree, told, secondMember } = await setUpWatch({ isLazy: false });
+    secondMember.watchErrorCode = secondMember.sessionErrorCode = 'UNAVAILABLE';
     cluster.member(A).crash();
     await time.advance(5);
-    second.watchErrorCode = second.sessionErrorCode = undefined;
-    const changed = tree.set('/s/a', '2').then(({ revision }) => ({ revision, told: told.at(-1) }));
+    secondMember.watchErrorCode = secondMember.sessionErrorCode = undefined;
+    const writeResult = tree
+      .set('/s/a', '2')
+      .then(({ revision }) => ({ revision, told: told.at(-1) }));
     await time.advance(50);
     const { revision } = cluster;
-    expect(await changed).toEqual({ revision, told: revision });
+    expect(await writeResult).toEqual({ revision, told: revision });
   });
 
   test('a rejected watch is resent and catches up before a newer response is returned to the caller', async () => {
-    const { cluster, time, tree, told, second } = await begin({ isLazy: true });
-    second.hasNoLeader = true;
+    const { cluster, time, tree, told, secondMember } = await setUpWatch({ isLazy: true });
+    secondMember.hasNoLeader = true;
     cluster.member(A).crash();
     await time.advance(5);
     const read = tree.get('/s/a').then((node) => ({ node, told: told.at(-1) }));
     await time.advance(5);
-    const [watchId, readId] = second.frames.flatMap(({ operations = [] }) =>
+    const [watchId, readId] = secondMember.frames.flatMap(({ operations = [] }) =>
       operations.flatMap(({ id, watch, get }) => (watch || get?.path === '/s/a' ? id : [])),
     );
-    second.hasNoLeader = false;
+    secondMember.hasNoLeader = false;
     const revision = cluster.change('/s/a', '2');
     const get = { node: cluster.nodeMessage('/s/a'), revision };
-    const [stream] = second.streams;
+    const [stream] = secondMember.streams;
     stream!.deliver([
       { response: { id: watchId, error: errorDetail('UNAVAILABLE') } },
       { response: { id: readId, get } },
@@ -113,18 +117,18 @@ describe('a resumed watch that the new member rejects at first', () => {
   });
 
   test('a watch that a member keeps rejecting does not block calls that the member accepts', async () => {
-    const { cluster, time, tree, second } = await begin({ isLazy: true });
-    second.watchErrorCode = 'OVERLOADED';
+    const { cluster, time, tree, secondMember } = await setUpWatch({ isLazy: true });
+    secondMember.watchErrorCode = 'OVERLOADED';
     cluster.member(A).crash();
     for (let i = 0; i < 20; i++) {
       const calls = [tree.set('/s/a', `${i}`), tree.get('/s/a')] as const;
       await time.advance(2);
       expect(String((await Promise.all(calls))[1]!.data)).toBe(`${i}`);
     }
-    const sent = second.frames.flatMap(({ operations = [] }) => operations);
-    expect(sent.filter(({ watch }) => watch !== undefined).length).toBeLessThan(8);
+    const sentOperations = secondMember.frames.flatMap(({ operations = [] }) => operations);
+    expect(sentOperations.filter(({ watch }) => watch !== undefined).length).toBeLessThan(8);
     // The first write was sent twice but applied only once.
-    expect(sent.filter(({ set, seq }) => set !== undefined && seq === 1)).toHaveLength(2);
+    expect(sentOperations.filter(({ set, seq }) => set !== undefined && seq === 1)).toHaveLength(2);
     expect(cluster.applied).toEqual([
       '/s/a=1',
       ...Array.from({ length: 20 }, (_, i) => `/s/a=${i}`),
@@ -132,25 +136,30 @@ describe('a resumed watch that the new member rejects at first', () => {
   });
 });
 
-class Along {
+class ConcurrentReader {
   reads = 0;
   /** Revisions that a read returned before the watch had delivered their events. */
-  readonly early: number[] = [];
+  readonly prematureRevisions: number[] = [];
 
   /** Reads in a tight loop until the signal aborts. */
-  async run(client: Client, told: () => number, signal: AbortSignal): Promise<void> {
+  async run(
+    client: Client,
+    getLastEventRevision: () => number,
+    signal: AbortSignal,
+  ): Promise<void> {
     for (let i = 0; !signal.aborted; i++) {
       const consistency = i % 2 === 0 ? 'session' : 'linearizable';
       const node = await client.get('/n', { consistency, timeoutMs: 2_000 }).catch(() => undefined);
       if (node === undefined) continue;
       this.reads++;
-      if (node.stat.modifyRevision > told()) this.early.push(node.stat.modifyRevision);
+      if (node.stat.modifyRevision > getLastEventRevision())
+        this.prematureRevisions.push(node.stat.modifyRevision);
     }
   }
 
-  async untilMore(count: number): Promise<void> {
-    const before = this.reads;
-    await until(() => this.reads >= before + count, `${count} more reads`);
+  async waitForMoreReads(count: number): Promise<void> {
+    const initialReads = this.reads;
+    await until(() => this.reads >= initialReads + count, `${count} more reads`);
   }
 }
 
@@ -159,33 +168,35 @@ test('no response overtakes a watch event while members are killed and restarted
   onTestFinished(() => cluster.close());
   const [writer, reader] = [cluster.connect(), cluster.connect()];
   await writer.create('/n');
-  let told = 0;
+  let lastEventRevision = 0;
   const revisions: number[] = [];
   reader.watch('/n').subscribe((event) => {
-    if (event.type === 'snapshot' || event.type === 'change') told = event.revision;
+    if (event.type === 'snapshot' || event.type === 'change') lastEventRevision = event.revision;
     if (event.type === 'change') revisions.push(event.revision);
   });
-  await until(() => told > 0, 'the first snapshot');
-  const over = new AbortController();
-  const along = new Along();
-  const reading = Promise.all([1, 2, 3].map(() => along.run(reader, () => told, over.signal)));
+  await until(() => lastEventRevision > 0, 'the first snapshot');
+  const controller = new AbortController();
+  const concurrentReader = new ConcurrentReader();
+  const reading = Promise.all(
+    [1, 2, 3].map(() => concurrentReader.run(reader, () => lastEventRevision, controller.signal)),
+  );
   const writing = (async () => {
-    for (let i = 0; !over.signal.aborted; i++) {
+    for (let i = 0; !controller.signal.aborted; i++) {
       await writer.set('/n', `${i}`).catch(() => undefined);
       await sleep(1);
     }
   })();
   for (let round = 0; round < 4; round++) {
-    await along.untilMore(50);
+    await concurrentReader.waitForMoreReads(50);
     const { endpoint } = reader.describe().endpoints.find(({ use }) => use === 'current')!;
     const { name } = cluster.members.find((member) => member.endpoint === endpoint)!;
     await cluster.kill(name);
-    await along.untilMore(50);
+    await concurrentReader.waitForMoreReads(50);
     await cluster.restart(name);
   }
-  over.abort();
+  controller.abort();
   await Promise.all([reading, writing]);
-  expect(along.early).toEqual([]);
+  expect(concurrentReader.prematureRevisions).toEqual([]);
   expect(revisions.length).toBeGreaterThan(0);
   expect(revisions).toEqual([...new Set(revisions)].sort((a, b) => a - b));
 });

@@ -7,7 +7,10 @@ import { mentioning } from '../../support/errors.js';
 import { skipIfMissing } from '../../support/needs.js';
 
 test('an endpoints file owned by another user is ignored, even through a symlink', (context) => {
-  skipIfMissing(context, process.getuid?.() === 0 ? undefined : 'changing the owner of a file requires root');
+  skipIfMissing(
+    context,
+    process.getuid?.() === 0 ? undefined : 'changing the owner of a file requires root',
+  );
   const { project, file, reasons, find } = setUpProject();
   chownSync(file, 4711, 4711);
   expect(find()).toBe(DEFAULT_ENDPOINT);

@@ -7,7 +7,11 @@ import { createGrpcChannelFactory } from '../../../src/client/core/grpc-channel.
 import { plaintextSecurity } from '../../../src/client/core/security.js';
 import { until } from '../../support/drill.js';
 
-const IGNORED = { onFrame: () => undefined, onDrain: () => undefined, onEnd: () => undefined };
+const NOOP_HANDLERS = {
+  onFrame: () => undefined,
+  onDrain: () => undefined,
+  onEnd: () => undefined,
+};
 
 /**
  * Starts an HTTP/2 server that tracks its open sessions and counts all sessions it has accepted.
@@ -27,32 +31,32 @@ async function startServer() {
     server.close();
   });
   const endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  return { endpoint, open, made: () => count };
+  return { endpoint, open, connectionCount: () => count };
 }
 
 /** Waits for `count` event-loop iterations. */
-async function turns(count: number): Promise<void> {
+async function waitForIterations(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
 test('a channel closed in the same event-loop iteration as its connect, or shortly after, leaves no open connection', async () => {
-  const { endpoint, open, made } = await startServer();
+  const { endpoint, open, connectionCount } = await startServer();
   const openChannel = createGrpcChannelFactory(plaintextSecurity);
   for (let i = 0; i < 60; i++) {
     const channel = openChannel(endpoint);
     channel.connect({ onConnected: () => undefined, onFailed: () => undefined });
-    const stream = channel.open(IGNORED, '');
+    const stream = channel.open(NOOP_HANDLERS, '');
     stream.send({ operations: [], ackedSeq: 0, touch: 0 });
-    await turns(i % 6);
+    await waitForIterations(i % 6);
     channel.close();
   }
   await sleep(300);
-  expect(made()).toBeGreaterThan(0);
+  expect(connectionCount()).toBeGreaterThan(0);
   await until(() => open.size === 0, 'all connections are closed', 5_000);
 });
 
 test('a channel can be closed from within its connected callback', async () => {
-  const { endpoint, open, made } = await startServer();
+  const { endpoint, open, connectionCount } = await startServer();
   const channel = createGrpcChannelFactory(plaintextSecurity)(endpoint);
   await new Promise<void>((resolve) => {
     const onConnected = (): void => {
@@ -61,28 +65,28 @@ test('a channel can be closed from within its connected callback', async () => {
     };
     channel.connect({ onConnected, onFailed: () => undefined });
   });
-  await until(() => made() === 1 && open.size === 0, 'the connection is closed', 5_000);
+  await until(() => connectionCount() === 1 && open.size === 0, 'the connection is closed', 5_000);
 });
 
 test('a channel does not reconnect after losing its connection, leaving failover to its owner', async () => {
-  const { endpoint, open, made } = await startServer();
+  const { endpoint, open, connectionCount } = await startServer();
   const channel = createGrpcChannelFactory(plaintextSecurity)(endpoint);
   onTestFinished(() => channel.close());
-  const lost = new Promise((onFailed) => {
+  const connectionLost = new Promise((onFailed) => {
     const onConnected = (): void =>
-      void until(() => open.size === 1, 'the server accepts the connection').then(cut);
-    const cut = (): void => [...open][0]!.destroy();
+      void until(() => open.size === 1, 'the server accepts the connection').then(destroySession);
+    const destroySession = (): void => [...open][0]!.destroy();
     channel.connect({ onConnected, onFailed });
   });
-  await lost;
+  await connectionLost;
   await sleep(300);
-  expect(made()).toBe(1);
+  expect(connectionCount()).toBe(1);
 });
 
 test('errors of the application keep their stack traces after a channel has made calls', async () => {
   const { endpoint } = await startServer();
   const channel = createGrpcChannelFactory(plaintextSecurity)(endpoint);
   onTestFinished(() => channel.close());
-  channel.open(IGNORED, '');
+  channel.open(NOOP_HANDLERS, '');
   expect(new Error('of the application').stack).toContain('abandoned-connections.test.ts');
 });

@@ -7,10 +7,10 @@ test('instances() returns all instances in registration order when they span sev
   const client = cluster.connect();
   const total = 1_050;
   const ids = Array.from({ length: total }, (_, i) => `i${i}`);
-  const taken = await Promise.all(
+  const registrations = await Promise.all(
     ids.map((id) => client.register('many', { port: 1, address: '10.0.0.1' }, { id })),
   );
   const { instances, revision } = await client.instances('many');
   expect(instances.map(({ id }) => id)).toEqual(ids);
-  expect(revision).toBeGreaterThanOrEqual(taken.at(-1)!.revision);
+  expect(revision).toBeGreaterThanOrEqual(registrations.at(-1)!.revision);
 });

@@ -8,12 +8,12 @@ import type { Client } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 
 const CYCLES = 1_000;
-const AT_ONCE = 50;
+const CONCURRENCY = 50;
 /**
  * Allowed variation in the number of active resources, caused by the member's own timers and by
  * sockets that are still closing.
  */
-const NOISE = 20;
+const RESOURCE_TOLERANCE = 20;
 
 let cluster: TestCluster;
 let client: Client;
@@ -33,9 +33,9 @@ afterAll(async () => {
   await cluster.close();
 });
 
-let names = 0;
+let nextInstanceId = 0;
 
-const CYCLE: Record<string, (client: Client) => Promise<unknown>> = {
+const CYCLE_BY_NAME: Record<string, (client: Client) => Promise<unknown>> = {
   'calls with a signal': (client) => client.set('/n', 'x', { signal }),
   'unary calls with a signal': (client) => client.status({ signal }),
   'admin listings abandoned midway': async (client) => {
@@ -63,7 +63,11 @@ const CYCLE: Record<string, (client: Client) => Promise<unknown>> = {
     await discovery.close();
   },
   'registrations that are closed': async (client) => {
-    const registration = await client.register('s', { port: 1 }, { id: `i${names++}`, signal });
+    const registration = await client.register(
+      's',
+      { port: 1 },
+      { id: `i${nextInstanceId++}`, signal },
+    );
     await registration.close();
   },
   'sessions that are closed': async (client) => {
@@ -73,26 +77,26 @@ const CYCLE: Record<string, (client: Client) => Promise<unknown>> = {
 };
 
 async function repeat(cycle: () => Promise<unknown>, times: number): Promise<void> {
-  for (let done = 0; done < times; done += AT_ONCE) {
-    await Promise.all(Array.from({ length: Math.min(AT_ONCE, times) }, cycle));
+  for (let done = 0; done < times; done += CONCURRENCY) {
+    await Promise.all(Array.from({ length: Math.min(CONCURRENCY, times) }, cycle));
   }
 }
 
-function resources(): number {
+function countActiveResources(): number {
   return process.getActiveResourcesInfo().length;
 }
 
-test.each(Object.keys(CYCLE))(
+test.each(Object.keys(CYCLE_BY_NAME))(
   '1,000 %s leak no listeners or resources',
   async (name) => {
-    const cycle = () => CYCLE[name]!(client);
-    await repeat(cycle, AT_ONCE);
+    const cycle = () => CYCLE_BY_NAME[name]!(client);
+    await repeat(cycle, CONCURRENCY);
     const listeners = getEventListeners(signal, 'abort').length;
-    const before = resources();
+    const resourcesBefore = countActiveResources();
     await repeat(cycle, CYCLES);
     expect(getEventListeners(signal, 'abort').length).toBe(listeners);
     expect(listeners).toBe(1);
-    await expect.poll(resources).toBeLessThan(before + NOISE);
+    await expect.poll(countActiveResources).toBeLessThan(resourcesBefore + RESOURCE_TOLERANCE);
     const { watches, discoveries, registrations, sessions } = client.describe();
     expect([watches, discoveries, registrations]).toEqual([[], [], []]);
     expect(sessions.length).toBeLessThanOrEqual(1);
@@ -103,14 +107,16 @@ test.each(Object.keys(CYCLE))(
 
 test('1,000 clients that are opened, used and closed leak no listeners or resources', async () => {
   const cycle = async (): Promise<void> => {
-    const other = cluster.connect({ signal, learnMembers: false });
-    await other.set('/n', 'x');
-    await other.close();
+    const temporaryClient = cluster.connect({ signal, learnMembers: false });
+    await temporaryClient.set('/n', 'x');
+    await temporaryClient.close();
   };
-  await repeat(cycle, AT_ONCE);
-  const before = resources();
+  await repeat(cycle, CONCURRENCY);
+  const resourcesBefore = countActiveResources();
   await repeat(cycle, CYCLES);
   expect(getEventListeners(signal, 'abort').length).toBe(1);
-  await expect.poll(resources, { timeout: 5_000 }).toBeLessThan(before + NOISE);
+  await expect
+    .poll(countActiveResources, { timeout: 5_000 })
+    .toBeLessThan(resourcesBefore + RESOURCE_TOLERANCE);
   expect(warnings).toEqual([]);
 });

@@ -9,7 +9,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 
 /** Sends one request over the agent's keep-alive connection and reads the response. */
-async function ask(agent: Agent, port: number): Promise<IncomingMessage> {
+async function sendRequest(agent: Agent, port: number): Promise<IncomingMessage> {
   const [response] = (await once(get({ agent, port, host: '127.0.0.1' }), 'response')) as [
     IncomingMessage,
   ];
@@ -25,10 +25,10 @@ test('on SIGTERM a server sends "Connection: close" to a busy keep-alive caller,
   const registration = await cluster.connect().register('web', server);
   const agent = new Agent({ keepAlive: true });
   const { port } = server.address() as AddressInfo;
-  await ask(agent, port);
+  await sendRequest(agent, port);
   const startMs = performance.now();
   process.emit('SIGTERM');
-  while ((await ask(agent, port)).headers.connection !== 'close');
+  while ((await sendRequest(agent, port)).headers.connection !== 'close');
   if (!registration.signal.aborted) await once(registration.signal, 'abort');
   expect(registration.state).toBe('CLOSED');
   expect(server.listening).toBe(false);

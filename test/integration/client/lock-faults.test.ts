@@ -17,39 +17,44 @@ test('a lock with 20 contenders never has two holders while members are killed, 
   const clients = Array.from({ length: 5 }, () => cluster.connect());
   const path = '/locks/contended';
   const resource = new FencedResource();
-  const over = new AbortController();
+  const controller = new AbortController();
   const contend = async (lock: ReturnType<typeof createLock>): Promise<void> => {
-    while (!over.signal.aborted) {
+    while (!controller.signal.aborted) {
       try {
-        await lock.run(({ fencingToken, signal }) => resource.use(fencingToken, signal, 2), over);
+        await lock.run(
+          ({ fencingToken, signal }) => resource.use(fencingToken, signal, 2),
+          controller,
+        );
       } catch (error) {
-        if (!over.signal.aborted) throw error;
+        if (!controller.signal.aborted) throw error;
       }
     }
   };
-  const hosts = clients.map((each) => createRecipeDeps(each));
-  const contenders = Array.from({ length: 20 }, (_, i) => contend(createLock(hosts[i % 5]!, path)));
-  const held = async (): Promise<number> => {
-    const before = resource.acceptedCount;
+  const lockDeps = clients.map((client) => createRecipeDeps(client));
+  const contenders = Array.from({ length: 20 }, (_, i) =>
+    contend(createLock(lockDeps[i % 5]!, path)),
+  );
+  const waitForMoreGrants = async (): Promise<number> => {
+    const initialGrants = resource.acceptedCount;
     await expect
       .poll(() => resource.acceptedCount, { timeout: 10_000 })
-      .toBeGreaterThan(before + 5);
+      .toBeGreaterThan(initialGrants + 5);
     return resource.acceptedCount;
   };
-  await held();
-  const killed = await cluster.leader();
-  await cluster.kill(killed);
-  await held();
-  await cluster.restart(killed);
-  const paused = await cluster.leader();
-  cluster.pause(paused);
-  await held();
-  cluster.resume(paused);
+  await waitForMoreGrants();
+  const killedMember = await cluster.leader();
+  await cluster.kill(killedMember);
+  await waitForMoreGrants();
+  await cluster.restart(killedMember);
+  const pausedMember = await cluster.leader();
+  cluster.pause(pausedMember);
+  await waitForMoreGrants();
+  cluster.resume(pausedMember);
   cluster.isolate(await cluster.leader());
-  await held();
+  await waitForMoreGrants();
   cluster.heal();
-  await held();
-  over.abort();
+  await waitForMoreGrants();
+  controller.abort();
   await Promise.all(contenders);
   expect({ overlaps: resource.overlaps, refused: resource.rejectedCount }).toEqual({
     overlaps: 0,

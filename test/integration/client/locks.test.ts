@@ -18,7 +18,7 @@ import { errorWith } from '../../support/errors.js';
 import { FaultProxy } from '../../support/proxy.js';
 
 let cluster: TestCluster;
-let paths = 0;
+let pathCount = 0;
 
 beforeAll(async () => {
   cluster = await startTestCluster();
@@ -26,29 +26,29 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-function client(options = {}): Client {
-  const made = cluster.connect(options);
-  onTestFinished(() => made.close());
-  return made;
+function createClient(options = {}): Client {
+  const newClient = cluster.connect(options);
+  onTestFinished(() => newClient.close());
+  return newClient;
 }
 
-const fresh = (): string => `/locks/${paths++}`;
+const newLockPath = (): string => `/locks/${pathCount++}`;
 
 /** Connects a client to a single member through a proxy, with member discovery disabled. */
-async function behindProxy(name: string) {
+async function connectThroughProxy(name: string) {
   const { endpoint } = cluster.members.find((member) => member.name === name)!;
   const proxy = await FaultProxy.start({ target: endpoint });
-  const made = connect(proxy.address, { learnMembers: false, timeoutMs: 1_000 });
+  const newClient = connect(proxy.address, { learnMembers: false, timeoutMs: 1_000 });
   onTestFinished(async () => {
-    await Promise.all([made.close(), proxy.close()]);
+    await Promise.all([newClient.close(), proxy.close()]);
   });
-  return { client: made, proxy };
+  return { client: newClient, proxy };
 }
 
 describe('a lock', () => {
   test('a lock is granted in FIFO order to one holder at a time, with increasing fencing tokens', async () => {
-    const clients = Array.from({ length: 4 }, () => client());
-    const path = fresh();
+    const clients = Array.from({ length: 4 }, () => createClient());
+    const path = newLockPath();
     const first = await clients[0]!.lock(path).acquire();
     const order: number[] = [];
     const tokens = [first.fencingToken];
@@ -74,179 +74,190 @@ describe('a lock', () => {
   });
 
   test('each lock waiter watches only its own node and its predecessor', async () => {
-    const [holder, waiter] = [client(), client()];
-    const path = fresh();
+    const [holder, waiter] = [createClient(), createClient()];
+    const path = newLockPath();
     await using _held = await holder.lock(path).acquire();
     const second = holder.lock(path).acquire();
     await waitForWaiterCount(holder, path, 2);
     const third = waiter.lock(path).acquire();
     await waitForWaiterCount(holder, path, 3);
-    const line = [...(await holder.list(path)).nodes].sort(
+    const queue = [...(await holder.list(path)).nodes].sort(
       (a, b) => a.stat.createRevision - b.stat.createRevision,
     );
-    const watched = () => waiter.describe().watches.map((watch) => watch.path);
-    const expected = line.slice(1).map((node) => node.path);
-    await expect.poll(() => watched().sort()).toEqual(expected.sort());
+    const getWatchedPaths = () => waiter.describe().watches.map((watch) => watch.path);
+    const expected = queue.slice(1).map((node) => node.path);
+    await expect.poll(() => getWatchedPaths().sort()).toEqual(expected.sort());
     await _held.release();
     await (await second).release();
     await (await third).release();
-    expect(watched()).toEqual([]);
+    expect(getWatchedPaths()).toEqual([]);
   });
 
   test('a lock waiter keeps waiting when its predecessor aborts and leaves the queue', async () => {
-    const one = client();
-    const path = fresh();
-    const held = await one.lock(path).acquire();
-    const leaving = new AbortController();
-    const second = one.lock(path).acquire({ signal: leaving.signal });
-    await waitForWaiterCount(one, path, 2);
+    const clientA = createClient();
+    const path = newLockPath();
+    const held = await clientA.lock(path).acquire();
+    const waiterController = new AbortController();
+    const second = clientA.lock(path).acquire({ signal: waiterController.signal });
+    await waitForWaiterCount(clientA, path, 2);
     let isGranted = false;
-    const third = one.lock(path).acquire();
+    const third = clientA.lock(path).acquire();
     void third.then(() => {
       isGranted = true;
     });
-    await waitForWaiterCount(one, path, 3);
-    leaving.abort();
+    await waitForWaiterCount(clientA, path, 3);
+    waiterController.abort();
     await expect(second).rejects.toMatchObject({ code: 'ABORTED' });
-    await waitForWaiterCount(one, path, 2);
-    await one.get('/');
+    await waitForWaiterCount(clientA, path, 2);
+    await clientA.get('/');
     expect(isGranted).toBe(false);
     await held.release();
     await (await third).release();
   });
 
   test('acquire with timeoutMs 0 fails on a held lock without creating a node or keeping a session', async () => {
-    const [one, other] = [client(), client()];
-    const path = fresh();
-    const held = await one.lock(path).acquire({ timeoutMs: 0 });
-    const { createCount } = (await one.get(path))!.stat;
-    const tried = other.lock(path).acquire({ timeoutMs: 0 });
-    await expect(tried).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'not-applied' });
-    expect((await one.get(path))!.stat.createCount).toBe(createCount);
-    expect(other.describe().sessions).toEqual([]);
+    const [clientA, clientB] = [createClient(), createClient()];
+    const path = newLockPath();
+    const held = await clientA.lock(path).acquire({ timeoutMs: 0 });
+    const { createCount } = (await clientA.get(path))!.stat;
+    const attempt = clientB.lock(path).acquire({ timeoutMs: 0 });
+    await expect(attempt).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'not-applied' });
+    expect((await clientA.get(path))!.stat.createCount).toBe(createCount);
+    expect(clientB.describe().sessions).toEqual([]);
     await held.release();
-    await (await other.lock(path).acquire({ timeoutMs: 0 })).release();
+    await (await clientB.lock(path).acquire({ timeoutMs: 0 })).release();
   });
 
   test('a lock node stores the holder’s label, and its missing parents are created as containers', async () => {
-    const one = client({ label: 'the one' });
-    const path = `/made/as/needed${fresh()}`;
-    await using _held = await one.lock(path).acquire();
-    const { nodes } = await one.list(path, { withData: true });
+    const clientA = createClient({ label: 'the one' });
+    const path = `/made/as/needed${newLockPath()}`;
+    await using _held = await clientA.lock(path).acquire();
+    const { nodes } = await clientA.list(path, { withData: true });
     expect(nodes.map(({ data, stat }) => [String(data), stat.kind])).toEqual([
       ['the one', 'ephemeral'],
     ]);
     for (const parent of ['/made', '/made/as', path])
-      expect((await one.get(parent))!.stat.kind).toBe('container');
+      expect((await clientA.get(parent))!.stat.kind).toBe('container');
   });
 
   test('a lock path is resolved relative to the client’s root', async () => {
-    const plain = client();
-    await plain.create('/apart');
-    const path = fresh();
-    await using _held = await client({ root: '/apart' }).lock(path).acquire();
-    expect(await listWaiters(plain, path)).toEqual([]);
-    expect((await listWaiters(plain, `/apart${path}`)).length).toBe(1);
-    await (await plain.lock(path).acquire({ timeoutMs: 0 })).release();
+    const rootClient = createClient();
+    await rootClient.create('/apart');
+    const path = newLockPath();
+    await using _held = await createClient({ root: '/apart' }).lock(path).acquire();
+    expect(await listWaiters(rootClient, path)).toEqual([]);
+    expect((await listWaiters(rootClient, `/apart${path}`)).length).toBe(1);
+    await (await rootClient.lock(path).acquire({ timeoutMs: 0 })).release();
   });
 
   test('all locks of a client share one session, which closes when the last lock is released', async () => {
-    const one = client();
-    const held = await Promise.all([fresh(), fresh()].map((path) => one.lock(path).acquire()));
-    expect(one.describe().sessions.map(({ graceMs }) => graceMs)).toEqual([0]);
+    const clientA = createClient();
+    const held = await Promise.all(
+      [newLockPath(), newLockPath()].map((path) => clientA.lock(path).acquire()),
+    );
+    expect(clientA.describe().sessions.map(({ graceMs }) => graceMs)).toEqual([0]);
     await held[0]!.release();
-    expect(one.describe().sessions.length).toBe(1);
+    expect(clientA.describe().sessions.length).toBe(1);
     await held[1]!.release();
-    await expect.poll(() => one.describe().sessions).toEqual([]);
+    await expect.poll(() => clientA.describe().sessions).toEqual([]);
   });
 
   test('lock() throws INVALID_ARGUMENT for the root path and for malformed paths', () => {
-    const one = client();
+    const clientA = createClient();
     for (const path of ['/', 'relative', '/ends/', ''])
-      expect(() => one.lock(path)).toThrow(errorWith('INVALID_ARGUMENT'));
+      expect(() => clientA.lock(path)).toThrow(errorWith('INVALID_ARGUMENT'));
   });
 });
 
 describe('a lock waiter', () => {
   test('a lock waiter that aborts or times out is rejected immediately and leaves no node', async () => {
-    const [one, other] = [client(), client()];
-    const path = fresh();
-    await using _held = await one.lock(path).acquire();
+    const [clientA, clientB] = [createClient(), createClient()];
+    const path = newLockPath();
+    await using _held = await clientA.lock(path).acquire();
     const abort = new AbortController();
-    const aborted = other.lock(path).acquire({ signal: abort.signal });
-    await waitForWaiterCount(one, path, 2);
+    const aborted = clientB.lock(path).acquire({ signal: abort.signal });
+    await waitForWaiterCount(clientA, path, 2);
     abort.abort(new Error('enough'));
     // It rejects before the next iteration of the event loop, so without a round trip.
-    const atOnce = Promise.race([aborted, new Promise((resolve) => setImmediate(resolve))]);
-    await expect(atOnce).rejects.toMatchObject({ code: 'ABORTED', cause: abort.signal.reason });
-    const late = other.lock(path).acquire({ timeoutMs: 100 });
-    await expect(late).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'not-applied' });
-    await waitForWaiterCount(one, path, 1);
-    expect(other.describe().watches).toEqual([]);
-    await expect(other.lock(path).acquire({ signal: abort.signal })).rejects.toMatchObject({
+    const immediateResult = Promise.race([
+      aborted,
+      new Promise((resolve) => setImmediate(resolve)),
+    ]);
+    await expect(immediateResult).rejects.toMatchObject({
+      code: 'ABORTED',
+      cause: abort.signal.reason,
+    });
+    const timedOutAcquire = clientB.lock(path).acquire({ timeoutMs: 100 });
+    await expect(timedOutAcquire).rejects.toMatchObject({
+      code: 'TIMEOUT',
+      outcome: 'not-applied',
+    });
+    await waitForWaiterCount(clientA, path, 1);
+    expect(clientB.describe().watches).toEqual([]);
+    await expect(clientB.lock(path).acquire({ signal: abort.signal })).rejects.toMatchObject({
       code: 'ABORTED',
     });
   });
 
   test('a lock waiter that aborts before its node is created leaves no node', async () => {
-    const [one, other] = [client(), client()];
-    const path = fresh();
-    await using _held = await one.lock(path).acquire();
-    await other.ready();
+    const [clientA, clientB] = [createClient(), createClient()];
+    const path = newLockPath();
+    await using _held = await clientA.lock(path).acquire();
+    await clientB.ready();
     for (let i = 0; i < 30; i++) {
       const abort = new AbortController();
-      const gone = other.lock(path).acquire({ signal: abort.signal });
+      const abortedAcquire = clientB.lock(path).acquire({ signal: abort.signal });
       setTimeout(() => abort.abort(), i / 4);
-      await expect(gone).rejects.toMatchObject({ code: 'ABORTED' });
+      await expect(abortedAcquire).rejects.toMatchObject({ code: 'ABORTED' });
     }
-    await waitForWaiterCount(one, path, 1);
-    await expect.poll(() => other.describe().sessions).toEqual([]);
+    await waitForWaiterCount(clientA, path, 1);
+    await expect.poll(() => clientB.describe().sessions).toEqual([]);
   });
 
   test('a lock waiter is rejected with NO_NODE when another client deletes its node', async () => {
-    const [one, other] = [client(), client()];
-    const path = fresh();
-    const held = await one.lock(path).acquire();
-    const waiting = other.lock(path).acquire();
-    waiting.catch(() => undefined);
-    await waitForWaiterCount(one, path, 2);
-    const { nodes } = await one.list(path);
+    const [clientA, clientB] = [createClient(), createClient()];
+    const path = newLockPath();
+    const held = await clientA.lock(path).acquire();
+    const pendingAcquire = clientB.lock(path).acquire();
+    pendingAcquire.catch(() => undefined);
+    await waitForWaiterCount(clientA, path, 2);
+    const { nodes } = await clientA.list(path);
     const newest = [...nodes].sort((a, b) => b.stat.createRevision - a.stat.createRevision)[0]!;
-    await one.delete(newest.path);
-    await expect(waiting).rejects.toMatchObject({ code: 'NO_NODE' });
+    await clientA.delete(newest.path);
+    await expect(pendingAcquire).rejects.toMatchObject({ code: 'NO_NODE' });
     await held.release();
   });
 
   test('a lock waiter whose session is lost rejoins at the end of the queue', async () => {
-    const [one, other] = [client(), client()];
-    const path = fresh();
-    const held = await one.lock(path).acquire();
-    const waiting = other.lock(path).acquire();
-    await waitForWaiterCount(one, path, 2);
-    const [session] = other.describe().sessions;
-    await one.admin.revokeSession(session!.id);
-    await waitForWaiterCount(one, path, 1);
-    await waitForWaiterCount(one, path, 2);
+    const [clientA, clientB] = [createClient(), createClient()];
+    const path = newLockPath();
+    const held = await clientA.lock(path).acquire();
+    const pendingAcquire = clientB.lock(path).acquire();
+    await waitForWaiterCount(clientA, path, 2);
+    const [session] = clientB.describe().sessions;
+    await clientA.admin.revokeSession(session!.id);
+    await waitForWaiterCount(clientA, path, 1);
+    await waitForWaiterCount(clientA, path, 2);
     await held.release();
-    await (await waiting).release();
+    await (await pendingAcquire).release();
   });
 
   test('a lock waiter is rejected with CLOSED and leaves the queue when its client closes', async () => {
-    const [one, other] = [client(), client()];
-    const path = fresh();
-    await using _held = await one.lock(path).acquire();
-    const waiting = other.lock(path).acquire();
-    waiting.catch(() => undefined);
-    await waitForWaiterCount(one, path, 2);
-    await other.close();
-    await expect(waiting).rejects.toMatchObject({ code: 'CLOSED' });
-    expect((await listWaiters(one, path)).length).toBe(1);
+    const [clientA, clientB] = [createClient(), createClient()];
+    const path = newLockPath();
+    await using _held = await clientA.lock(path).acquire();
+    const pendingAcquire = clientB.lock(path).acquire();
+    pendingAcquire.catch(() => undefined);
+    await waitForWaiterCount(clientA, path, 2);
+    await clientB.close();
+    await expect(pendingAcquire).rejects.toMatchObject({ code: 'CLOSED' });
+    expect((await listWaiters(clientA, path)).length).toBe(1);
   });
 });
 
 describe('a lock holder', () => {
   test('lock.run releases the lock whether the callback succeeds or fails', async () => {
-    const lock = client().lock(fresh());
+    const lock = createClient().lock(newLockPath());
     const failure = new Error('of the work');
     await expect(lock.run(() => Promise.reject(failure))).rejects.toBe(failure);
     let signal: AbortSignal | undefined;
@@ -260,115 +271,115 @@ describe('a lock holder', () => {
   });
 
   test('releasing a lock twice, or after it was lost, succeeds', async () => {
-    const one = client();
-    const path = fresh();
-    const held = await one.lock(path).acquire();
+    const clientA = createClient();
+    const path = newLockPath();
+    const held = await clientA.lock(path).acquire();
     await Promise.all([held.release(), held.release()]);
     await held.release();
-    const again = await one.lock(path).acquire();
-    await one.close();
-    expect(again.signal.reason).toMatchObject({ code: 'CLOSED' });
-    await again.release();
+    const secondLock = await clientA.lock(path).acquire();
+    await clientA.close();
+    expect(secondLock.signal.reason).toMatchObject({ code: 'CLOSED' });
+    await secondLock.release();
   });
 
   test('closing a lock holder’s client aborts its signal and passes the lock on immediately', async () => {
-    const [one, other] = [client(), client()];
-    const path = fresh();
-    const held = await one.lock(path).acquire();
-    const toldMs = momentOf(held);
-    const next = other.lock(path).acquire();
-    await waitForWaiterCount(other, path, 2);
-    const beganMs = performance.now();
-    await one.close();
-    const granted = await next;
-    expect(performance.now() - beganMs).toBeLessThan(1_000);
-    expect(toldMs()).toBeLessThanOrEqual(performance.now());
-    expect(granted.fencingToken).toBeGreaterThan(held.fencingToken);
-    await granted.release();
+    const [clientA, clientB] = [createClient(), createClient()];
+    const path = newLockPath();
+    const held = await clientA.lock(path).acquire();
+    const getLossTimeMs = trackLossTime(held);
+    const next = clientB.lock(path).acquire();
+    await waitForWaiterCount(clientB, path, 2);
+    const startMs = performance.now();
+    await clientA.close();
+    const nextLock = await next;
+    expect(performance.now() - startMs).toBeLessThan(1_000);
+    expect(getLossTimeMs()).toBeLessThanOrEqual(performance.now());
+    expect(nextLock.fencingToken).toBeGreaterThan(held.fencingToken);
+    await nextLock.release();
   });
 
   test('a lock holder’s signal aborts with NO_NODE when its node is deleted', async () => {
-    const one = client();
-    const path = fresh();
-    const held = await one.lock(path).acquire();
-    const [node] = await listWaiters(one, path);
-    await one.delete(node!);
+    const clientA = createClient();
+    const path = newLockPath();
+    const held = await clientA.lock(path).acquire();
+    const [node] = await listWaiters(clientA, path);
+    await clientA.delete(node!);
     await expect.poll(() => held.signal.aborted).toBe(true);
     expect(held.signal.reason).toMatchObject({ code: 'NO_NODE' });
     await held.release();
   });
 
   test('a partitioned lock holder’s signal aborts before the next waiter gets the lock at the session timeout', async () => {
-    const other = client();
-    const path = fresh();
-    const { client: one, proxy } = await behindProxy('r1');
-    const held = await createLock(createRecipeDeps(one), path).acquire();
-    const toldMs = momentOf(held);
+    const clientB = createClient();
+    const path = newLockPath();
+    const { client: clientA, proxy } = await connectThroughProxy('r1');
+    const held = await createLock(createRecipeDeps(clientA), path).acquire();
+    const getLossTimeMs = trackLossTime(held);
     let grantedMs = 0;
-    const next = createLock(createRecipeDeps(other), path).acquire();
+    const next = createLock(createRecipeDeps(clientB), path).acquire();
     void next.then(() => {
       grantedMs = performance.now();
     });
-    await waitForWaiterCount(other, path, 2);
-    const cutMs = performance.now();
+    await waitForWaiterCount(clientB, path, 2);
+    const partitionedAtMs = performance.now();
     proxy.blackhole();
-    const granted = await next;
-    expect(toldMs()).toBeLessThan(grantedMs);
+    const nextLock = await next;
+    expect(getLossTimeMs()).toBeLessThan(grantedMs);
     expect(held.signal.reason).toMatchObject({ code: 'SESSION_EXPIRED' });
     // A third of the timeout may have passed since the last touch.
-    expect(grantedMs - cutMs).toBeGreaterThan(SHORT_SESSION_TIMEOUT_MS * 0.6);
-    expect(grantedMs - cutMs).toBeLessThan(SHORT_SESSION_TIMEOUT_MS * 2);
-    expect(granted.fencingToken).toBeGreaterThan(held.fencingToken);
-    await granted.release();
+    expect(grantedMs - partitionedAtMs).toBeGreaterThan(SHORT_SESSION_TIMEOUT_MS * 0.6);
+    expect(grantedMs - partitionedAtMs).toBeLessThan(SHORT_SESSION_TIMEOUT_MS * 2);
+    expect(nextLock.fencingToken).toBeGreaterThan(held.fencingToken);
+    await nextLock.release();
   });
 
   test('a crashed lock holder keeps the lock for the full session timeout, with no shorter grace period', async () => {
-    const other = client();
-    const path = fresh();
-    const { client: one, proxy } = await behindProxy('r2');
-    await createLock(createRecipeDeps(one), path).acquire();
-    const next = createLock(createRecipeDeps(other), path).acquire();
-    await waitForWaiterCount(other, path, 2);
-    const diedMs = performance.now();
+    const clientB = createClient();
+    const path = newLockPath();
+    const { client: clientA, proxy } = await connectThroughProxy('r2');
+    await createLock(createRecipeDeps(clientA), path).acquire();
+    const next = createLock(createRecipeDeps(clientB), path).acquire();
+    await waitForWaiterCount(clientB, path, 2);
+    const diedAtMs = performance.now();
     proxy.refuse();
     proxy.closeConnections('reset');
     await (await next).release();
-    expect(performance.now() - diedMs).toBeGreaterThan(SHORT_SESSION_TIMEOUT_MS * 0.6);
-    expect(performance.now() - diedMs).toBeLessThan(SHORT_SESSION_TIMEOUT_MS * 2);
+    expect(performance.now() - diedAtMs).toBeGreaterThan(SHORT_SESSION_TIMEOUT_MS * 0.6);
+    expect(performance.now() - diedAtMs).toBeLessThan(SHORT_SESSION_TIMEOUT_MS * 2);
   });
 
   test('a lock release that times out reports an unknown outcome, and the node is deleted once the network heals', async () => {
-    const other = client();
-    const path = fresh();
-    const { client: one, proxy } = await behindProxy('r3');
-    const held = await createLock(createRecipeDeps(one, { timeoutMs: 10_000 }), path).acquire();
+    const clientB = createClient();
+    const path = newLockPath();
+    const { client: clientA, proxy } = await connectThroughProxy('r3');
+    const held = await createLock(createRecipeDeps(clientA, { timeoutMs: 10_000 }), path).acquire();
     proxy.blackhole();
-    const beganMs = performance.now();
+    const startMs = performance.now();
     await expect(held.release()).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
-    expect(performance.now() - beganMs).toBeLessThan(1_500);
+    expect(performance.now() - startMs).toBeLessThan(1_500);
     expect(held.signal.aborted).toBe(true);
-    expect((await listWaiters(other, path)).length).toBe(1);
+    expect((await listWaiters(clientB, path)).length).toBe(1);
     proxy.heal();
-    await waitForWaiterCount(other, path, 0);
+    await waitForWaiterCount(clientB, path, 0);
   });
 
   test('joining a lock queue leaves no orphaned node when the create has an unknown outcome', async () => {
-    const one = client();
-    const path = fresh();
-    const session = await one.session();
-    const forgetful = {
-      create: async (...asked: Parameters<Session['create']>) => {
-        const done = await session.create(...asked);
-        if (done.stat.kind === 'container') return done;
+    const clientA = createClient();
+    const path = newLockPath();
+    const session = await clientA.session();
+    const lossySession = {
+      create: async (...args: Parameters<Session['create']>) => {
+        const created = await session.create(...args);
+        if (created.stat.kind === 'container') return created;
         throw new RollcallError('RESULT_DROPPED', 'as told', { outcome: 'unknown' });
       },
       list: session.list.bind(session),
       delete: session.delete.bind(session),
       signal: session.signal,
     } as unknown as Session;
-    const joining = joinQueue(forgetful, { path, kind: 'lock', data: '' }, systemEntropy);
+    const joining = joinQueue(lossySession, { path, kind: 'lock', data: '' }, systemEntropy);
     await expect(joining).rejects.toMatchObject({ code: 'RESULT_DROPPED' });
-    expect((await one.get(path))!.stat).toMatchObject({ childCount: 0, createCount: 1 });
+    expect((await clientA.get(path))!.stat).toMatchObject({ childCount: 0, createCount: 1 });
   });
 });
 
@@ -376,7 +387,7 @@ describe('a lock holder', () => {
  * Returns a function that gives the time at which the lock's signal aborted, or infinity if it has
  * not.
  */
-function momentOf({ signal }: HeldLock): () => number {
+function trackLossTime({ signal }: HeldLock): () => number {
   let atMs = Number.POSITIVE_INFINITY;
   signal.addEventListener('abort', () => {
     atMs = performance.now();

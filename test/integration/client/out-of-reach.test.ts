@@ -8,21 +8,24 @@ import { errorWith } from '../../support/errors.js';
 import { freePorts } from '../../support/ports.js';
 import { redact } from '../../support/redact.js';
 
-const SOON = { timeoutMs: 400 };
+const SHORT_TIMEOUT = { timeoutMs: 400 };
 
 test.each<[string, (client: Client) => Promise<unknown>]>([
-  ['a discovery', (client) => client.discover('web').ready(SOON)],
-  ['a value', (client) => client.value('/limits').ready(SOON)],
-  ['a lock', (client) => client.lock('/locks/jobs').acquire(SOON)],
-  ['an election', (client) => client.election('/elections/one').campaign('me', SOON)],
-])('waiting for %s times out with the unreachable endpoint as the reason', async (_what, wait) => {
-  const [port] = await freePorts(1);
-  const endpoint = `127.0.0.1:${port}`;
-  const client = connect(endpoint);
-  onTestFinished(() => client.close());
-  const error = (await wait(client).catch((failure: unknown) => failure)) as Error;
-  expect(error).toEqual(errorWith('TIMEOUT', endpoint));
-  expect(error.cause).toEqual(errorWith('UNAVAILABLE'));
-  const reason = error.message.slice(error.message.indexOf(endpoint));
-  expect(redact(reason, { endpoint })).toMatchSnapshot();
-});
+  ['a discovery', (client) => client.discover('web').ready(SHORT_TIMEOUT)],
+  ['a value', (client) => client.value('/limits').ready(SHORT_TIMEOUT)],
+  ['a lock', (client) => client.lock('/locks/jobs').acquire(SHORT_TIMEOUT)],
+  ['an election', (client) => client.election('/elections/one').campaign('me', SHORT_TIMEOUT)],
+])(
+  'waiting for %s times out with the unreachable endpoint as the reason',
+  async (_description, wait) => {
+    const [port] = await freePorts(1);
+    const endpoint = `127.0.0.1:${port}`;
+    const client = connect(endpoint);
+    onTestFinished(() => client.close());
+    const error = (await wait(client).catch((failure: unknown) => failure)) as Error;
+    expect(error).toEqual(errorWith('TIMEOUT', endpoint));
+    expect(error.cause).toEqual(errorWith('UNAVAILABLE'));
+    const reason = error.message.slice(error.message.indexOf(endpoint));
+    expect(redact(reason, { endpoint })).toMatchSnapshot();
+  },
+);

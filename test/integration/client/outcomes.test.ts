@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/types.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 
-const PLACE = { address: '10.0.0.1', port: 80 };
+const SERVER_ADDRESS = { address: '10.0.0.1', port: 80 };
 let cluster: TestCluster;
 let client: Client;
 
@@ -19,10 +19,10 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-async function whilePaused<T>(act: () => Promise<T>): Promise<T> {
+async function whilePaused<T>(action: () => Promise<T>): Promise<T> {
   cluster.pause('r1');
   try {
-    return await act();
+    return await action();
   } finally {
     cluster.resume('r1');
   }
@@ -33,26 +33,31 @@ describe('A write that was sent to a hanging member', () => {
     ['node update', (timeoutMs) => client.set('/a', 'x', { timeoutMs })],
     ['unconditional deregistration', (timeoutMs) => client.deregister('web', 'x', { timeoutMs })],
     ['operator action', (timeoutMs) => client.admin.drain('web', 'x', { timeoutMs })],
-  ])('a write to a hanging member fails at its deadline with outcome "unknown": %s', async (_what, act) => {
-    await client.ready();
-    const call = whilePaused(() => act(200));
-    // A stall delays these timers as much as the client's. After a stall the client first reads
-    // pending responses, so wait in two steps to give it time for that.
-    const tooLate = sleep(350).then(() => sleep(50));
-    await expect(Promise.race([call, tooLate])).rejects.toMatchObject({ outcome: 'unknown' });
-  });
+  ])(
+    'a write to a hanging member fails at its deadline with outcome "unknown": %s',
+    async (_description, action) => {
+      await client.ready();
+      const call = whilePaused(() => action(200));
+      // A stall delays these timers as much as the client's. After a stall the client first reads
+      // pending responses, so wait in two steps to give it time for that.
+      const deadlineExceeded = sleep(350).then(() => sleep(50));
+      await expect(Promise.race([call, deadlineExceeded])).rejects.toMatchObject({
+        outcome: 'unknown',
+      });
+    },
+  );
 
   test('a resent deregistration is never reported as not-applied when the first attempt already removed the instance', async () => {
-    const mine = await client.register('web', PLACE, { id: 'gone' });
+    const registration = await client.register('web', SERVER_ADDRESS, { id: 'gone' });
     const call = client.deregister('web', 'gone');
     // Let the request be sent. Its response then goes to a connection that is no longer read.
     await new Promise((resolve) => setImmediate(resolve));
     await cluster.restart('r1');
-    const ended = await call.then(
+    const outcome = await call.then(
       () => 'applied',
       (error) => error.outcome,
     );
-    expect(['applied', 'unknown']).toContain(ended);
-    await mine.close();
+    expect(['applied', 'unknown']).toContain(outcome);
+    await registration.close();
   });
 });

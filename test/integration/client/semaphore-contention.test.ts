@@ -7,18 +7,18 @@ import { startTestCluster } from '../../../src/testing/index.js';
 test('a contended semaphore never exceeds its limit, and every waiter eventually acquires it', async () => {
   await using cluster = await startTestCluster();
   const clients = Array.from({ length: 4 }, () => cluster.connect());
-  let [now, most, turns] = [0, 0, 0];
+  let [activeHolders, maxHolders, completedRuns] = [0, 0, 0];
   const work = async (client: Client) => {
     for (let i = 0; i < 5; i++)
       await client.semaphore('/semaphores/busy', { limit: 3 }).run(async ({ signal }) => {
-        most = Math.max(most, ++now);
+        maxHolders = Math.max(maxHolders, ++activeHolders);
         await sleep(5);
-        now--;
-        turns++;
+        activeHolders--;
+        completedRuns++;
         expect(signal.aborted).toBe(false);
       });
   };
   await Promise.all([...clients, ...clients].map(work));
-  expect(most).toBeLessThanOrEqual(3);
-  expect([now, turns]).toEqual([0, 40]);
+  expect(maxHolders).toBeLessThanOrEqual(3);
+  expect([activeHolders, completedRuns]).toEqual([0, 40]);
 });

@@ -13,7 +13,7 @@ async function setUp() {
   onTestFinished(() => cluster.close());
   const client = cluster.connect();
   await client.create('/warm');
-  return { cluster, client, other: cluster.connect() };
+  return { cluster, client, otherClient: cluster.connect() };
 }
 
 function pauseAll(cluster: TestCluster): () => void {
@@ -23,12 +23,12 @@ function pauseAll(cluster: TestCluster): () => void {
   };
 }
 
-const idsOf = async (client: TestClient) =>
+const listIds = async (client: TestClient) =>
   (await client.instances('s')).instances.map(({ id }) => id);
 type TestClient = ReturnType<TestCluster['connect']>;
 
 test('a static registration is rolled back when register fails with an unknown outcome', async () => {
-  const { cluster, client, other } = await setUp();
+  const { cluster, client, otherClient } = await setUp();
   const resume = pauseAll(cluster);
   const registering = client.register('s', { port: 1 }, { ...STATIC, timeoutMs: 200 });
   await expect(registering).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
@@ -37,29 +37,29 @@ test('a static registration is rolled back when register fails with an unknown o
   // the same stream.
   await client.set('/warm', 'x');
   await client.close();
-  expect(await idsOf(other)).toEqual([]);
-  const gone = await until(async () => {
-    const found = await other.admin.departures('s');
-    return found.length > 0 && found;
+  expect(await listIds(otherClient)).toEqual([]);
+  const departures = await until(async () => {
+    const recorded = await otherClient.admin.departures('s');
+    return recorded.length > 0 && recorded;
   }, 'the departure of the rolled-back instance is recorded');
-  expect(gone[0]).toMatchObject({ id: 'fixed', reason: 'deregistered' });
+  expect(departures[0]).toMatchObject({ id: 'fixed', reason: 'deregistered' });
 });
 
 test('rolling back a static registration does not remove an instance that another client has registered since', async () => {
-  const { cluster, client, other } = await setUp();
+  const { cluster, client, otherClient } = await setUp();
   const resume = pauseAll(cluster);
   const registering = client.register('s', { port: 1 }, { ...STATIC, timeoutMs: 200 });
   await expect(registering).rejects.toMatchObject({ outcome: 'unknown' });
-  const theirs = other.register('s', { port: 2 }, { ...STATIC, takeover: true });
+  const otherRegistration = otherClient.register('s', { port: 2 }, { ...STATIC, takeover: true });
   resume();
-  await theirs;
+  await otherRegistration;
   await client.close();
-  const { instances } = await other.instances('s');
+  const { instances } = await otherClient.instances('s');
   expect(instances.map(({ port }) => port)).toEqual([2]);
 });
 
 test('closing a static registration fails as retryable while the cluster hangs, and succeeds on retry', async () => {
-  const { cluster, client, other } = await setUp();
+  const { cluster, client, otherClient } = await setUp();
   const registration = await client.register('s', { port: 1 }, STATIC);
   const resume = pauseAll(cluster);
   // The pause outlasts both the member inactivity timeout and the time that deregistration waits
@@ -70,5 +70,5 @@ test('closing a static registration fails as retryable while the cluster hangs, 
   resume();
   await registration.close();
   expect(registration.state).toBe('CLOSED');
-  expect(await idsOf(other)).toEqual([]);
+  expect(await listIds(otherClient)).toEqual([]);
 });

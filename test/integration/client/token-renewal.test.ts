@@ -19,7 +19,7 @@ const LEEWAY_S = 30;
 let harness: Harness;
 let issuer: TestIssuer;
 let admin: Client;
-let folder: string;
+let tokenDir: string;
 
 beforeAll(async () => {
   [harness, issuer] = await Promise.all([Harness.start(), TestIssuer.start()]);
@@ -30,43 +30,47 @@ beforeAll(async () => {
   await access.setRoles('cert:ann', ['admin']);
   await access.setRoles('jwt:k8s:system:serviceaccount:prod:*', ['operator']);
   await access.setMode('enforce', { allowUnauthenticatedPeers: true });
-  folder = await mkdtemp(join(tmpdir(), 'rollcall-projected-'));
-  process.env.ROLLCALL_TOKEN_FILE = join(folder, 'token');
+  tokenDir = await mkdtemp(join(tmpdir(), 'rollcall-projected-'));
+  process.env.ROLLCALL_TOKEN_FILE = join(tokenDir, 'token');
 });
 
 afterAll(async () => {
   delete process.env.ROLLCALL_TOKEN_FILE;
   await admin.close();
-  await Promise.all([harness.stop(), issuer.stop(), rm(folder, { recursive: true })]);
+  await Promise.all([harness.stop(), issuer.stop(), rm(tokenDir, { recursive: true })]);
 });
 
 /**
  * Writes a token the way a Kubernetes projected volume does: `token` resolves through a symlink
  * that is swapped. The token expires `seconds` from now.
  */
-async function project(version: string, seconds: number): Promise<string> {
+async function writeProjectedToken(version: string, seconds: number): Promise<string> {
   const exp = Math.floor(Date.now() / 1000) + seconds - LEEWAY_S;
   const token = await issuer.sign({ sub: 'system:serviceaccount:prod:web', exp });
-  await mkdir(join(folder, version));
-  await writeFile(join(folder, version, 'token'), token);
-  await symlink(version, join(folder, '..next'));
-  await rename(join(folder, '..next'), join(folder, '..data'));
+  await mkdir(join(tokenDir, version));
+  await writeFile(join(tokenDir, version, 'token'), token);
+  await symlink(version, join(tokenDir, '..next'));
+  await rename(join(tokenDir, '..next'), join(tokenDir, '..data'));
   return token;
 }
 
 /** Writes repeatedly until `stop` aborts, and returns the number of writes. */
-async function write(session: Session, path: string, stop: AbortSignal): Promise<number> {
+async function writeUntilAborted(
+  session: Session,
+  path: string,
+  stop: AbortSignal,
+): Promise<number> {
   let count = 0;
   for (; !stop.aborted; count++) await session.set(path, String(count));
   return count;
 }
 
 test('a session and its registration survive token renewal, and no write fails', async () => {
-  const first = await project('1', 7);
-  await symlink(join('..data', 'token'), join(folder, 'token'));
+  const firstToken = await writeProjectedToken('1', 7);
+  await symlink(join('..data', 'token'), join(tokenDir, 'token'));
   await using client = connect(harness.address);
   const session = await client.session({ graceMs: 250 });
-  await project('2', 3_600);
+  await writeProjectedToken('2', 3_600);
   const paths = ['/a', '/b', '/c', '/d'];
   for (const path of paths) await session.create(path, '', { kind: 'ephemeral' });
   const spec = { address: '10.0.0.1', port: 80 };
@@ -74,14 +78,17 @@ test('a session and its registration survive token renewal, and no write fails',
   const { revision } = registration;
 
   const stop = new AbortController();
-  const writes = Promise.all(paths.map((path) => write(session, path, stop.signal)));
-  await using stale = connect(harness.address, { token: first, timeoutMs: 1_000 });
-  const isWorthless = () =>
-    stale.services().then(
+  const writes = Promise.all(paths.map((path) => writeUntilAborted(session, path, stop.signal)));
+  await using expiredTokenClient = connect(harness.address, {
+    token: firstToken,
+    timeoutMs: 1_000,
+  });
+  const getErrorCode = () =>
+    expiredTokenClient.services().then(
       () => false,
       (error) => error.code,
     );
-  await expect.poll(isWorthless, { timeout: 10_000, interval: 100 }).toBe('UNAUTHENTICATED');
+  await expect.poll(getErrorCode, { timeout: 10_000, interval: 100 }).toBe('UNAUTHENTICATED');
   await sleep(1_000);
   stop.abort();
 
@@ -89,6 +96,6 @@ test('a session and its registration survive token renewal, and no write fails',
   expect(await admin.admin.departures('web')).toEqual([]);
   expect(registration.state).toBe('REGISTERED');
   expect(registration.revision).toBe(revision);
-  const found = await admin.admin.session(session.id);
-  expect(found).toMatchObject({ nodes: paths.length, epoch: 2 });
+  const sessionInfo = await admin.admin.session(session.id);
+  expect(sessionInfo).toMatchObject({ nodes: paths.length, epoch: 2 });
 });

@@ -16,14 +16,14 @@ import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 let admin: Client;
-let caller: string;
+let callerToken: string;
 
 beforeAll(async () => {
   harness = await Harness.start();
   await eventually(() => harness.member.service.clusterVersion >= 7);
   admin = connect(harness.address, { token: (await harness.readDataFile('owner.token')).trim() });
   await admin.create('/config', 'x');
-  caller = await admin.admin.access.createToken('shop', { roles: ['caller'] });
+  callerToken = await admin.admin.access.createToken('shop', { roles: ['caller'] });
   await admin.admin.access.setRoles('cert:ann', ['admin']);
   await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
 });
@@ -46,7 +46,7 @@ async function withToken<T>(
 }
 
 test('a client with a token can do what its roles allow, and a denial names the missing permission', async () => {
-  await withToken({ token: caller }, async (client) => {
+  await withToken({ token: callerToken }, async (client) => {
     expect(await client.services()).toEqual([]);
     await using discovery = client.discover('web');
     await discovery.ready({ min: 0 });
@@ -72,41 +72,41 @@ test.each([
 
 test('the audit log appends the authenticated identity to the self-declared actor of a membership change', async () => {
   await admin.admin.setVoters(3, { actor: 'ann as cert:ann' });
-  const acts = admin.admin.audit();
-  const { value } = await acts[Symbol.asyncIterator]().next();
+  const auditEntries = admin.admin.audit();
+  const { value } = await auditEntries[Symbol.asyncIterator]().next();
   expect(value).toMatchObject({ action: 'memberVoters', actor: 'ann as cert:ann as member:a' });
 });
 
 test('createToken creates and replaces nothing when it cannot determine the token’s full name', async () => {
   const act = vi.fn(async () => ({ revision: 1 }));
-  const questions = { read: () => Promise.reject(new Error('no answer')), act };
-  const access = createAccessApi(questions as never, '');
+  const adminRpc = { read: () => Promise.reject(new Error('no answer')), act };
+  const access = createAccessApi(adminRpc as never, '');
   await expect(access.createToken('ci', { roles: ['operator'] })).rejects.toThrow('no answer');
   expect(act).not.toHaveBeenCalled();
 });
 
 test('createToken rejects a name with characters that are invalid in a header', async () => {
-  const made = admin.admin.access.createToken('büro', { roles: ['caller'] });
-  await expect(made).rejects.toMatchObject({
+  const creation = admin.admin.access.createToken('büro', { roles: ['caller'] });
+  await expect(creation).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
     message: mentioning('name', '2', 'U+00FC'),
   });
 });
 
 test('a running client picks up a new token from the token file', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'rollcall-token-'));
-  onTestFinished(() => rm(folder, { recursive: true }));
-  const file = join(folder, 'token');
-  await writeFile(file, caller);
+  const dir = await mkdtemp(join(tmpdir(), 'rollcall-token-'));
+  onTestFinished(() => rm(dir, { recursive: true }));
+  const file = join(dir, 'token');
+  await writeFile(file, callerToken);
   process.env.ROLLCALL_TOKEN_FILE = file;
   try {
     await withToken({}, async (client) => {
       await client.services();
-      const next = await admin.admin.access.createToken('next', { roles: ['admin'] });
+      const nextToken = await admin.admin.access.createToken('next', { roles: ['admin'] });
       // While the file is only partly written, the client keeps presenting the previous token.
       await writeFile(file, '');
       await client.services();
-      await writeFile(`${file}.new`, `${next}\n`);
+      await writeFile(`${file}.new`, `${nextToken}\n`);
       await rename(`${file}.new`, file);
       await client.admin.access.rules();
     });
@@ -119,16 +119,16 @@ test('a server whose token was revoked registers again once it has a new token',
   const { access } = admin.admin;
   let token = await access.createToken('server1', { roles: ['service'] });
   const client = connect(harness.address, { token: () => token });
-  const terms = { id: 'a', sessionTimeoutMs: 2_000 };
-  const registration = await client.register('web', { address: '10.0.0.1', port: 80 }, terms);
-  const count = async () => (await admin.instances('web')).instances.length;
+  const options = { id: 'a', sessionTimeoutMs: 2_000 };
+  const registration = await client.register('web', { address: '10.0.0.1', port: 80 }, options);
+  const countInstances = async () => (await admin.instances('web')).instances.length;
   await access.remove('token', 'server1', { allowDeregistrations: true });
-  await expect.poll(count, { timeout: WAIT_TIMEOUT_MS }).toBe(0);
+  await expect.poll(countInstances, { timeout: WAIT_TIMEOUT_MS }).toBe(0);
   // The instance is deregistered immediately, but the client notices only when its session times
   // out.
   await expect.poll(() => registration.state, { timeout: WAIT_TIMEOUT_MS }).toBe('REGISTERING');
   token = await access.createToken('server2', { roles: ['service'] });
-  await expect.poll(count, { timeout: WAIT_TIMEOUT_MS }).toBe(1);
+  await expect.poll(countInstances, { timeout: WAIT_TIMEOUT_MS }).toBe(1);
   expect(registration.state).toBe('REGISTERED');
   await client.close();
 });
@@ -138,26 +138,27 @@ test.each([
   ['the permission that it needs', ['write /other']],
 ])(
   'a caller that loses %s keeps its cached list, and resumes watching when access is restored',
-  async (_, left) => {
+  async (_, remainingGrants) => {
     const { access } = admin.admin;
-    const may = ['read web', 'read /config'];
-    const at = { address: '10.0.0.1', port: 80 };
-    const soon = { timeout: WAIT_TIMEOUT_MS };
-    await access.setRole('mine', may);
+    const grants = ['read web', 'read /config'];
+    const serverAddress = { address: '10.0.0.1', port: 80 };
+    const pollOptions = { timeout: WAIT_TIMEOUT_MS };
+    await access.setRole('mine', grants);
     const token = await access.createToken('mine', { roles: ['mine'] });
-    await using a = await admin.register('web', at, { id: 'a' });
+    await using a = await admin.register('web', serverAddress, { id: 'a' });
     await withToken({ token }, async (client) => {
       const [web, value] = [client.discover('web'), client.value('/config')];
       await Promise.all([web.ready(), value.ready()]);
       const states = () => [web.state, value.state];
-      if (left === undefined) await access.remove('role', 'mine', { allowDeregistrations: true });
-      else await access.setRole('mine', left);
-      await expect.poll(states, soon).toEqual(['STALE', 'STALE']);
+      if (remainingGrants === undefined)
+        await access.remove('role', 'mine', { allowDeregistrations: true });
+      else await access.setRole('mine', remainingGrants);
+      await expect.poll(states, pollOptions).toEqual(['STALE', 'STALE']);
       expect([web.pick().id, value.value]).toEqual([a.id, 'x']);
-      await access.setRole('mine', may);
-      await using b = await admin.register('web', at, { id: 'b' });
-      await expect.poll(() => web.instances.map(({ id }) => id), soon).toEqual([a.id, b.id]);
-      await expect.poll(states, soon).toEqual(['LIVE', 'LIVE']);
+      await access.setRole('mine', grants);
+      await using b = await admin.register('web', serverAddress, { id: 'b' });
+      await expect.poll(() => web.instances.map(({ id }) => id), pollOptions).toEqual([a.id, b.id]);
+      await expect.poll(states, pollOptions).toEqual(['LIVE', 'LIVE']);
     });
   },
   40_000,
@@ -173,9 +174,9 @@ test.each([
       return {};
     },
   ],
-])('whitespace around a token from %s is trimmed', async (_, give) => {
+])('whitespace around a token from %s is trimmed', async (_, toOptions) => {
   try {
-    await withToken(give(` ${caller}\r\n`), async (client) => {
+    await withToken(toOptions(` ${callerToken}\r\n`), async (client) => {
       await client.services();
       await client.status();
     });
@@ -194,45 +195,48 @@ test.each([
   expect(attempt).not.toThrow(/se\ncret|secr/);
 });
 
-const wrong = (value: unknown) => (() => value) as () => string;
+const returning = (value: unknown) => (() => value) as () => string;
 const throwing = (error: Error) => () => {
   throw error;
 };
 
-const late = (async () => Promise.reject(new Error('later'))) as unknown as () => string;
+const asyncFailure = (async () => Promise.reject(new Error('later'))) as unknown as () => string;
 
 describe('A token provider that returns no valid token', () => {
-  const hidden = 'rct_web.hidden';
+  const secretToken = 'rct_web.hidden';
   test.each([
-    ['throws', throwing(new Error(`no vault for ${hidden}`))],
-    ['cannot parse its file', throwing(new SyntaxError(`"${hidden}" is not JSON`))],
-    ['is asynchronous and fails', late],
-    ['returns a number', wrong(5)],
-    ['returns an object', wrong({ token: hidden })],
-    ['returns null', wrong(null)],
-    ['returns an invalid header value', () => `${hidden}\nx`],
-  ])('a token provider that %s fails calls with the reason, and the client recovers afterwards', async (_, bad) => {
-    let token: () => string = bad;
-    const said: unknown[] = [];
-    const note = (...args: unknown[]) => void said.push(args);
-    const logger = { debug: note, info: note, warn: note, error: note };
-    await withToken({ token: () => token(), logger }, async (client) => {
-      const calls = [client.services(), client.status(), client.session(), client.get('/config')];
-      const messages = new Set<string>();
-      for (const failed of await Promise.allSettled(calls)) {
-        const { reason: error } = failed as PromiseRejectedResult;
-        expect(error).toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'not-applied' });
-        messages.add(error.message.replace('UNAUTHENTICATED: ', ''));
-      }
-      expect([...messages]).toMatchSnapshot();
-      expect([...messages].join()).not.toContain('hidden');
-      token = () => caller;
-      await expect.poll(() => client.services().catch(() => undefined)).toBeDefined();
-      // An established connection does not need a new token.
-      token = bad;
-      await client.status();
-      expect(said.flat()).toEqual(expect.arrayContaining([...messages]));
-      expect(inspect(said, { depth: 20 })).not.toContain('hidden');
-    });
-  });
+    ['throws', throwing(new Error(`no vault for ${secretToken}`))],
+    ['cannot parse its file', throwing(new SyntaxError(`"${secretToken}" is not JSON`))],
+    ['is asynchronous and fails', asyncFailure],
+    ['returns a number', returning(5)],
+    ['returns an object', returning({ token: secretToken })],
+    ['returns null', returning(null)],
+    ['returns an invalid header value', () => `${secretToken}\nx`],
+  ])(
+    'a token provider that %s fails calls with the reason, and the client recovers afterwards',
+    async (_, badProvider) => {
+      let token: () => string = badProvider;
+      const logCalls: unknown[] = [];
+      const recordLog = (...args: unknown[]) => void logCalls.push(args);
+      const logger = { debug: recordLog, info: recordLog, warn: recordLog, error: recordLog };
+      await withToken({ token: () => token(), logger }, async (client) => {
+        const calls = [client.services(), client.status(), client.session(), client.get('/config')];
+        const messages = new Set<string>();
+        for (const result of await Promise.allSettled(calls)) {
+          const { reason: error } = result as PromiseRejectedResult;
+          expect(error).toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'not-applied' });
+          messages.add(error.message.replace('UNAUTHENTICATED: ', ''));
+        }
+        expect([...messages]).toMatchSnapshot();
+        expect([...messages].join()).not.toContain('hidden');
+        token = () => callerToken;
+        await expect.poll(() => client.services().catch(() => undefined)).toBeDefined();
+        // An established connection does not need a new token.
+        token = badProvider;
+        await client.status();
+        expect(logCalls.flat()).toEqual(expect.arrayContaining([...messages]));
+        expect(inspect(logCalls, { depth: 20 })).not.toContain('hidden');
+      });
+    },
+  );
 });

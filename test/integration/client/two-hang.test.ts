@@ -14,7 +14,7 @@ const CLIENTS = 20;
 /**
  * Simulates a hung process, for which the kernel still accepts connections. Returns its address.
  */
-async function hung(): Promise<string> {
+async function startHangingServer(): Promise<string> {
   const server = createServer((socket) => void socket.on('error', () => {})).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
   await once(server, 'listening');
@@ -24,11 +24,11 @@ async function hung(): Promise<string> {
 test('a request reaches the only healthy member when the other two hang', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
-  const endpoints = [await hung(), await hung(), ...cluster.endpoints];
-  const asked = Array.from({ length: CLIENTS }, async () => {
+  const endpoints = [await startHangingServer(), await startHangingServer(), ...cluster.endpoints];
+  const results = Array.from({ length: CLIENTS }, async () => {
     const client = connect(endpoints, { learnMembers: false });
     onTestFinished(() => client.close());
     return (await client.status()).hasQuorum;
   });
-  expect(await Promise.all(asked)).toEqual(asked.map(() => true));
+  expect(await Promise.all(results)).toEqual(results.map(() => true));
 });

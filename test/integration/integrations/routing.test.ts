@@ -48,8 +48,8 @@ function openChannel(grpc: (typeof GRPC_JS_VERSIONS)[number][1], config: object)
 test('instances that become suspects are still called, over the same connections', async () => {
   const { cluster, client } = await setUp();
   const uplink = await startProxy(cluster.endpoints[0]!);
-  const servers = connect(uplink.address, { learnMembers: false });
-  onTestFinished(() => servers.close());
+  const registrationClient = connect(uplink.address, { learnMembers: false });
+  onTestFinished(() => registrationClient.close());
   const webServers: http.HttpServer[] = [];
   let grpcConnections = 0;
   for (const id of NAMES) {
@@ -57,16 +57,16 @@ test('instances that become suspects are still called, over the same connections
     onTestFinished(async () => web[Symbol.asyncDispose]());
     webServers.push(web);
     const api = await serve(id);
-    const counter = createServer((socket) => {
+    const countingProxy = createServer((socket) => {
       grpcConnections++;
       pipeline(socket, createConnection(api.port, '127.0.0.1'), socket, () => {});
     }).listen(0, '127.0.0.1');
-    onTestFinished(() => void counter.close());
-    await once(counter, 'listening');
-    const { port } = counter.address() as AddressInfo;
+    onTestFinished(() => void countingProxy.close());
+    await once(countingProxy, 'listening');
+    const { port } = countingProxy.address() as AddressInfo;
     const options = { id, sessionTimeoutMs: 2_000 };
-    await servers.register('web', { address: '127.0.0.1', port: web.port }, options);
-    await servers.register('api', { address: '127.0.0.1', port }, options);
+    await registrationClient.register('web', { address: '127.0.0.1', port: web.port }, options);
+    await registrationClient.register('api', { address: '127.0.0.1', port }, options);
   }
   const web = await client.discover('web', { balancer: 'round-robin' }).ready({ min: 3 });
   const dispatcher = createDispatcher(web, { pool: { connections: 1 } });
@@ -76,23 +76,26 @@ test('instances that become suspects are still called, over the same connections
     installResolver(client, { grpc, balancer: 'round-robin', onView: (view) => views.push(view) });
     return Object.values(CONFIGS).map((config) => openChannel(grpc, config));
   });
-  const called = async () => {
+  const listCalledIds = async () => {
     const spreads = [
       http.countByServer(dispatcher, 6),
-      ...channels.map((each) => each.countByServer(6)),
+      ...channels.map((channel) => channel.countByServer(6)),
     ];
     return (await Promise.all(spreads)).map((counts) => Object.keys(counts).sort().join(''));
   };
   const connections = () => [grpcConnections, ...webServers.map(({ accepted }) => accepted)];
-  await until(async () => (await called()).every((ids) => ids === 'abc'), 'all instances receive calls');
-  const before = connections();
+  await until(
+    async () => (await listCalledIds()).every((ids) => ids === 'abc'),
+    'all instances receive calls',
+  );
+  const connectionsBefore = connections();
 
   uplink.blackhole();
   const areSuspects = () =>
     views.every(({ instances }) => instances.filter(({ suspect }) => suspect).length === 3);
   await until(areSuspects, 'all instances are suspects');
-  expect(new Set(await called())).toEqual(new Set(['abc']));
-  expect(connections()).toEqual(before);
+  expect(new Set(await listCalledIds())).toEqual(new Set(['abc']));
+  expect(connections()).toEqual(connectionsBefore);
 }, 60_000);
 
 describe.each(GRPC_JS_VERSIONS)('with %s', (_, grpc) => {

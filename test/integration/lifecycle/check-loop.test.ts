@@ -6,11 +6,11 @@ import { Worker } from 'node:worker_threads';
 import { expect, onTestFinished, test } from 'vitest';
 import { runCheckLoop } from '../../../src/lifecycle/check-loop.js';
 
-const ANSWERS_AT_ONCE =
+const ECHO_WORKER_SOURCE =
   "const { parentPort } = require('node:worker_threads'); parentPort.on('message', (it) => parentPort.postMessage(it));";
 
 test('a health check response that arrives while the event loop is blocked does not count as a timeout', async () => {
-  const server = new Worker(ANSWERS_AT_ONCE, { eval: true });
+  const server = new Worker(ECHO_WORKER_SOURCE, { eval: true });
   onTestFinished(async () => void (await server.terminate()));
   const runCheck = () =>
     new Promise<string>((resolve) => {
@@ -20,14 +20,14 @@ test('a health check response that arrives while the event loop is blocked does 
       // usually stalls.
       setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000));
     });
-  const over = new AbortController();
-  const heard: unknown[] = [];
-  const onResult = (answer: unknown, isLate: boolean): number => {
-    heard.push(answer, isLate);
-    over.abort();
+  const controller = new AbortController();
+  const results: unknown[] = [];
+  const onResult = (result: unknown, isLate: boolean): number => {
+    results.push(result, isLate);
+    controller.abort();
     return 0;
   };
   await new Promise((resolve) => server.once('online', resolve));
-  await runCheckLoop({ runCheck, timeoutMs: 500, onResult }, over.signal);
-  expect(heard).toEqual([{ status: 'fulfilled', value: 'well' }, false]);
+  await runCheckLoop({ runCheck, timeoutMs: 500, onResult }, controller.signal);
+  expect(results).toEqual([{ status: 'fulfilled', value: 'well' }, false]);
 });

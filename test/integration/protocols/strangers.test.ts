@@ -15,20 +15,20 @@ import { services } from '../../../src/rpc/definitions.js';
 import { mentioning } from '../../support/errors.js';
 import { callOn, eventually, Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 
-const bearing = (token: string) => ({ authorization: `Bearer ${token}` });
+const bearerHeaders = (token: string) => ({ authorization: `Bearer ${token}` });
 
 let harness: Harness;
-let owner: Record<string, string>;
+let ownerHeaders: Record<string, string>;
 
 async function start(options: { readonly maxConnections?: number } = {}): Promise<void> {
   harness = await Harness.start(options);
   onTestFinished(() => harness.stop());
   await eventually(() => harness.member.service.clusterVersion >= 8);
-  owner = bearing((await harness.readDataFile('owner.token')).trim());
+  ownerHeaders = bearerHeaders((await harness.readDataFile('owner.token')).trim());
 }
 
 const setRule = (rule: object) =>
-  harness.call(services.Access.SetRule, { rule, allowUnauthenticatedPeers: true }, owner);
+  harness.call(services.Access.SetRule, { rule, allowUnauthenticatedPeers: true }, ownerHeaders);
 
 async function enforce(): Promise<void> {
   await setRule({ kind: 'holder', name: 'cert:ann', roles: ['admin'] });
@@ -42,7 +42,7 @@ function dial(address: string): Socket {
   return socket.resume();
 }
 
-function another(): Client {
+function createClient(): Client {
   const options = { 'grpc.use_local_subchannel_pool': 1, 'grpc.enable_retries': 0 };
   const client = new Client(harness.address, credentials.createInsecure(), options);
   onTestFinished(() => client.close());
@@ -50,7 +50,7 @@ function another(): Client {
 }
 
 /** Sends the given number of gRPC reflection requests on a connection that reads no responses. */
-function askUnread(questions: number): ClientHttp2Stream {
+function sendUnreadReflectionRequests(count: number): ClientHttp2Stream {
   const session = connectHttp2(`http://${harness.address}`);
   onTestFinished(() => session.destroy());
   session.on('error', () => {});
@@ -63,8 +63,8 @@ function askUnread(questions: number): ClientHttp2Stream {
   stream.on('error', () => {});
   // file_by_filename = "rollcall/v1/catalog.proto"
   const name = Buffer.from('rollcall/v1/catalog.proto');
-  const question = Buffer.concat([Buffer.of(0, 0, 0, 0, name.length + 2, 0x1a, name.length), name]);
-  stream.write(Buffer.concat(Array.from({ length: questions }, () => question)));
+  const request = Buffer.concat([Buffer.of(0, 0, 0, 0, name.length + 2, 0x1a, name.length), name]);
+  stream.write(Buffer.concat(Array.from({ length: count }, () => request)));
   return stream;
 }
 
@@ -76,7 +76,7 @@ describe('the client port', () => {
     await Promise.all(flood.map((socket) => once(socket, 'connect')));
     const { connections } = harness.member.service;
     await eventually(() => connections.opened > 60);
-    for (let i = 0; i < 3; i++) await callOn(another(), services.Cluster.Status, {});
+    for (let i = 0; i < 3; i++) await callOn(createClient(), services.Cluster.Status, {});
     expect(connections.current).toBeLessThanOrEqual(20);
     const { opened } = connections;
     await harness.call(services.Cluster.Status, {});
@@ -96,14 +96,14 @@ describe('the client port', () => {
       );
       expect(await stream.end()).toMatchObject({ code: status.PERMISSION_DENIED });
     }
-    const talk = harness.stream();
-    expect(await talk.items.end()).toMatchObject({ code: status.PERMISSION_DENIED });
+    const sessionStream = harness.stream();
+    expect(await sessionStream.items.end()).toMatchObject({ code: status.PERMISSION_DENIED });
   });
 
   test('unauthorized clients get only a small budget for incomplete requests, while authorized clients can send large ones', async () => {
     await start();
     await enforce();
-    const refused: unknown[] = [];
+    const rejectedStatuses: unknown[] = [];
     // Each connection stays below the budget for incomplete requests that an authorized client
     // would get.
     for (let i = 0; i < 2; i++) {
@@ -118,24 +118,26 @@ describe('the client port', () => {
           te: 'trailers',
         });
         call.on('error', () => {}).resume();
-        call.on('response', (answer) => refused.push(answer['grpc-status']));
+        call.on('response', (responseHeaders) =>
+          rejectedStatuses.push(responseHeaders['grpc-status']),
+        );
         // Send a large request except for its last bytes.
         call.write(Buffer.concat([Buffer.of(0, 0, 0x17, 0, 0), Buffer.alloc(0x160000)]));
       }
     }
-    await eventually(() => refused.length > 30);
-    expect(new Set(refused)).toEqual(new Set([String(status.RESOURCE_EXHAUSTED)]));
+    await eventually(() => rejectedStatuses.length > 30);
+    expect(new Set(rejectedStatuses)).toEqual(new Set([String(status.RESOURCE_EXHAUSTED)]));
     const data = Buffer.alloc(1_000_000);
-    await harness.call(services.Tree.Create, { path: '/long', data }, owner);
+    await harness.call(services.Tree.Create, { path: '/long', data }, ownerHeaders);
   });
 
   test('20,000 reflection requests whose responses are never read use bounded memory', async () => {
     await start();
-    const before = process.memoryUsage().rss;
-    askUnread(20_000);
+    const rssBefore = process.memoryUsage().rss;
+    sendUnreadReflectionRequests(20_000);
     await harness.call(services.Cluster.Status, {});
     await new Promise((resolve) => setTimeout(resolve, 1_000));
-    expect(process.memoryUsage().rss - before).toBeLessThan(100 * 1024 * 1024);
+    expect(process.memoryUsage().rss - rssBefore).toBeLessThan(100 * 1024 * 1024);
   });
 
   test('the budget for unread reflection responses stays accurate after their clients disconnect', async () => {
@@ -143,13 +145,13 @@ describe('the client port', () => {
     const { connections } = harness.member.service;
     await harness.call(services.Cluster.Status, {});
     for (let i = 0; i < 5; i++) {
-      const { session } = askUnread(100);
+      const { session } = sendUnreadReflectionRequests(100);
       await eventually(() => connections.current === 2);
       await harness.call(services.Cluster.Status, {});
       session!.destroy();
       await eventually(() => connections.current === 1);
     }
-    const stream = askUnread(400);
+    const stream = sendUnreadReflectionRequests(400);
     await eventually(() => connections.current === 2);
     await harness.call(services.Cluster.Status, {});
     const trailers = once(stream, 'trailers');
@@ -162,7 +164,7 @@ describe('the metrics and health port', () => {
   let address: string;
   beforeEach(() => start());
 
-  async function open(isMetricsOpen = false): Promise<void> {
+  async function startListener(isMetricsOpen = false): Promise<void> {
     const { service, metrics } = harness.member;
     const context = {
       service,
@@ -171,52 +173,52 @@ describe('the metrics and health port', () => {
       logger: NOOP_LOGGER,
       isMetricsOpen,
     };
-    const door = await startHttpServer({ ...context, time: systemTime, listen: '127.0.0.1:0' });
-    onTestFinished(() => door.close(0));
-    address = door.address;
+    const listener = await startHttpServer({ ...context, time: systemTime, listen: '127.0.0.1:0' });
+    onTestFinished(() => listener.close(0));
+    address = listener.address;
   }
 
-  const ask = (path: string, headers = {}) => fetch(`http://${address}${path}`, { headers });
+  const get = (path: string, headers = {}) => fetch(`http://${address}${path}`, { headers });
 
   test('the health port responds to liveness probes while it is full of idle connections', async () => {
-    await open();
+    await startListener();
     const flood = Array.from({ length: 2 * HTTP_CONNECTIONS_MAX }, () => dial(address));
     await Promise.all(flood.map((socket) => once(socket, 'connect')));
-    expect((await ask('/livez')).status).toBe(200);
+    expect((await get('/livez')).status).toBe(200);
   });
 
   test('/metrics requires permission to read the catalog once RBAC is enforced', async () => {
-    await open();
-    expect((await ask('/metrics')).status).toBe(200);
+    await startListener();
+    expect((await get('/metrics')).status).toBe(200);
     await enforce();
-    const refused = await ask('/metrics');
-    expect([refused.status, refused.headers.get('www-authenticate')]).toEqual([
+    const deniedResponse = await get('/metrics');
+    expect([deniedResponse.status, deniedResponse.headers.get('www-authenticate')]).toEqual([
       401,
       'Bearer realm="rollcall_metrics"',
     ]);
-    expect(await refused.text()).toEqual(mentioning('read *', 'authorization: Bearer'));
-    expect((await ask('/absent')).status).toBe(401);
-    expect((await ask('/metrics', bearing('rct_web.nonsense'))).status).toBe(401);
+    expect(await deniedResponse.text()).toEqual(mentioning('read *', 'authorization: Bearer'));
+    expect((await get('/absent')).status).toBe(401);
+    expect((await get('/metrics', bearerHeaders('rct_web.nonsense'))).status).toBe(401);
     await setRule({ kind: 'holder', name: 'ip:127.0.0.1', roles: ['caller'] });
-    expect((await ask('/metrics')).status).toBe(200);
-    for (const path of ['/livez', '/readyz']) expect((await ask(path)).status).toBe(200);
+    expect((await get('/metrics')).status).toBe(200);
+    for (const path of ['/livez', '/readyz']) expect((await get(path)).status).toBe(200);
   });
 
   test('the metrics port ignores X-Forwarded-For and similar headers for authorization', async () => {
-    await open();
+    await startListener();
     await enforce();
     await setRule({ kind: 'holder', name: 'ip:10.0.0.9', roles: ['admin'] });
-    const forged = {
+    const forgedHeaders = {
       'x-forwarded-for': '10.0.0.9',
       forwarded: 'for=10.0.0.9',
       'x-real-ip': '10.0.0.9',
     };
-    expect((await ask('/metrics', forged)).status).toBe(401);
+    expect((await get('/metrics', forgedHeaders)).status).toBe(401);
   });
 
   test('/metrics needs no credentials when the operator has made metrics public', async () => {
-    await open(true);
+    await startListener(true);
     await enforce();
-    expect((await ask('/metrics')).status).toBe(200);
+    expect((await get('/metrics')).status).toBe(200);
   });
 });

@@ -13,9 +13,9 @@ import { TestCredentialSource } from '../../support/transport/support.js';
 const failures: string[] = [];
 
 /** Starts a TLS acceptor and returns its port. */
-async function open(
-  terms: Partial<TlsAcceptorOptions>,
-  take = (_: Socket, accept: () => void) => accept(),
+async function startAcceptor(
+  options: Partial<TlsAcceptorOptions>,
+  onConnection = (_: Socket, accept: () => void) => accept(),
 ) {
   const ca = await mintAuthority('demo', 1);
   const acceptor = new TlsAcceptor({
@@ -24,9 +24,9 @@ async function open(
     queueTimeoutMs: 5_000,
     onSecureConnection: (socket) => void socket.end('welcome'),
     onHandshakeError: (error) => void failures.push(String(error.code)),
-    ...terms,
+    ...options,
   });
-  const server = createServer((socket) => take(socket, () => acceptor.accept(socket)));
+  const server = createServer((socket) => onConnection(socket, () => acceptor.accept(socket)));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => {
     acceptor.close();
@@ -35,7 +35,7 @@ async function open(
   return (server.address() as AddressInfo).port;
 }
 
-const greeted = (port: number): Promise<string> =>
+const readGreeting = (port: number): Promise<string> =>
   new Promise((resolve) => {
     const socket = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false });
     socket.once('data', (text) => resolve(String(text)));
@@ -44,41 +44,43 @@ const greeted = (port: number): Promise<string> =>
   });
 
 test('a client that stalls during the TLS handshake is disconnected, and the timeout is reported', async () => {
-  const port = await open({ timeoutMs: 50 });
-  const silent = connect(port, '127.0.0.1').resume();
-  silent.write(Buffer.of(0x16, 3, 1));
-  await once(silent, 'close');
+  const port = await startAcceptor({ timeoutMs: 50 });
+  const stalledSocket = connect(port, '127.0.0.1').resume();
+  stalledSocket.write(Buffer.of(0x16, 3, 1));
+  await once(stalledSocket, 'close');
   expect(failures).toEqual(['ERR_TLS_HANDSHAKE_TIMEOUT']);
 });
 
 test('a TLS handshake that has waited too long in the queue is dropped without being started', async () => {
-  const turnAfter = (ms: number) => (_: Socket, accept: () => void) => {
+  const acceptThenBlock = (ms: number) => (_: Socket, accept: () => void) => {
     accept();
-    const until = performance.now() + ms;
-    while (performance.now() < until);
+    const deadlineMs = performance.now() + ms;
+    while (performance.now() < deadlineMs);
   };
-  expect(await greeted(await open({ queueTimeoutMs: 20 }, turnAfter(40)))).toBe('nobody');
-  expect(await greeted(await open({}, turnAfter(40)))).toBe('welcome');
+  expect(await readGreeting(await startAcceptor({ queueTimeoutMs: 20 }, acceptThenBlock(40)))).toBe(
+    'nobody',
+  );
+  expect(await readGreeting(await startAcceptor({}, acceptThenBlock(40)))).toBe('welcome');
 });
 
 test('TLS renegotiation is refused, because each handshake costs the member more than the client', async () => {
-  const port = await open({
+  const port = await startAcceptor({
     onSecureConnection: (socket) => void socket.on('error', () => {}).resume(),
   });
-  const terms = {
+  const options = {
     port,
     host: '127.0.0.1',
     maxVersion: 'TLSv1.2',
     rejectUnauthorized: false,
   } as const;
-  const socket = connectTls(terms);
+  const socket = connectTls(options);
   socket.on('error', () => {});
   await once(socket, 'secureConnect');
-  const again = new Promise((resolve) => {
+  const renegotiation = new Promise((resolve) => {
     socket.renegotiate({ rejectUnauthorized: false }, (error) => resolve(error ?? 'done again'));
     socket.once('error', resolve);
     socket.once('close', resolve);
   });
-  expect(await again).not.toBe('done again');
+  expect(await renegotiation).not.toBe('done again');
   socket.destroy();
 });

@@ -21,8 +21,8 @@ import { freePorts } from '../../support/ports.js';
 import { helloFrame, messageFrames, RawLink } from '../../support/raw-link.js';
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
-const STRANGER = asMemberId('f'.repeat(16));
-const closings: (() => Promise<unknown>)[] = [];
+const UNKNOWN_MEMBER_ID = asMemberId('f'.repeat(16));
+const cleanups: (() => Promise<unknown>)[] = [];
 let members: RunningMember[];
 let addresses: string[];
 
@@ -33,24 +33,38 @@ beforeAll(async () => {
   members = await Promise.all(
     initialMembers.map(async ({ name, peerAddress }) => {
       const dataDir = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
-      closings.push(() => rm(dataDir, { recursive: true, force: true }));
-      const places = { peerListen: peerAddress, clientAddress: 'none:1', httpAddress: 'none:1' };
-      const config = { name, dataDir, initialMembers, ...places, logger: SILENT, protocols: [] };
+      cleanups.push(() => rm(dataDir, { recursive: true, force: true }));
+      const listenAddresses = {
+        peerListen: peerAddress,
+        clientAddress: 'none:1',
+        httpAddress: 'none:1',
+      };
+      const config = {
+        name,
+        dataDir,
+        initialMembers,
+        ...listenAddresses,
+        logger: SILENT,
+        protocols: [],
+      };
       return startMember(config);
     }),
   );
-  for (const member of members) closings.push(() => member.close());
+  for (const member of members) cleanups.push(() => member.close());
   await write();
   // Two members are enough for a write: the third may not know the leader yet.
-  await until(() => new Set(leaders()).size === 1 && new Set(terms()).size === 1, 'all members agree on leader and term');
+  await until(
+    () => new Set(getLeaders()).size === 1 && new Set(getRaftTerms()).size === 1,
+    'all members agree on leader and term',
+  );
 });
 afterAll(async () => {
-  for (const close of closings.reverse()) await close();
+  for (const close of cleanups.reverse()) await close();
 });
 
-const selfOf = (member: RunningMember) => member.service.status().self;
-const terms = () => members.map((member) => selfOf(member).term);
-const leaders = () => members.map((member) => member.service.status().leader);
+const getSelfStatus = (member: RunningMember) => member.service.status().self;
+const getRaftTerms = () => members.map((member) => getSelfStatus(member).term);
+const getLeaders = () => members.map((member) => member.service.status().leader);
 
 /**
  * Writes through the first member. Resolves with 'outcome' once a majority acknowledges the write,
@@ -82,14 +96,14 @@ interface Rogue {
  * Sends the rogue's messages to a member's peer port and waits briefly. Returns the reason for the
  * disconnect, or undefined if the connection stayed open.
  */
-async function speak(address: string, rogue: Rogue): Promise<CloseReason | undefined> {
+async function sendAsRogue(address: string, rogue: Rogue): Promise<CloseReason | undefined> {
   const link = new RawLink(address);
   const history = { ...members[0]!.service.status().history, ...rogue.history };
   link.send(helloFrame({ history, memberId: asMemberId(rogue.id), name: 'rogue' }));
   link.send(...messageFrames(rogue.messages));
-  const end = await Promise.race([link.ended, pause(150)]);
+  const closeReason = await Promise.race([link.ended, pause(150)]);
   link.close();
-  return end;
+  return closeReason;
 }
 
 const pause = (ms: number): Promise<undefined> =>
@@ -99,49 +113,49 @@ const pause = (ms: number): Promise<undefined> =>
  * Builds every message that could change a term, a log or a session, with bogus values, as sent by
  * `from` to `to`.
  */
-function absurd(from: string, to: string, term: number): PeerMessage[] {
-  const ends = { from: asMemberId(from), to: asMemberId(to), term: asTerm(term) };
-  const far = asIndex(2 ** 50);
+function buildBogusMessages(from: string, to: string, term: number): PeerMessage[] {
+  const envelope = { from: asMemberId(from), to: asMemberId(to), term: asTerm(term) };
+  const hugeIndex = asIndex(2 ** 50);
   const batch = { count: 1, offsets: new Uint32Array([0, 4]), bytes: new Uint8Array(4) };
-  const run: LogBatch = {
+  const logBatch: LogBatch = {
     kind: 'command',
     term: asTerm(term),
-    first: asIndex(far + 1),
+    first: asIndex(hugeIndex + 1),
     time: 0,
     ...batch,
   };
   const messages: RaftMessage[] = [
-    { ...ends, type: 'heartbeat', commitIndex: far, round: 2 ** 40 },
-    { ...ends, type: 'heartbeatResponse', round: 2 ** 40 },
+    { ...envelope, type: 'heartbeat', commitIndex: hugeIndex, round: 2 ** 40 },
+    { ...envelope, type: 'heartbeatResponse', round: 2 ** 40 },
     {
-      ...ends,
+      ...envelope,
       type: 'appendResponse',
       accepted: true,
-      index: far,
-      hintIndex: far,
+      index: hugeIndex,
+      hintIndex: hugeIndex,
       hintTerm: asTerm(9),
       round: 1,
     },
     {
-      ...ends,
+      ...envelope,
       type: 'append',
-      prevIndex: far,
+      prevIndex: hugeIndex,
       prevTerm: asTerm(term),
-      runs: [run],
-      commitIndex: far,
+      runs: [logBatch],
+      commitIndex: hugeIndex,
       round: 1,
     },
     {
-      ...ends,
+      ...envelope,
       type: 'voteRequest',
       pre: false,
-      lastIndex: far,
+      lastIndex: hugeIndex,
       lastTerm: asTerm(term),
       transfer: true,
     },
-    { ...ends, type: 'voteResponse', pre: false, granted: true },
-    { ...ends, type: 'timeoutNow' },
-    { ...ends, type: 'readResponse', id: 1, index: far },
+    { ...envelope, type: 'voteResponse', pre: false, granted: true },
+    { ...envelope, type: 'timeoutNow' },
+    { ...envelope, type: 'readResponse', id: 1, index: hugeIndex },
   ];
   const session = { session: asSessionId(2 ** 50), epoch: 2 ** 30 };
   return [
@@ -158,11 +172,11 @@ function absurd(from: string, to: string, term: number): PeerMessage[] {
   ];
 }
 
-async function expectUnmoved(act: () => Promise<unknown>): Promise<void> {
-  const before = { terms: terms(), leaders: leaders() };
-  await act();
+async function expectClusterUnaffected(attack: () => Promise<unknown>): Promise<void> {
+  const stateBefore = { terms: getRaftTerms(), leaders: getLeaders() };
+  await attack();
   await pause(400);
-  expect({ terms: terms(), leaders: leaders() }).toEqual(before);
+  expect({ terms: getRaftTerms(), leaders: getLeaders() }).toEqual(stateBefore);
   expect(await write()).toBe('outcome');
 }
 
@@ -170,39 +184,51 @@ it.each([
   ['in the next term', 1],
   ['in a term far ahead', 2 ** 31],
   ['in an impossibly high term', 2 ** 52],
-])('messages from an unknown peer that knows the cluster ID, %s, change neither leader nor term', async (_when, ahead) => {
-  await expectUnmoved(async () => {
-    for (const [i, member] of members.entries()) {
-      const { id, term } = selfOf(member);
-      await speak(addresses[i]!, { id: STRANGER, messages: absurd(STRANGER, id, term + ahead) });
-    }
-  });
-});
+])(
+  'messages from an unknown peer that knows the cluster ID, %s, change neither leader nor term',
+  async (_description, termOffset) => {
+    await expectClusterUnaffected(async () => {
+      for (const [i, member] of members.entries()) {
+        const { id, term } = getSelfStatus(member);
+        await sendAsRogue(addresses[i]!, {
+          id: UNKNOWN_MEMBER_ID,
+          messages: buildBogusMessages(UNKNOWN_MEMBER_ID, id, term + termOffset),
+        });
+      }
+    });
+  },
+);
 
 it('a peer that impersonates another member, uses the receiver’s ID or has a wrong cluster epoch has no effect', async () => {
-  await expectUnmoved(async () => {
+  await expectClusterUnaffected(async () => {
     for (const [i, member] of members.entries()) {
-      const { id, term } = selfOf(member);
-      const other = selfOf(members[(i + 1) % 3]!).id;
-      const named = absurd(other, id, term + 5);
-      await speak(addresses[i]!, { id: STRANGER, messages: named });
-      const own = await speak(addresses[i]!, { id, messages: absurd(id, id, term + 5) });
-      expect(own).toMatchObject({ isRefused: true });
+      const { id, term } = getSelfStatus(member);
+      const otherId = getSelfStatus(members[(i + 1) % 3]!).id;
+      const impersonatedMessages = buildBogusMessages(otherId, id, term + 5);
+      await sendAsRogue(addresses[i]!, { id: UNKNOWN_MEMBER_ID, messages: impersonatedMessages });
+      const selfImpersonationResult = await sendAsRogue(addresses[i]!, {
+        id,
+        messages: buildBogusMessages(id, id, term + 5),
+      });
+      expect(selfImpersonationResult).toMatchObject({ isRefused: true });
       for (const history of [{ lineage: asClusterId('d'.repeat(32)) }, { generation: 99 }]) {
-        const elsewhere = { id: other, history, messages: named };
-        expect(await speak(addresses[i]!, elsewhere)).toMatchObject({ isRefused: true });
+        const wrongEpochPeer = { id: otherId, history, messages: impersonatedMessages };
+        expect(await sendAsRogue(addresses[i]!, wrongEpochPeer)).toMatchObject({ isRefused: true });
       }
     }
   });
 });
 
 it('a corrupted member that sends an impossibly high term neither inflates the term nor blocks writes', async () => {
-  const before = Math.max(...terms());
+  const termBefore = Math.max(...getRaftTerms());
   for (const [i, member] of members.entries()) {
-    const { id } = selfOf(member);
-    const other = selfOf(members[(i + 1) % 3]!).id;
-    await speak(addresses[i]!, { id: other, messages: absurd(other, id, 2 ** 52) });
+    const { id } = getSelfStatus(member);
+    const otherId = getSelfStatus(members[(i + 1) % 3]!).id;
+    await sendAsRogue(addresses[i]!, {
+      id: otherId,
+      messages: buildBogusMessages(otherId, id, 2 ** 52),
+    });
   }
   expect(await write()).toBe('outcome');
-  expect(Math.max(...terms())).toBeLessThan(before + 20);
+  expect(Math.max(...getRaftTerms())).toBeLessThan(termBefore + 20);
 });

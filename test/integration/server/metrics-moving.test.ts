@@ -24,7 +24,7 @@ const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
 const MIB = 1024 * 1024;
 const MAX_CONNECTIONS = 2;
 /** Limits and info metrics, whose values come from the configuration and never change. */
-const CONSTANT = new Set([
+const CONSTANT_METRICS = new Set([
   'rollcall_resource_limit',
   'rollcall_build_info',
   'rollcall_cluster_info',
@@ -40,7 +40,7 @@ const CONSTANT = new Set([
  * tests of the protocol adapter that counts them. Free disk space is excluded because other
  * processes use this disk too.
  */
-const ELSEWHERE = new Set([
+const TESTED_ELSEWHERE = new Set([
   'rollcall_listener_connections',
   'rollcall_listener_watches',
   'rollcall_dns_queries_total',
@@ -62,20 +62,20 @@ afterAll(async () => {
 });
 
 /** A client connection attached directly to a member, bypassing the network. */
-class Caller {
+class InProcessClient {
   readonly deliveries: Delivery[] = [];
-  unsent = 0;
-  #next = 0;
+  bufferedBytes = 0;
+  #lastRequestId = 0;
   readonly #attachment;
 
   constructor(member: RunningMember) {
     const deliver = (batch: readonly Delivery[]) => void this.deliveries.push(...batch);
-    const sink = { deliver, unsentBytes: () => this.unsent };
+    const sink = { deliver, unsentBytes: () => this.bufferedBytes };
     this.#attachment = member.service.attach({ identities: [], ordered: true }, sink);
   }
 
   write(body: CommandBody): number {
-    const id = ++this.#next;
+    const id = ++this.#lastRequestId;
     const common = { type: 'write', id, timeoutMs: 0, kind: body.kind, seq: 0 } as const;
     this.submit({ ...common, body: encodeBody(body) });
     return id;
@@ -85,24 +85,25 @@ class Caller {
     this.#attachment.submit(requests);
   }
 
-  async answered(id: number): Promise<Delivery> {
+  async waitForResponse(id: number): Promise<Delivery> {
     return until(
-      () => this.deliveries.find((one) => 'id' in one && one.id === id),
+      () => this.deliveries.find((candidate) => 'id' in candidate && candidate.id === id),
       `a response to request ${id}`,
     );
   }
 
-  async do(...bodies: readonly CommandBody[]): Promise<void> {
+  async writeAll(...bodies: readonly CommandBody[]): Promise<void> {
     const ids = bodies.map((body) => this.write(body));
-    await this.answered(ids.at(-1)!);
+    await this.waitForResponse(ids.at(-1)!);
   }
 
   async open(secret: number, graceMs = 0): Promise<SessionId> {
-    const id = ++this.#next;
+    const id = ++this.#lastRequestId;
     const hash = { secretHash: secretHash(secret), requestedTimeoutMs: 2_000, graceMs, label: '' };
     this.submit({ type: 'openSession', id, timeoutMs: 0, ...hash });
-    const delivery = await this.answered(id);
-    if (delivery.type !== 'outcome' || delivery.outcome.type !== 'attached') throw new Error('failed to open a session');
+    const delivery = await this.waitForResponse(id);
+    if (delivery.type !== 'outcome' || delivery.outcome.type !== 'attached')
+      throw new Error('failed to open a session');
     return delivery.outcome.session;
   }
 
@@ -111,10 +112,10 @@ class Caller {
    * events.
    */
   async drain(): Promise<void> {
-    this.unsent = 0;
+    this.bufferedBytes = 0;
     this.#attachment.drained();
-    const isMarked = (one: Delivery) => one.type === 'snapshot' && one.resync;
-    await until(() => this.deliveries.some(isMarked), 'a resync snapshot');
+    const isResync = (candidate: Delivery) => candidate.type === 'snapshot' && candidate.resync;
+    await until(() => this.deliveries.some(isResync), 'a resync snapshot');
   }
 
   close(reason: 'peerClosed' | 'local'): void {
@@ -123,12 +124,12 @@ class Caller {
 }
 
 /** Records the values that each series has had on each member. */
-class Book {
+class MetricHistory {
   readonly values = new Map<string, Set<number>>();
-  readonly #all: readonly RunningMember[];
+  readonly #members: readonly RunningMember[];
 
-  constructor(all: readonly RunningMember[]) {
-    this.#all = all;
+  constructor(members: readonly RunningMember[]) {
+    this.#members = members;
   }
 
   async scrape(members: readonly RunningMember[]): Promise<void> {
@@ -136,27 +137,27 @@ class Book {
       for (const line of (await member.metrics.registry.metrics()).split('\n')) {
         const match = /^(rollcall_\w+(?:\{.*\})?) (\S+)$/.exec(line);
         if (match === null) continue;
-        const series = `${this.#all.indexOf(member)} ${match[1]}`;
+        const series = `${this.#members.indexOf(member)} ${match[1]}`;
         const values = this.values.get(series) ?? new Set();
         this.values.set(series, values.add(Number(match[2])));
       }
   }
 
   /** Returns the highest value of the metric that was scraped from any member. */
-  highest(name: string): number {
-    const all = [...this.values].filter(([series]) => series.slice(2).startsWith(name));
-    return Math.max(...all.flatMap(([, values]) => [...values]));
+  getMax(name: string): number {
+    const matchingSeries = [...this.values].filter(([series]) => series.slice(2).startsWith(name));
+    return Math.max(...matchingSeries.flatMap(([, values]) => [...values]));
   }
 
-  hasMoved(name: string): boolean {
-    const own = [...this.values].filter(
+  hasChanged(name: string): boolean {
+    const matchingSeries = [...this.values].filter(
       ([series]) =>
         series
           .slice(2)
           .split('{')[0]!
           .replace(/_(bucket|sum|count)$/, '') === name,
     );
-    return own.some(([, values]) => values.size > 1);
+    return matchingSeries.some(([, values]) => values.size > 1);
   }
 }
 
@@ -215,23 +216,23 @@ function call(client: Client, metadata = new Metadata()): Promise<void> {
 /**
  * Opens three sessions without heartbeats, which end by timeout, by grace period and by revocation.
  */
-async function endSessions(follower: RunningMember): Promise<void> {
-  await new Caller(follower).open(1);
-  const dropped = new Caller(follower);
+async function expireSessions(follower: RunningMember): Promise<void> {
+  await new InProcessClient(follower).open(1);
+  const dropped = new InProcessClient(follower);
   await dropped.open(2, 250);
   dropped.close('peerClosed');
-  const session = await new Caller(follower).open(3);
-  const operator = new Caller(follower);
-  await operator.do({ kind: 'revokeSession', session, actor: 'ann', reason: 'test' });
+  const session = await new InProcessClient(follower).open(3);
+  const operator = new InProcessClient(follower);
+  await operator.writeAll({ kind: 'revokeSession', session, actor: 'ann', reason: 'test' });
 }
 
-function expecting(instances: number): CommandBody {
+function setExpectedInstances(instances: number): CommandBody {
   const data = new TextEncoder().encode(`{"fields":{"expected":"${instances}"}}`);
   return { kind: 'setSettings', service: 'web', data, version: -1, actor: '', reason: '' };
 }
 
 /** Sends two call reports: one that is accepted, and one for an unknown service that is ignored. */
-function report(caller: Caller): void {
+function reportCalls(caller: InProcessClient): void {
   const times = new CallTimes();
   times.add(3, false);
   times.add(30, true);
@@ -244,95 +245,101 @@ function report(caller: Caller): void {
  * Starts a live watcher and a slow one, whose send buffer stays full for more writes than the event
  * history retains. Returns the slow one.
  */
-async function watch(member: RunningMember, writer: Caller): Promise<Caller> {
-  const watcher = new Caller(member);
-  const slow = new Caller(member);
-  const from = { type: 'watch', id: 90, timeoutMs: 0, path: '/a', start: 'now' } as const;
+async function watch(member: RunningMember, writer: InProcessClient): Promise<InProcessClient> {
+  const watcher = new InProcessClient(member);
+  const slow = new InProcessClient(member);
+  const baseWatch = { type: 'watch', id: 90, timeoutMs: 0, path: '/a', start: 'now' } as const;
   for (const caller of [watcher, slow]) {
-    caller.submit({ ...from, watch: 1, scope: 'node' });
-    caller.submit({ ...from, id: 91, path: '/services/web', watch: 2, scope: 'children' });
+    caller.submit({ ...baseWatch, watch: 1, scope: 'node' });
+    caller.submit({ ...baseWatch, id: 91, path: '/services/web', watch: 2, scope: 'children' });
   }
-  slow.unsent = Number.MAX_SAFE_INTEGER;
+  slow.bufferedBytes = Number.MAX_SAFE_INTEGER;
   for (let round = 0; round < 4; round++)
-    await writer.do(...Array.from({ length: 100 }, (_, i) => set('/a', `${round} ${i}`)));
+    await writer.writeAll(...Array.from({ length: 100 }, (_, i) => set('/a', `${round} ${i}`)));
   return slow;
 }
 
 test('every member metric changes when the quantity that it measures changes', async () => {
   const members = await start();
-  const book = new Book(members);
-  await book.scrape(members);
+  const history = new MetricHistory(members);
+  await history.scrape(members);
   const leaderName = members[0]!.service.status().leader;
   const leader = members.find(({ service }) => service.status().self.name === leaderName)!;
-  const [follower, other] = members.filter((member) => member !== leader);
-  const writer = new Caller(follower!);
-  await writer.do(create('/a'), create('/t', { nodeKind: 'ttl', ttlMs: 300 }));
-  await writer.do(register('web', 'a', { isStatic: true }));
-  await writer.do(expecting(3));
-  report(writer);
+  const [follower, otherFollower] = members.filter((member) => member !== leader);
+  const writer = new InProcessClient(follower!);
+  await writer.writeAll(create('/a'), create('/t', { nodeKind: 'ttl', ttlMs: 300 }));
+  await writer.writeAll(register('web', 'a', { isStatic: true }));
+  await writer.writeAll(setExpectedInstances(3));
+  reportCalls(writer);
   const slow = await watch(follower!, writer);
   await until(async () => {
-    await book.scrape(members);
-    return book.highest('rollcall_caller_behind_max_seconds') > 0;
+    await history.scrape(members);
+    return history.getMax('rollcall_caller_behind_max_seconds') > 0;
   }, 'a lagging subscriber');
   await slow.drain();
-  await endSessions(follower!);
-  report(writer);
-  await book.scrape(members);
-  await writer.do(register('web', 'b', { isStatic: true }), expecting(2));
-  const big = { kind: 'set', path: '/a', data: new Uint8Array(MIB), version: -1 } as const;
+  await expireSessions(follower!);
+  reportCalls(writer);
+  await history.scrape(members);
+  await writer.writeAll(register('web', 'b', { isStatic: true }), setExpectedInstances(2));
+  const largeWrite = { kind: 'set', path: '/a', data: new Uint8Array(MIB), version: -1 } as const;
   for (let i = 0; i < 9; i++) {
-    await writer.do(big, big, big, big);
+    await writer.writeAll(largeWrite, largeWrite, largeWrite, largeWrite);
     // Scrape after every batch, because each checkpoint deletes the older log segments.
-    await book.scrape(members);
+    await history.scrape(members);
   }
-  await writer.do(...Array.from({ length: 300 }, (_, i) => set('/a', `${i}`)));
-  await writer.do(remove('/services/web/a'));
+  await writer.writeAll(...Array.from({ length: 300 }, (_, i) => set('/a', `${i}`)));
+  await writer.writeAll(remove('/services/web/a'));
   const client = dial(follower!);
   await call(client);
-  const worthless = new Metadata();
-  worthless.set('authorization', 'Bearer worthless');
-  await call(client, worthless);
-  await book.scrape(members);
+  const invalidTokenMetadata = new Metadata();
+  invalidTokenMetadata.set('authorization', 'Bearer worthless');
+  await call(client, invalidTokenMetadata);
+  await history.scrape(members);
   await Promise.all([call(client), call(dial(follower!))]);
   await call(dial(follower!));
   await until(async () => {
-    await book.scrape(members);
+    await history.scrape(members);
     const series = ['timeout', 'grace', 'revoked'].map((reason) => `{reason="${reason}"}`);
-    const ends = series.map((labels) => book.highest(`rollcall_sessions_expired_total${labels}`));
-    return ends.every((count) => count >= 1) && book.highest('rollcall_reaps_total') >= 1;
+    const expiryCounts = series.map((labels) =>
+      history.getMax(`rollcall_sessions_expired_total${labels}`),
+    );
+    return expiryCounts.every((count) => count >= 1) && history.getMax('rollcall_reaps_total') >= 1;
   }, 'three sessions have ended and one node is reaped');
-  expect(book.highest('rollcall_connections')).toBe(MAX_CONNECTIONS);
-  expect(book.highest('rollcall_connections_refused_total')).toBeGreaterThan(0);
-  expect(book.highest('rollcall_watches_lagging')).toBeGreaterThan(0);
-  expect(book.highest('rollcall_raft_log_segments')).toBeGreaterThan(1);
+  expect(history.getMax('rollcall_connections')).toBe(MAX_CONNECTIONS);
+  expect(history.getMax('rollcall_connections_refused_total')).toBeGreaterThan(0);
+  expect(history.getMax('rollcall_watches_lagging')).toBeGreaterThan(0);
+  expect(history.getMax('rollcall_raft_log_segments')).toBeGreaterThan(1);
 
   // Stop the leader, so that another member takes over and the stopped one falls behind.
   await leader.close();
   for (const text of ['without one', 'and again']) {
-    await writer.do(set('/a', text));
-    await book.scrape([follower!, other!]);
+    await writer.writeAll(set('/a', text));
+    await history.scrape([follower!, otherFollower!]);
   }
-  await other!.close();
+  await otherFollower!.close();
   // Without a quorum the remaining member cannot serve requests, so they stay pending.
   writer.write(set('/a', 'without a majority'));
   const query = { type: 'get', path: '/a' } as const;
-  const reader = new Caller(follower!);
+  const reader = new InProcessClient(follower!);
   const read = { type: 'read', id: 1, timeoutMs: 0, query, consistency: 'linearizable' } as const;
   reader.submit({ ...read, minRevision: asRevision(0) });
   const pending = call(client);
   await until(async () => {
-    await book.scrape([follower!]);
+    await history.scrape([follower!]);
     return !follower!.service.status().hasQuorum;
   }, 'a member without a leader');
-  await book.scrape([follower!]);
+  await history.scrape([follower!]);
   await pending;
-  await book.scrape([follower!]);
+  await history.scrape([follower!]);
 
   const json = await follower!.metrics.registry.getMetricsAsJSON();
-  const own = json.map(({ name }) => name).filter((name) => !/_(process|nodejs)_/.test(name));
-  const still = own.filter((name) => !CONSTANT.has(name) && !ELSEWHERE.has(name));
-  expect(still.filter((name) => !book.hasMoved(name))).toEqual([]);
-  for (const name of [...CONSTANT, 'rollcall_disk_free_bytes'])
-    expect(book.highest(name)).toBeGreaterThan(0);
+  const rollcallMetricNames = json
+    .map(({ name }) => name)
+    .filter((name) => !/_(process|nodejs)_/.test(name));
+  const expectedToChange = rollcallMetricNames.filter(
+    (name) => !CONSTANT_METRICS.has(name) && !TESTED_ELSEWHERE.has(name),
+  );
+  expect(expectedToChange.filter((name) => !history.hasChanged(name))).toEqual([]);
+  for (const name of [...CONSTANT_METRICS, 'rollcall_disk_free_bytes'])
+    expect(history.getMax(name)).toBeGreaterThan(0);
 });

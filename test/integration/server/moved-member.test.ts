@@ -10,7 +10,7 @@ import { getCore, startCluster, until, write } from '../../support/server/real-m
 
 test('two of three members form a quorum after one changes its address, and the third learns the address later', async () => {
   const { configs, running } = await startCluster({
-    onEnd: (end) => onTestFinished(async () => void (await end())),
+    onEnd: (cleanup) => onTestFinished(async () => void (await cleanup())),
   });
   const [first, second, third] = configs;
   for (const { name } of [second!, third!]) {
@@ -22,21 +22,24 @@ test('two of three members form a quorum after one changes its address, and the 
   const initialMembers = second!.initialMembers.map((member) =>
     member.name === second!.name ? { ...member, peerAddress: peerListen } : member,
   );
-  const moved = await startMember({ ...second!, peerListen, initialMembers });
-  running.set(second!.name, moved);
-  await until(() => moved.service.status().hasQuorum);
-  await write(moved, '/moved');
-  const addressAt = (name: string) =>
+  const movedMember = await startMember({ ...second!, peerListen, initialMembers });
+  running.set(second!.name, movedMember);
+  await until(() => movedMember.service.status().hasQuorum);
+  await write(movedMember, '/moved');
+  const getAddressSeenBy = (name: string) =>
     getCore(running.get(name)!).raft.committedConfiguration.voters.find(
       (voter) => voter.name === second!.name,
     )?.peerAddress;
-  await until(() => addressAt(first!.name) === peerListen);
+  await until(() => getAddressSeenBy(first!.name) === peerListen);
 
-  const back = await startMember(third!);
-  running.set(third!.name, back);
-  await until(() => addressAt(third!.name) === peerListen);
-  await write(back, '/found');
-  const { entries } = getCore(back).tree.audit({ before: getCore(back).tree.revision, limit: 9 });
+  const restartedMember = await startMember(third!);
+  running.set(third!.name, restartedMember);
+  await until(() => getAddressSeenBy(third!.name) === peerListen);
+  await write(restartedMember, '/found');
+  const { entries } = getCore(restartedMember).tree.audit({
+    before: getCore(restartedMember).tree.revision,
+    limit: 9,
+  });
   expect(entries.map(({ action, subject }) => [action, subject])).toEqual([
     ['memberMove', second!.name],
   ]);

@@ -21,34 +21,38 @@ import { redact } from '../../support/redact.js';
 import { CLUSTER, MEMBER, storeMember } from '../../support/storage/stored-member.js';
 import { createSecretAuthenticator, silentLogger } from '../../support/transport/support.js';
 
-let folder: string;
+let dir: string;
 /** Peer addresses of r1 to r5. The data directory knows only the first three. */
 let addresses: string[];
 
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  dir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
   addresses = (await freePorts(5)).map((port) => `127.0.0.1:${port}`);
   const ids = [MEMBER, asMemberId('r2'), asMemberId('r3')];
   const voters = ids.map((id, i) => ({ id, name: `r${i + 1}`, peerAddress: addresses[i]! }));
-  const founders = { voters, learners: [] };
-  await storeMember(await openStorage(join(folder, 'r1')), { trim: false, founders });
+  const initialMembers = { voters, learners: [] };
+  await storeMember(await openStorage(join(dir, 'r1')), { trim: false, founders: initialMembers });
 });
 
-const recover = (more: object = {}) =>
+const recover = (overrides: object = {}) =>
   recoverCluster({
-    folders: [join(folder, 'r1')],
-    out: join(folder, 'new'),
+    folders: [join(dir, 'r1')],
+    out: join(dir, 'new'),
     isDryRun: false,
     actor: 'ada',
     clock: { wallMs: () => Date.now() },
-    ...more,
+    ...overrides,
   });
 
 /** Starts a member's peer transport at the address with the given 1-based number. */
-async function live(number: number, id: string, authenticator?: PeerAuthenticator): Promise<void> {
-  const self = { id: asMemberId(id), name: `r${number}` };
-  const listen = addresses[number - 1]!;
+async function startLiveMember(
+  memberNumber: number,
+  id: string,
+  authenticator?: PeerAuthenticator,
+): Promise<void> {
+  const self = { id: asMemberId(id), name: `r${memberNumber}` };
+  const listen = addresses[memberNumber - 1]!;
   const transport = await createSocketTransport({
     listen,
     self,
@@ -61,66 +65,70 @@ async function live(number: number, id: string, authenticator?: PeerAuthenticato
 }
 
 test('recovery from an old data directory is rejected when a replacement member of the cluster is running', async () => {
-  await live(2, 'successor');
+  await startLiveMember(2, 'successor');
   await expect(recover()).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r2', addresses[1]!));
-  expect(existsSync(join(folder, 'new'))).toBe(false);
+  expect(existsSync(join(dir, 'new'))).toBe(false);
 });
 
 test('recovery checks the voters listed in a damaged data directory even when it recovers from another one', async () => {
-  const later = [1, 4, 5].map((number) => ({
-    id: number === 1 ? MEMBER : asMemberId(`r${number}`),
-    name: `r${number}`,
-    peerAddress: addresses[number - 1]!,
+  const newerVoters = [1, 4, 5].map((memberNumber) => ({
+    id: memberNumber === 1 ? MEMBER : asMemberId(`r${memberNumber}`),
+    name: `r${memberNumber}`,
+    peerAddress: addresses[memberNumber - 1]!,
   }));
-  const founders = { voters: later, learners: [] };
-  const damaged = join(folder, 'damaged');
-  await storeMember(await openStorage(damaged), { trim: true, founders });
-  for (const name of readdirSync(damaged).filter((each) => /^(current-)?state/.test(each)))
-    rmSync(join(damaged, name), { recursive: true });
-  await live(4, 'r4');
-  await live(5, 'r5');
-  const folders = [damaged, join(folder, 'r1')];
-  await expect(recover({ folders })).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r4, r5'));
+  const initialMembers = { voters: newerVoters, learners: [] };
+  const damagedDir = join(dir, 'damaged');
+  await storeMember(await openStorage(damagedDir), { trim: true, founders: initialMembers });
+  for (const name of readdirSync(damagedDir).filter((entry) => /^(current-)?state/.test(entry)))
+    rmSync(join(damagedDir, name), { recursive: true });
+  await startLiveMember(4, 'r4');
+  await startLiveMember(5, 'r5');
+  const dataDirs = [damagedDir, join(dir, 'r1')];
+  await expect(recover({ folders: dataDirs })).rejects.toThrow(
+    errorWith('QUORUM_AT_RISK', 'r4, r5'),
+  );
 });
 
 test('recovery is rejected when members accept connections but hang, because they may be alive', async () => {
   for (const address of addresses.slice(1, 3)) {
-    const hung = createServer(() => {});
+    const hangingServer = createServer(() => {});
     const { port } = new URL(`http://${address}`);
-    await new Promise<void>((resolve) => hung.listen(Number(port), '127.0.0.1', resolve));
-    onTestFinished(() => void hung.close());
+    await new Promise<void>((resolve) => hangingServer.listen(Number(port), '127.0.0.1', resolve));
+    onTestFinished(() => void hangingServer.close());
   }
-  await expect(recover({ probeTimeoutMs: 200 })).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r2, r3'));
+  await expect(recover({ probeTimeoutMs: 200 })).rejects.toThrow(
+    errorWith('QUORUM_AT_RISK', 'r2, r3'),
+  );
 });
 
 test('recovery needs valid peer credentials to tell a surviving minority member from a live cluster', async () => {
-  await live(2, 'r2', createSecretAuthenticator('r2'));
+  await startLiveMember(2, 'r2', createSecretAuthenticator('r2'));
   await expect(recover()).rejects.toThrow(
     errorWith('QUORUM_AT_RISK', addresses[1]!, '--join-secret-file'),
   );
-  const trust = { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('s'.repeat(32))) };
-  const { answering } = await recover({ trust, isDryRun: true });
+  const peerAuth = { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('s'.repeat(32))) };
+  const { answering } = await recover({ trust: peerAuth, isDryRun: true });
   expect(answering.map(({ name }) => name)).toEqual(['r2']);
   // The running member may have more data than the given data directories.
-  await expect(recover({ trust })).rejects.toThrowErrorMatchingInlineSnapshot(
+  await expect(recover({ trust: peerAuth })).rejects.toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: QUORUM_AT_RISK: r2 is still running: stop it and specify its data directory too, because it may have newer data]`,
   );
-  const wrong = {
+  const wrongSecretOptions = {
     trust: { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('another secret')) },
-    out: join(folder, 'n'),
+    out: join(dir, 'n'),
   };
-  const refusal = await recover(wrong).then(() => '', String);
-  expect(redact(refusal, { address: addresses[1]! })).toMatchInlineSnapshot(
+  const errorMessage = await recover(wrongSecretOptions).then(() => '', String);
+  expect(redact(errorMessage, { address: addresses[1]! })).toMatchInlineSnapshot(
     `"RollcallError: QUORUM_AT_RISK: a member is running at <address>, but requires authentication to report whether the cluster is alive: it rejected the given credentials. Join the cluster if it is alive; otherwise stop r2 and specify its data directory too"`,
   );
 });
 
 test('recovery never writes into a surviving data directory', async () => {
-  const before = readdirSync(join(folder, 'r1'));
-  const out = join(folder, 'r1', 'new');
+  const filesBefore = readdirSync(join(dir, 'r1'));
+  const out = join(dir, 'r1', 'new');
   await expect(recover({ out })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
-  expect(readdirSync(join(folder, 'r1'))).toEqual(before);
-  const file = join(folder, 'r1', 'identity.json');
+  expect(readdirSync(join(dir, 'r1'))).toEqual(filesBefore);
+  const file = join(dir, 'r1', 'identity.json');
   await expect(recover({ folders: [file] })).rejects.toThrow(errorWith('INVALID_ARGUMENT', file));
   await expect(recover({ out: file })).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',

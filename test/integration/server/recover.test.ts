@@ -39,14 +39,14 @@ import {
 } from '../../support/server/real-members.js';
 import { storeMember } from '../../support/storage/stored-member.js';
 
-const ends: (() => Promise<unknown>)[] = [];
+const cleanups: (() => Promise<unknown>)[] = [];
 let cluster: Cluster;
-let folder: string;
+let dir: string;
 
 const clock = { wallMs: () => Date.now() };
-const configOf = (name: string): MemberConfig =>
+const getConfig = (name: string): MemberConfig =>
   cluster.configs.find((config) => config.name === name)!;
-const dataOf = (name: string): string => configOf(name).dataDir;
+const getDataDir = (name: string): string => getConfig(name).dataDir;
 
 async function stop(name: string): Promise<void> {
   await cluster.running.get(name)!.close();
@@ -66,37 +66,37 @@ function fingerprint(directory: string): string {
 
 /** Stops r3 first, so that it lacks the end of the log. The tests stop r1 and r2 later. */
 beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
-  ends.push(async () => rmSync(folder, { recursive: true }));
-  cluster = await startCluster({ onEnd: (end) => ends.push(end) });
+  dir = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
+  cleanups.push(async () => rmSync(dir, { recursive: true }));
+  cluster = await startCluster({ onEnd: (cleanup) => cleanups.push(cleanup) });
   await stop('r3');
 });
 
 afterAll(async () => {
-  for (const end of ends.reverse()) await end();
+  for (const cleanup of cleanups.reverse()) await cleanup();
 });
 
-const recover = (folders: readonly string[], out: string, more: object = {}) =>
+const recover = (dataDirs: readonly string[], out: string, overrides: object = {}) =>
   recoverCluster({
-    folders,
-    out: join(folder, out),
+    folders: dataDirs,
+    out: join(dir, out),
     isDryRun: false,
     actor: 'ada',
     clock,
-    ...more,
+    ...overrides,
   });
 
 test('recovery is rejected while a majority responds or while a process is using the data directory', async () => {
-  await expect(recover([dataOf('r3')], 'alive')).rejects.toMatchObject({
+  await expect(recover([getDataDir('r3')], 'alive')).rejects.toMatchObject({
     code: 'QUORUM_AT_RISK',
     message: mentioning('r1, r2', ' 3 '),
   });
-  await expect(recover([dataOf('r1')], 'alive')).rejects.toMatchObject({
+  await expect(recover([getDataDir('r1')], 'alive')).rejects.toMatchObject({
     code: 'EBUSY',
     message: mentioning(`${process.pid}`),
   });
-  await expect(recover([folder], 'alive')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
-  expect(readdirSync(folder)).toEqual([]);
+  await expect(recover([dir], 'alive')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(readdirSync(dir)).toEqual([]);
 });
 
 test('recovery creates a one-member cluster from the most advanced log, and returning old members stop permanently', async () => {
@@ -104,33 +104,37 @@ test('recovery creates a one-member cluster from the most advanced log, and retu
   await write(first!, '/last');
   const lastRevision = getCore(first!).tree.revision;
   for (const name of [...cluster.running.keys()]) await stop(name);
-  const folders = [dataOf('r3'), dataOf('r1')];
-  const before = folders.map(fingerprint);
+  const dataDirs = [getDataDir('r3'), getDataDir('r1')];
+  const fingerprintsBefore = dataDirs.map(fingerprint);
 
-  const dry = await recover(folders, 'r1', { isDryRun: true });
-  expect(dry).toMatchObject({ taken: { name: 'r1' }, answering: [], history: { generation: 2 } });
-  expect(existsSync(join(folder, 'r1'))).toBe(false);
-  const early = { clock: { wallMs: () => 0 } };
-  await expect(recover(folders, 'r1', early)).rejects.toThrow(
+  const dryRunResult = await recover(dataDirs, 'r1', { isDryRun: true });
+  expect(dryRunResult).toMatchObject({
+    taken: { name: 'r1' },
+    answering: [],
+    history: { generation: 2 },
+  });
+  expect(existsSync(join(dir, 'r1'))).toBe(false);
+  const earlyClockOptions = { clock: { wallMs: () => 0 } };
+  await expect(recover(dataDirs, 'r1', earlyClockOptions)).rejects.toThrow(
     errorWith('INVALID_ARGUMENT', '1970-01-01'),
   );
 
-  await recover(folders, 'r1');
-  expect(folders.map(fingerprint)).toEqual(before);
-  expect(readdirSync(folder)).toEqual(['r1']);
-  const occupied = await recover(folders, 'r1').then(() => '', String);
-  expect(redact(occupied)).toMatchInlineSnapshot(
+  await recover(dataDirs, 'r1');
+  expect(dataDirs.map(fingerprint)).toEqual(fingerprintsBefore);
+  expect(readdirSync(dir)).toEqual(['r1']);
+  const occupiedDirError = await recover(dataDirs, 'r1').then(() => '', String);
+  expect(redact(occupiedDirError)).toMatchInlineSnapshot(
     `"RollcallError: INVALID_ARGUMENT: <tmp>/r1 contains the data of r1: specify a new directory, or list this one among the surviving directories too"`,
   );
 
-  const alone = await startMember({ ...configOf('r1'), dataDir: join(folder, 'r1') });
-  ends.push(() => alone.close());
-  await until(() => alone.service.status().hasQuorum);
-  const { tree, raft } = getCore(alone);
+  const recoveredMember = await startMember({ ...getConfig('r1'), dataDir: join(dir, 'r1') });
+  cleanups.push(() => recoveredMember.close());
+  await until(() => recoveredMember.service.status().hasQuorum);
+  const { tree, raft } = getCore(recoveredMember);
   expect(raft.configuration.voters.map(({ name }) => name)).toEqual(['r1']);
   expect(tree.revision).toBeGreaterThan((Date.now() / 1_000 - 60) * 2 ** 20);
   expect(tree.revision).toBeGreaterThan(lastRevision);
-  await write(alone, '/after');
+  await write(recoveredMember, '/after');
   const { entries } = tree.audit({ before: tree.revision, limit: 1 });
   expect(entries).toMatchObject([{ action: 'recover', subject: 'generation 2', actor: 'ada' }]);
   expect(['/before-0', '/last', '/after'].map((path) => tree.get(path) !== undefined)).toEqual([
@@ -141,17 +145,17 @@ test('recovery creates a one-member cluster from the most advanced log, and retu
 
   // A second recovery from a data directory of the previous epoch is rejected while the recovered
   // member runs.
-  await expect(recover([dataOf('r3')], 'again')).rejects.toThrow(
+  await expect(recover([getDataDir('r3')], 'again')).rejects.toThrow(
     errorWith('WRONG_CLUSTER', 'r1', 'generation 2'),
   );
-  const old = await startMember(configOf('r2'));
-  ends.push(() => old.close());
-  const ended = mentioning('generation 2');
-  expect(await old.failed).toMatchObject({ code: 'REMOVED', message: ended });
-  await old.close();
-  await expect(startMember(configOf('r2'))).rejects.toMatchObject({
+  const staleMember = await startMember(getConfig('r2'));
+  cleanups.push(() => staleMember.close());
+  const supersededMessage = mentioning('generation 2');
+  expect(await staleMember.failed).toMatchObject({ code: 'REMOVED', message: supersededMessage });
+  await staleMember.close();
+  await expect(startMember(getConfig('r2'))).rejects.toMatchObject({
     code: 'REMOVED',
-    message: ended,
+    message: supersededMessage,
   });
 });
 
@@ -159,74 +163,76 @@ test('recovery creates a one-member cluster from the most advanced log, and retu
  * Creates a data directory as a member of another cluster left it: 30 nodes, with a checkpoint of
  * the first 20.
  */
-async function leftBehind(name: string): Promise<string> {
-  const directory = join(folder, name);
+async function createStoredMember(name: string): Promise<string> {
+  const directory = join(dir, name);
   await storeMember(await openStorage(directory), { trim: false });
   return directory;
 }
 
-const harm = (file: string): void => {
+const flipBit = (file: string): void => {
   const bytes = readFileSync(file);
   bytes[Math.floor(bytes.length / 2)]! ^= 1;
   writeFileSync(file, bytes);
 };
 
-async function nodesOf(out: string): Promise<number> {
-  const storage = await openStorage(join(folder, out));
+async function countNodes(out: string): Promise<number> {
+  const storage = await openStorage(join(dir, out));
   const state = await readState(await storage.openLog(), DEFAULT_TUNING);
   await storage.close();
   return typeof state === 'string' ? 0 : state.tree.stats.nodes - 1;
 }
 
 test('recovery rebuilds a damaged state from the log, and falls back to the checkpoint if the log is damaged', async () => {
-  const lostState = await leftBehind('lost-state');
+  const lostState = await createStoredMember('lost-state');
   rmSync(join(lostState, 'current-state.json'));
-  for (const name of readdirSync(lostState).filter((each) => each.startsWith('state-')))
+  for (const name of readdirSync(lostState).filter((entry) => entry.startsWith('state-')))
     rmSync(join(lostState, name), { recursive: true });
-  const lostLog = await leftBehind('lost-log');
+  const lostLog = await createStoredMember('lost-log');
   const segment = readdirSync(lostLog).find((name) => name.endsWith('.wal'))!;
   const file = join(lostLog, segment);
   truncateSync(file, readFileSync(file).findLastIndex((byte) => byte !== 0) + 1);
-  harm(file);
+  flipBit(file);
 
   // Covers running the recovery as root for a member that runs as another user.
   const isRoot = process.getuid?.() === 0;
   if (isRoot) chownSync(lostState, 1234, 1234);
   expect((await recover([lostState], 'from-log')).taken.last.index).toBe(30);
-  const made = join(folder, 'from-log');
-  const owners = ['.', 'identity.json'].map((name) => statSync(join(made, name)).uid);
+  const recoveredDir = join(dir, 'from-log');
+  const owners = ['.', 'identity.json'].map((name) => statSync(join(recoveredDir, name)).uid);
   expect(owners).toEqual(isRoot ? [1234, 1234] : [process.getuid?.(), process.getuid?.()]);
-  expect(await nodesOf('from-log')).toBe(30);
+  expect(await countNodes('from-log')).toBe(30);
   const { taken } = await recover([lostLog], 'from-state');
   expect(taken.last.index).toBe(20);
   expect(redact(taken.damage!, { offset: /\d{2,}/g })).toMatchInlineSnapshot(
     `"log segment 1: no frame at <offset>"`,
   );
-  expect(await nodesOf('from-state')).toBe(20);
+  expect(await countNodes('from-state')).toBe(20);
   expect((await recover([lostLog, lostState], 'from-both')).taken.folder).toBe(lostState);
 });
 
 test('recovery prefers the latest cluster epoch and never mixes two epochs of the same generation', async () => {
-  const held = (generation: number, mark: string, index: number) =>
+  const createHolding = (generation: number, mark: string, index: number) =>
     ({
       folder: `${generation}${mark}`,
       history: { lineage: 'c', generation, mark },
       last: { term: 1, index },
     }) as unknown as DataDirSummary;
-  const [old, one, other, none] = [
-    held(1, '', 9),
-    held(2, 'a', 5),
-    held(2, 'b', 5),
-    held(2, 'a', 0),
+  const [previousEpoch, current, conflicting, empty] = [
+    createHolding(1, '', 9),
+    createHolding(2, 'a', 5),
+    createHolding(2, 'b', 5),
+    createHolding(2, 'a', 0),
   ];
-  expect(rankByLogProgress([old, one, none])).toEqual([one]);
-  expect(nextGeneration([old, one])).toBe(3);
-  expect(() => rankByLogProgress([one, other])).toThrow(errorWith('WRONG_CLUSTER', '2a', '2b'));
+  expect(rankByLogProgress([previousEpoch, current, empty])).toEqual([current]);
+  expect(nextGeneration([previousEpoch, current])).toBe(3);
+  expect(() => rankByLogProgress([current, conflicting])).toThrow(
+    errorWith('WRONG_CLUSTER', '2a', '2b'),
+  );
 });
 
 test('recovery rejects data directories from two different clusters with WRONG_CLUSTER', async () => {
-  const other = await leftBehind('other');
-  await expect(recover([other, dataOf('r3')], 'mixed')).rejects.toMatchObject({
+  const otherClusterDir = await createStoredMember('other');
+  await expect(recover([otherClusterDir, getDataDir('r3')], 'mixed')).rejects.toMatchObject({
     code: 'WRONG_CLUSTER',
   });
 });

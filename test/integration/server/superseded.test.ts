@@ -18,9 +18,9 @@ const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
 type Member = Awaited<ReturnType<typeof startMember>>;
 
 /** Starts three initial members. Returns them along with helpers to configure and restart each. */
-async function found() {
-  const folder = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
-  onTestFinished(() => rm(folder, { recursive: true, force: true }));
+async function bootstrapCluster() {
+  const dir = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
+  onTestFinished(() => rm(dir, { recursive: true, force: true }));
   const ports = await freePorts(3);
   const initialMembers = ports.map((port, i) => ({
     name: `r${i + 1}`,
@@ -28,59 +28,59 @@ async function found() {
   }));
   const config = (i: number): MemberConfig => {
     const { name, peerAddress } = initialMembers[i]!;
-    const places = { peerListen: peerAddress, clientAddress: 'none:1', httpAddress: 'none:1' };
-    const rest = { initialMembers, ...places, logger: SILENT, protocols: [] };
-    return { name, dataDir: join(folder, name), ...rest };
+    const addresses = { peerListen: peerAddress, clientAddress: 'none:1', httpAddress: 'none:1' };
+    const commonConfig = { initialMembers, ...addresses, logger: SILENT, protocols: [] };
+    return { name, dataDir: join(dir, name), ...commonConfig };
   };
-  const start = async (one: MemberConfig): Promise<Member> => {
-    const member = await startMember(one);
+  const start = async (memberConfig: MemberConfig): Promise<Member> => {
+    const member = await startMember(memberConfig);
     onTestFinished(() => member.close());
     return member;
   };
   const members = await Promise.all([0, 1, 2].map((i) => start(config(i))));
   await until(() => members[0]!.service.status().hasQuorum, 'a leader');
-  return { folder, config, start, members: members as [Member, Member, Member] };
+  return { dir, config, start, members: members as [Member, Member, Member] };
 }
 
 test('a member of a newer cluster epoch stops the members of the older one, even across restarts', async () => {
-  const { config, start, members } = await found();
+  const { config, start, members } = await bootstrapCluster();
   const [first, second, third] = members;
   await third.close();
 
   const storage = await openStorage(config(2).dataDir);
-  const history = { ...storage.identity!.history!, generation: 2, mark: 'ab' };
-  await storage.writeIdentity({ ...storage.identity!, history });
+  const clusterEpoch = { ...storage.identity!.history!, generation: 2, mark: 'ab' };
+  await storage.writeIdentity({ ...storage.identity!, history: clusterEpoch });
   await storage.close();
   const recovered = await start(config(2));
   for (const member of [first, second])
     expect(await member.failed).toMatchObject({ code: 'REMOVED' });
-  expect(recovered.service.status()).toMatchObject({ history, isQuarantined: false });
+  expect(recovered.service.status()).toMatchObject({ history: clusterEpoch, isQuarantined: false });
 
   // A superseded member's data may be the only remaining copy of some writes, so it must be left
   // intact.
   await recovered.close();
   await first.close();
   await expect(start(config(0))).rejects.toMatchObject({ code: 'REMOVED' });
-  const left = await openStorage(config(0).dataDir);
-  expect((await left.openLog()).recovered.runs.length).toBeGreaterThan(0);
-  await left.close();
+  const oldStorage = await openStorage(config(0).dataDir);
+  expect((await oldStorage.openLog()).recovered.runs.length).toBeGreaterThan(0);
+  await oldStorage.close();
 });
 
 test('a member waiting to join while the majority is lost joins the recovered cluster automatically', async () => {
-  const { folder, config, start, members } = await found();
+  const { dir, config, start, members } = await bootstrapCluster();
   const [first, second, third] = members;
   await Promise.all([second.close(), third.close()]);
-  const said: string[] = [];
-  const logger = { ...SILENT, info: (_: object, text: string) => said.push(text) };
-  const way = { initialMembers: [], joinVia: [config(0).peerListen] };
-  const joining = start({ ...config(1), dataDir: join(folder, 'emptied'), ...way, logger });
-  await until(() => said.includes('waiting to join'), 'the member is waiting to join');
+  const logMessages: string[] = [];
+  const logger = { ...SILENT, info: (_: object, text: string) => logMessages.push(text) };
+  const joinOptions = { initialMembers: [], joinVia: [config(0).peerListen] };
+  const joining = start({ ...config(1), dataDir: join(dir, 'emptied'), ...joinOptions, logger });
+  await until(() => logMessages.includes('waiting to join'), 'the member is waiting to join');
   await first.close();
   const { dataDir } = config(0);
-  const out = join(folder, 'recovered');
+  const out = join(dir, 'recovered');
   const clock = { wallMs: () => Date.now() };
   await recoverCluster({ folders: [dataDir], out, isDryRun: false, actor: 'ada', clock });
   const recovered = await start({ ...config(0), dataDir: out });
-  const { history } = recovered.service.status();
-  expect((await joining).service.status()).toMatchObject({ history, leader: 'r1' });
+  const { history: clusterEpoch } = recovered.service.status();
+  expect((await joining).service.status()).toMatchObject({ history: clusterEpoch, leader: 'r1' });
 });

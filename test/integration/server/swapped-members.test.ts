@@ -8,35 +8,35 @@ import { startMember } from '../../../src/server/main.js';
 import { freePorts } from '../../support/ports.js';
 import { getCore, startCluster, until, write } from '../../support/server/real-members.js';
 
-const PATIENCE = 60_000;
+const TIMEOUT_MS = 60_000;
 
 test(
   'the cluster recovers when all members move to new addresses at once and each config lists them',
   async () => {
     const { configs, running } = await startCluster({
-      onEnd: (end) => onTestFinished(async () => void (await end())),
+      onEnd: (cleanup) => onTestFinished(async () => void (await cleanup())),
     });
     await Promise.all([...running.values()].map((member) => member.close()));
     running.clear();
-    const places = (await freePorts(configs.length)).map((port) => `127.0.0.1:${port}`);
-    const initialMembers = configs.map(({ name }, i) => ({ name, peerAddress: places[i]! }));
-    const started = await Promise.all(
+    const addresses = (await freePorts(configs.length)).map((port) => `127.0.0.1:${port}`);
+    const initialMembers = configs.map(({ name }, i) => ({ name, peerAddress: addresses[i]! }));
+    const members = await Promise.all(
       configs.map(async (config, i) => {
-        const member = await startMember({ ...config, initialMembers, peerListen: places[i]! });
+        const member = await startMember({ ...config, initialMembers, peerListen: addresses[i]! });
         running.set(config.name, member);
         return member;
       }),
     );
-    await write(started[0]!, '/after');
+    await write(members[0]!, '/after');
     await until(() =>
-      started.every((member) =>
+      members.every((member) =>
         getCore(member).raft.committedConfiguration.voters.every(({ peerAddress }) =>
-          places.includes(peerAddress),
+          addresses.includes(peerAddress),
         ),
       ),
     );
   },
-  PATIENCE,
+  TIMEOUT_MS,
 );
 
 /**
@@ -51,16 +51,16 @@ test.each([
   'when $what, the members find each other and the cluster records their new addresses',
   async ({ to }) => {
     const { configs, running } = await startCluster({
-      onEnd: (end) => onTestFinished(async () => void (await end())),
+      onEnd: (cleanup) => onTestFinished(async () => void (await cleanup())),
     });
-    const places = configs.map(({ peerListen }) => peerListen);
+    const addresses = configs.map(({ peerListen }) => peerListen);
     await Promise.all([...running.values()].map((member) => member.close()));
     running.clear();
-    const started = await Promise.all(
-      to.flatMap((place, i) => {
-        if (place === undefined) return [];
+    const members = await Promise.all(
+      to.flatMap((addressIndex, i) => {
+        if (addressIndex === undefined) return [];
         const config = configs[i]!;
-        const peerListen = places[place]!;
+        const peerListen = addresses[addressIndex]!;
         const initialMembers = config.initialMembers.map((member) =>
           member.name === config.name ? { ...member, peerAddress: peerListen } : member,
         );
@@ -68,24 +68,27 @@ test.each([
         return [starting.then((member) => running.set(config.name, member).get(config.name)!)];
       }),
     );
-    const live = to.filter((place) => place !== undefined).length;
+    const liveCount = to.filter((addressIndex) => addressIndex !== undefined).length;
     await until(() =>
-      started.every(
-        ({ service }) => service.members().filter(({ reachable }) => reachable).length === live,
+      members.every(
+        ({ service }) =>
+          service.members().filter(({ reachable }) => reachable).length === liveCount,
       ),
     );
-    await write(started[0]!, '/after');
+    await write(members[0]!, '/after');
     // The new addresses are stored in the cluster configuration, so that members that start later
     // can find them.
-    const wanted = new Map(to.map((place, i) => [`r${i + 1}`, places[place ?? i]!]));
+    const expectedAddresses = new Map(
+      to.map((addressIndex, i) => [`r${i + 1}`, addresses[addressIndex ?? i]!]),
+    );
     await until(() =>
-      started.every((member) =>
+      members.every((member) =>
         getCore(member).raft.committedConfiguration.voters.every(
-          ({ name, peerAddress }) => peerAddress === wanted.get(name),
+          ({ name, peerAddress }) => peerAddress === expectedAddresses.get(name),
         ),
       ),
     );
-    await until(() => started.every(({ service }) => service.status().hasQuorum));
+    await until(() => members.every(({ service }) => service.status().hasQuorum));
   },
   60_000,
 );

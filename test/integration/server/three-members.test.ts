@@ -36,9 +36,9 @@ test('the remaining members elect a new leader when the leader stops, and it cat
   await members[index]!.close();
   const others = members.filter((_, i) => i !== index);
   expect(await write(others[0]!, '/meanwhile')).toMatchObject({ type: 'outcome' });
-  const again = await startMember(configs[index]!);
-  cleanups.push(() => again.close());
-  expect(await write(again, '/after')).toMatchObject({ type: 'outcome' });
+  const restarted = await startMember(configs[index]!);
+  cleanups.push(() => restarted.close());
+  expect(await write(restarted, '/after')).toMatchObject({ type: 'outcome' });
 });
 
 test('a follower forwards concurrent writes that together exceed one peer frame', async () => {

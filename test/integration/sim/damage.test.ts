@@ -6,11 +6,11 @@
 import { expect, test } from 'vitest';
 import {
   DamagedCluster,
-  filesOf,
   flipLastFrame,
   flipLog,
   flipState,
-  spoilState,
+  listFiles,
+  makeStateUnopenable,
 } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { SeededRandom } from '../../sim/world.js';
@@ -22,15 +22,15 @@ const SEEDS = Number(process.env.SIM_DAMAGE_SEEDS ?? 6);
  */
 const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
 
-const roleOf = (sim: SimMember) => sim.member?.core.status().role;
+const getRole = (sim: SimMember) => sim.member?.core.status().role;
 
-async function damagedFollower(
+async function restartDamagedFollower(
   damage: (cluster: DamagedCluster, sim: SimMember) => Promise<void>,
   tuning = {},
 ) {
-  const cluster = await DamagedCluster.founded(7, tuning);
+  const cluster = await DamagedCluster.bootstrap(7, tuning);
   await cluster.write(100);
-  const sim = cluster.members.find((one) => one !== cluster.leader)!;
+  const sim = cluster.members.find((candidate) => candidate !== cluster.leader)!;
   sim.stop('kill');
   await cluster.write(100);
   await damage(cluster, sim);
@@ -42,13 +42,13 @@ async function damagedFollower(
  * Forces an election that needs the vote of `sim`: the other follower restarts and the leader
  * stops.
  */
-async function leadsOrVotes(cluster: DamagedCluster, sim: SimMember): Promise<void> {
+async function expectToVote(cluster: DamagedCluster, sim: SimMember): Promise<void> {
   const leader = cluster.leader!;
-  const other = cluster.members.find((one) => one !== leader && one !== sim)!;
+  const other = cluster.members.find((candidate) => candidate !== leader && candidate !== sim)!;
   other.stop('kill');
-  await cluster.pass(3_000);
+  await cluster.advance(3_000);
   leader.stop('kill');
-  await cluster.pass(100);
+  await cluster.advance(100);
   other.start();
   await cluster.until('the two elect a leader', () => cluster.leader !== undefined);
   leader.start();
@@ -59,36 +59,42 @@ for (const [name, damage, tuning] of [
   ['log', flipLog, {}],
   ['log behind an intact checkpoint', flipLog, SHORT_LOG],
   ['state', flipState, SHORT_LOG],
-  ['state that cannot be opened', spoilState, SHORT_LOG],
+  ['state that cannot be opened', makeStateUnopenable, SHORT_LOG],
 ] as const)
   test(`a member with a damaged ${name} is resynced from the leader and votes again`, async () => {
-    const { cluster, sim } = await damagedFollower(damage, tuning);
+    const { cluster, sim } = await restartDamagedFollower(damage, tuning);
     await cluster.until('the member is up', () => sim.isUp);
-    expect(roleOf(sim)).toBe('quarantined');
-    expect(cluster.said.filter(({ member }) => member === sim.name)).toMatchObject([
+    expect(getRole(sim)).toBe('quarantined');
+    expect(cluster.logMessages.filter(({ member }) => member === sim.name)).toMatchObject([
       { fields: { event: 'quarantine.started' } },
     ]);
-    expect(await cluster.ask(sim)).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
+    expect(await cluster.readAt(sim)).toMatchObject({
+      code: 'UNAVAILABLE',
+      outcome: 'not-applied',
+    });
     await cluster.untilEqual();
-    expect(roleOf(sim)).toBe('follower');
-    expect(await cluster.ask(sim)).toMatchObject({ type: 'answer' });
-    const files = await filesOf(cluster, sim);
+    expect(getRole(sim)).toBe('follower');
+    expect(await cluster.readAt(sim)).toMatchObject({ type: 'answer' });
+    const files = await listFiles(cluster, sim);
     expect(files).not.toContain('quarantine.json');
     expect(files.some((file) => file.startsWith('damaged-'))).toBe(true);
-    await leadsOrVotes(cluster, sim);
+    await expectToVote(cluster, sim);
     expect(cluster.problems).toEqual([]);
   });
 
 test('a quarantined member grants no vote, however long the cluster has no leader', async () => {
-  const { cluster, sim } = await damagedFollower(async (all, one) => {
-    for (const other of all.members) if (other !== one) other.stop('kill');
-    await flipLog(all, one);
+  const { cluster, sim } = await restartDamagedFollower(async (damagedCluster, target) => {
+    for (const other of damagedCluster.members) if (other !== target) other.stop('kill');
+    await flipLog(damagedCluster, target);
   });
-  const [first, second] = cluster.members.filter((one) => one !== sim) as [SimMember, SimMember];
+  const [first, second] = cluster.members.filter((candidate) => candidate !== sim) as [
+    SimMember,
+    SimMember,
+  ];
   first.start();
-  await cluster.pass(10_000);
+  await cluster.advance(10_000);
   expect(cluster.leader).toBe(undefined);
-  expect(roleOf(sim)).toBe('quarantined');
+  expect(getRole(sim)).toBe('quarantined');
   expect(first.member!.core.raft.term).toBe(sim.member!.core.raft.term);
   second.start();
   await cluster.untilEqual();
@@ -96,32 +102,34 @@ test('a quarantined member grants no vote, however long the cluster has no leade
 });
 
 test('with two of three members damaged, the cluster halts and every member logs quarantine.halted', async () => {
-  const cluster = await DamagedCluster.founded(8);
+  const cluster = await DamagedCluster.bootstrap(8);
   await cluster.write(100);
   for (const sim of cluster.members) sim.stop('kill');
   const damaged = cluster.members.slice(1);
   for (const sim of damaged) await flipLog(cluster, sim);
   for (const sim of cluster.members) sim.start();
-  await cluster.pass(10_000);
+  await cluster.advance(10_000);
   expect(cluster.leader).toBe(undefined);
   expect(cluster.members.map((sim) => sim.failure)).toEqual([undefined, undefined, undefined]);
-  expect(damaged.map(roleOf)).toEqual(['quarantined', 'quarantined']);
-  const halts = cluster.said.filter(({ fields }) => fields.event === 'quarantine.halted');
-  expect(halts.map(({ member }) => member).sort()).toEqual(['r1', 'r2', 'r3']);
+  expect(damaged.map(getRole)).toEqual(['quarantined', 'quarantined']);
+  const haltEvents = cluster.logMessages.filter(
+    ({ fields }) => fields.event === 'quarantine.halted',
+  );
+  expect(haltEvents.map(({ member }) => member).sort()).toEqual(['r1', 'r2', 'r3']);
   const fields = { event: 'quarantine.halted', quarantined: ['r2', 'r3'], voters: 3 };
-  expect(halts.map((line) => line.fields)).toEqual([fields, fields, fields]);
+  expect(haltEvents.map((line) => line.fields)).toEqual([fields, fields, fields]);
 });
 
 test('a quarantine interrupted by a crash continues at the next start', async () => {
-  const { cluster, sim } = await damagedFollower(flipLog);
-  const others = cluster.members.filter((one) => one !== sim);
+  const { cluster, sim } = await restartDamagedFollower(flipLog);
+  const others = cluster.members.filter((candidate) => candidate !== sim);
   for (const other of others) other.stop('kill');
   for (let i = 0; i < 4; i++) {
     await cluster.until('the member is up', () => sim.isUp);
-    await cluster.pass(i * 50);
-    expect(roleOf(sim)).toBe('quarantined');
+    await cluster.advance(i * 50);
+    expect(getRole(sim)).toBe('quarantined');
     sim.stop('power');
-    await cluster.pass(100);
+    await cluster.advance(100);
     sim.start();
   }
   for (const other of others) other.start();
@@ -130,7 +138,7 @@ test('a quarantine interrupted by a crash continues at the next start', async ()
 });
 
 test('a member that may have lost a vote record refuses to start and explains how to replace it', async () => {
-  const { cluster, sim } = await damagedFollower(flipLastFrame);
+  const { cluster, sim } = await restartDamagedFollower(flipLastFrame);
   await cluster.until('the member fails to start', () => sim.failure !== undefined);
   expect(sim.failure).toMatchObject({ code: 'CORRUPT' });
   expect(redact(sim.failure!.message, { n: /\d+/g })).toMatchInlineSnapshot(
@@ -144,7 +152,7 @@ test(`${SEEDS} seeds of random disk damage lose no acknowledged write`, async ()
   for (let seed = 1; seed <= SEEDS; seed++) {
     const random = new SeededRandom(seed);
     const tuning = random.pick([{}, SHORT_LOG]);
-    const cluster = await DamagedCluster.founded(seed, tuning);
+    const cluster = await DamagedCluster.bootstrap(seed, tuning);
     let quarantines = 0;
     for (let round = 0; round < 4; round++) {
       await cluster.write(40 + random.below(40));
@@ -152,12 +160,12 @@ test(`${SEEDS} seeds of random disk damage lose no acknowledged write`, async ()
       sim.stop(random.pick(['kill', 'power']));
       await cluster.write(random.below(80));
       const hasState = tuning === SHORT_LOG;
-      const damage = random.pick(hasState ? [flipLog, flipState, spoilState] : [flipLog]);
+      const damage = random.pick(hasState ? [flipLog, flipState, makeStateUnopenable] : [flipLog]);
       await damage(cluster, sim);
       sim.start();
       await cluster.write(random.below(60));
       await cluster.untilEqual();
-      quarantines = cluster.said.filter(
+      quarantines = cluster.logMessages.filter(
         ({ fields }) => fields.event === 'quarantine.started',
       ).length;
     }
@@ -167,21 +175,21 @@ test(`${SEEDS} seeds of random disk damage lose no acknowledged write`, async ()
 });
 
 test('a lagging member catches up even when the leader’s checkpoint is corrupted on disk', async () => {
-  const cluster = await DamagedCluster.founded(9, SHORT_LOG);
-  const behind = cluster.members.find((one) => one !== cluster.leader)!;
-  behind.stop('kill');
+  const cluster = await DamagedCluster.bootstrap(9, SHORT_LOG);
+  const laggingMember = cluster.members.find((candidate) => candidate !== cluster.leader)!;
+  laggingMember.stop('kill');
   await cluster.write(200);
   const leader = cluster.leader!;
   const { states } = leader.machine;
   states.faults = {
     misread: (_, rows) => rows.map(([key, value]) => [key, value.with(1, value[1]! ^ 1)] as const),
   };
-  behind.start();
+  laggingMember.start();
   await cluster.until('the corruption is detected', () => leader.fencings > 0);
   states.faults = {};
   await cluster.untilEqual();
-  const fenced = cluster.said.find(({ fields }) => fields.event === 'member.fenced');
-  expect(fenced?.text).toMatchInlineSnapshot(
+  const fencedEvent = cluster.logMessages.find(({ fields }) => fields.event === 'member.fenced');
+  expect(fencedEvent?.text).toMatchInlineSnapshot(
     `"fenced: the checkpoint on disk does not match its digest"`,
   );
   expect([leader.fencings, cluster.problems]).toEqual([1, []]);

@@ -2,7 +2,7 @@
 import { range, testDeterminism, testSeeds } from '../../sim/range.js';
 import { freshSeed } from '../../tiers.mjs';
 
-const first = freshSeed();
+const firstSeed = freshSeed();
 
-testSeeds(range(first, 10), `10 fresh seeds from ${first}`);
-testDeterminism(range(first + 10, 2));
+testSeeds(range(firstSeed, 10), `10 fresh seeds from ${firstSeed}`);
+testDeterminism(range(firstSeed + 10, 2));

@@ -14,15 +14,15 @@ import { Cluster } from '../../sim/cluster.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
 
-const CALM = {
+const FAULT_FREE_CONFIG = {
   members: 3,
   tuning: DEFAULT_TUNING,
   raftLimits: RAFT_LIMITS_DEFAULT,
   diskDelayMsMax: 1,
-  network: { floorMs: 0.2, meanMs: 0.4, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 },
+  network: { minDelayMs: 0.2, meanMs: 0.4, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 },
   linksDiffer: false,
 };
-const SERVERS = MASS_DISCONNECT_SESSIONS_MIN - 8;
+const SERVER_COUNT = MASS_DISCONNECT_SESSIONS_MIN - 8;
 /**
  * Simulates a busy machine, so that a client's requests after the outage reach a member that has
  * already confirmed its quorum.
@@ -39,13 +39,13 @@ interface Outage {
 /** Returns the instances that were missing at some time, and the final state of each registration. */
 async function runOutage({ fault, members, outageMs, sessionTimeoutMs }: Outage) {
   const world = new World(outageMs);
-  const cluster = new Cluster(world, { ...drawSwarm(world), ...CALM });
+  const cluster = new Cluster(world, { ...drawSwarm(world), ...FAULT_FREE_CONFIG });
   const net = clientNetOf(cluster);
-  const pass = (ms: number) => world.run(ms, () => undefined);
+  const advance = (ms: number) => world.run(ms, () => undefined);
   const findLeader = () => cluster.members.find(({ member }) => member?.core.raft.isReady);
   for (const member of cluster.members) member.start();
-  await pass(1_500);
-  const ids = Array.from({ length: SERVERS }, (_, i) => `s${i}`);
+  await advance(1_500);
+  const ids = Array.from({ length: SERVER_COUNT }, (_, i) => `s${i}`);
   const pending = ids.map((id, i) => {
     const { client } = new Machine({
       cluster,
@@ -59,7 +59,7 @@ async function runOutage({ fault, members, outageMs, sessionTimeoutMs }: Outage)
       { id, sessionTimeoutMs },
     );
   });
-  await pass(2_000);
+  await advance(2_000);
   const registrations = await Promise.all(pending);
 
   const leader = findLeader()!;
@@ -74,7 +74,7 @@ async function runOutage({ fault, members, outageMs, sessionTimeoutMs }: Outage)
     if (fault === 'paused') member.pause(outageMs);
     else member.stop('kill');
   }
-  await pass(outageMs - 1);
+  await advance(outageMs - 1);
   for (const { out } of net.paths) out.delayMsMax = CLIENT_DELAY_MS_MAX;
   if (fault === 'killed') for (const member of failing) member.start();
 

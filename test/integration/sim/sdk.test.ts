@@ -17,8 +17,8 @@ import type { StepCheck } from '../../sim/parts.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
 
-const LINK = { floorMs: 0.2, meanMs: 0.4, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 };
-const CALM = {
+const LINK = { minDelayMs: 0.2, meanMs: 0.4, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 };
+const FAULT_FREE_CONFIG = {
   members: 3,
   tuning: DEFAULT_TUNING,
   raftLimits: RAFT_LIMITS_DEFAULT,
@@ -27,48 +27,48 @@ const CALM = {
   linksDiffer: false,
 };
 
-class CalmRun {
+class FaultFreeRun {
   readonly world: World;
   readonly cluster: Cluster;
   readonly fleet: SdkFleet;
   readonly truth: ReturnType<typeof TRUTH_TAP>;
-  readonly #inside: readonly StepCheck[];
+  readonly #stepChecks: readonly StepCheck[];
   programs: readonly SdkProgram[] = [];
 
   constructor(seed: number) {
     this.world = new World(seed);
-    this.cluster = new Cluster(this.world, { ...drawSwarm(this.world), ...CALM });
+    this.cluster = new Cluster(this.world, { ...drawSwarm(this.world), ...FAULT_FREE_CONFIG });
     this.fleet = new SdkFleet(this.cluster);
     this.truth = TRUTH_TAP(this.cluster);
-    this.#inside = STEP_CHECKS.map((create) => create(this.cluster));
+    this.#stepChecks = STEP_CHECKS.map((create) => create(this.cluster));
   }
 
-  pass(ms: number): Promise<void> {
+  advance(ms: number): Promise<void> {
     return this.world.run(ms, () => {
-      for (const check of this.#inside) check.step();
+      for (const check of this.#stepChecks) check.step();
     });
   }
 
-  async begin(): Promise<void> {
+  async start(): Promise<void> {
     const { world, cluster, fleet } = this;
     for (const member of cluster.members) member.start();
-    await this.pass(1_500);
+    await this.advance(1_500);
     const random = world.stream('founder');
-    const founder = new Machine({ cluster, name: 'founder', random, timeoutMs: 2_000 });
-    const made = fleet.paths.map((path) => founder.client.create(path));
-    await this.pass(500);
-    await Promise.all(made);
+    const setupMachine = new Machine({ cluster, name: 'founder', random, timeoutMs: 2_000 });
+    const creates = fleet.paths.map((path) => setupMachine.client.create(path));
+    await this.advance(500);
+    await Promise.all(creates);
     this.programs = [...KINDS, ...KINDS].map((kind, i) =>
-      fleet.createOf(kind, `c${i}`, { random: world.stream(`c${i}`), pauses: undefined }),
+      fleet.createOfKind(kind, `c${i}`, { random: world.stream(`c${i}`), pauses: undefined }),
     );
     for (const program of this.programs) program.start();
   }
 
   /** Drains the programs, runs the final checks and returns all violations. */
-  async end(): Promise<readonly string[]> {
+  async finish(): Promise<readonly string[]> {
     for (const program of this.programs) program.drain();
-    await this.pass(1_500);
-    for (const check of [...this.#inside, ...this.fleet.checks])
+    await this.advance(1_500);
+    for (const check of [...this.#stepChecks, ...this.fleet.checks])
       check.final(this.world.nowMs() - 2_000);
     const violations = checkHistory(this.cluster.recorder.history(this.truth()));
     return [
@@ -88,11 +88,11 @@ class CalmRun {
 }
 
 test('without faults, all simulated SDK programs succeed and no call takes 100 ms', async () => {
-  const run = new CalmRun(11);
-  await run.begin();
-  await run.pass(6_000);
+  const run = new FaultFreeRun(11);
+  await run.start();
+  await run.advance(6_000);
   const { count, failed, longestMs } = run.calls;
-  expect(await run.end()).toEqual([]);
+  expect(await run.finish()).toEqual([]);
   expect(count).toBeGreaterThan(50);
   expect(failed).toBe(0);
   expect(longestMs).toBeLessThan(100);
@@ -100,34 +100,34 @@ test('without faults, all simulated SDK programs succeed and no call takes 100 m
 });
 
 test('all simulated SDK programs survive the death of the leader without violating a guarantee', async () => {
-  const run = new CalmRun(12);
-  await run.begin();
-  await run.pass(1_500);
+  const run = new FaultFreeRun(12);
+  await run.start();
+  await run.advance(1_500);
   const leader = run.cluster.members.find(({ member }) => member?.core.raft.role === 'leader')!;
-  const before = run.calls.count;
+  const callsBefore = run.calls.count;
   leader.stop('kill');
-  await run.pass(1_000);
+  await run.advance(1_000);
   leader.start();
-  await run.pass(3_000);
-  expect(await run.end()).toEqual([]);
-  expect(run.calls.count).toBeGreaterThan(before + 50);
+  await run.advance(3_000);
+  expect(await run.finish()).toEqual([]);
+  expect(run.calls.count).toBeGreaterThan(callsBefore + 50);
 });
 
 test('two SDK simulations with the same seed produce identical traces', async () => {
   const hashes = [];
   for (let i = 0; i < 2; i++) {
-    const run = new CalmRun(13);
-    await run.begin();
-    await run.pass(2_000);
+    const run = new FaultFreeRun(13);
+    await run.start();
+    await run.advance(2_000);
     hashes.push([run.world.traceHash, run.world.events, run.calls.count]);
   }
   expect(hashes[0]).toEqual(hashes[1]);
 });
 
 test('a simulated rollout shifts users to the new version in steps, based on callers’ reports', async () => {
-  const run = new CalmRun(13);
-  await run.begin();
-  await run.pass(12_000);
-  expect(await run.end()).toEqual([]);
-  expect(run.fleet.answers.size).toBeGreaterThan(3);
+  const run = new FaultFreeRun(13);
+  await run.start();
+  await run.advance(12_000);
+  expect(await run.finish()).toEqual([]);
+  expect(run.fleet.responseCounts.size).toBeGreaterThan(3);
 });

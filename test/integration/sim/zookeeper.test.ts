@@ -8,23 +8,23 @@ import { RUN, runSeed } from '../../sim/run.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
 
-const SEEDS = 3;
+const SEED_COUNT = 3;
 /**
  * Minimum number of responses per run. It is low enough for runs in which faults leave little time
  * to serve requests.
  */
-const ANSWERS_MIN = 20;
+const RESPONSES_MIN = 20;
 
-function* seedsWithThem(): Iterable<number> {
+function* seedsWithZooKeeperClients(): Iterable<number> {
   for (let seed = 1; ; seed++) if (drawSwarm(new World(seed)).clients.has('zookeeper')) yield seed;
 }
 
 test('simulated ZooKeeper clients are served despite all injected faults', async () => {
   let runs = 0;
-  for (const seed of seedsWithThem()) {
+  for (const seed of seedsWithZooKeeperClients()) {
     const { problems, counts } = await runSeed({ seed, ...RUN });
     expect(problems, `npm run simulate -- --seed ${seed}`).toEqual([]);
-    expect(counts.get('zookeeper answers')).toBeGreaterThan(ANSWERS_MIN);
-    if (++runs === SEEDS) return;
+    expect(counts.get('zookeeper answers')).toBeGreaterThan(RESPONSES_MIN);
+    if (++runs === SEED_COUNT) return;
   }
 });

@@ -15,13 +15,13 @@ it('the cost of previewing an RBAC change in one namespace does not depend on se
   driver.checksInvariants = false;
   driver.execute({ kind: 'createNamespace', name: 'shop', ...AUDIT_INFO });
   for (let i = 0; i < 3_000; i++) driver.executeAs(`cert:web-${i}`, openBody({ secret: i + 1 }));
-  const fastestMs = (root: string): number => {
+  const measureFastestMs = (root: string): number => {
     const times = Array.from({ length: 7 }, () => {
-      const from = performance.now();
+      const startMs = performance.now();
       driver.tree.previewRule(root, setRule('cert:ann', roleBinding('caller')));
-      return performance.now() - from;
+      return performance.now() - startMs;
     });
     return Math.min(...times);
   };
-  expect(fastestMs(toNamespaceRoot('shop'))).toBeLessThan(fastestMs(ROOT) / 4);
+  expect(measureFastestMs(toNamespaceRoot('shop'))).toBeLessThan(measureFastestMs(ROOT) / 4);
 });

@@ -8,10 +8,10 @@ function loadPorts() {
 }
 
 test('concurrent calls and concurrent test runs never get the same port', async () => {
-  const given: number[] = [];
+  const allocated: number[] = [];
   for (const { freePorts } of [await loadPorts(), await loadPorts()]) {
-    const both = await Promise.all([freePorts(100), freePorts(100)]);
-    given.push(...both.flat());
+    const batches = await Promise.all([freePorts(100), freePorts(100)]);
+    allocated.push(...batches.flat());
   }
-  expect(new Set(given).size).toBe(400);
+  expect(new Set(allocated).size).toBe(400);
 });

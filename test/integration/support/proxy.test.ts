@@ -20,7 +20,7 @@ async function startEcho(seed = 1) {
   return proxy;
 }
 
-function open(proxy: FaultProxy): Socket {
+function connectToProxy(proxy: FaultProxy): Socket {
   const [host, port] = proxy.address.split(':');
   const socket = connect(Number(port), host);
   onTestFinished(() => void socket.destroy());
@@ -28,13 +28,13 @@ function open(proxy: FaultProxy): Socket {
 }
 
 async function read(socket: Socket, bytes: number): Promise<Buffer> {
-  const pieces: Buffer[] = [];
-  while (Buffer.concat(pieces).length < bytes) pieces.push((await once(socket, 'data'))[0]);
-  return Buffer.concat(pieces);
+  const chunks: Buffer[] = [];
+  while (Buffer.concat(chunks).length < bytes) chunks.push((await once(socket, 'data'))[0]);
+  return Buffer.concat(chunks);
 }
 
 test('LinkProxy forwards bytes unchanged in both directions', async () => {
-  const socket = open(await startEcho());
+  const socket = connectToProxy(await startEcho());
   const sent = Buffer.alloc(300_000, 'abcdefg');
   socket.write(sent);
   expect((await read(socket, sent.length)).equals(sent)).toBe(true);
@@ -42,12 +42,12 @@ test('LinkProxy forwards bytes unchanged in both directions', async () => {
 
 test('LinkProxy.closeConnections closes existing connections and still accepts new ones', async () => {
   const proxy = await startEcho();
-  const socket = open(proxy);
+  const socket = connectToProxy(proxy);
   socket.write('a');
   await read(socket, 1);
   proxy.closeConnections();
   await once(socket, 'close');
-  const next = open(proxy);
+  const next = connectToProxy(proxy);
   next.write('b');
   expect((await read(next, 1)).toString()).toBe('b');
 });
@@ -55,39 +55,39 @@ test('LinkProxy.closeConnections closes existing connections and still accepts n
 test('LinkProxy.refuse rejects new connections until heal is called', async () => {
   const proxy = await startEcho();
   proxy.refuse();
-  const refused = open(proxy);
-  refused.on('error', () => {});
-  await new Promise((resolve) => refused.once('close', resolve));
+  const refusedSocket = connectToProxy(proxy);
+  refusedSocket.on('error', () => {});
+  await new Promise((resolve) => refusedSocket.once('close', resolve));
   proxy.heal();
-  const socket = open(proxy);
+  const socket = connectToProxy(proxy);
   socket.write('a');
   expect((await read(socket, 1)).toString()).toBe('a');
 });
 
 test('LinkProxy.blackhole holds all data without closing connections, and delivers it in order after heal', async () => {
   const proxy = await startEcho();
-  const socket = open(proxy);
+  const socket = connectToProxy(proxy);
   socket.write('a');
   await read(socket, 1);
   proxy.blackhole();
   socket.write('b');
-  const other = open(proxy);
+  const other = connectToProxy(proxy);
   other.write('x');
   await once(other, 'connect');
   const silence = new Promise((resolve) => setTimeout(() => resolve('silence'), 50));
-  const answer = once(socket, 'data');
-  expect(await Promise.race([answer, silence])).toBe('silence');
+  const response = once(socket, 'data');
+  expect(await Promise.race([response, silence])).toBe('silence');
   expect(socket.destroyed).toBe(false);
   proxy.heal();
   socket.write('c');
-  expect(String((await answer)[0])).toMatch(/^b/);
+  expect(String((await response)[0])).toMatch(/^b/);
   expect((await read(other, 1)).toString()).toBe('x');
 });
 
 test('LinkProxy.delay preserves the order of bytes', async () => {
   const proxy = await startEcho();
   proxy.delay(1, 5);
-  const socket = open(proxy);
+  const socket = connectToProxy(proxy);
   socket.setNoDelay(true);
   const start = performance.now();
   for (const letter of 'abcdef') socket.write(letter);
@@ -98,15 +98,15 @@ test('LinkProxy.delay preserves the order of bytes', async () => {
 test('LinkProxy.flipByteAt flips one bit in one direction of the next connection only', async () => {
   const proxy = await startEcho();
   proxy.flipByteAt(3);
-  const socket = open(proxy);
+  const socket = connectToProxy(proxy);
   socket.write('aaaaaa');
-  const got = await read(socket, 6);
-  const wrong = [...got].flatMap((byte, i) => (byte === 97 ? [] : [[i, byte ^ 97]]));
-  expect(wrong).toHaveLength(1);
-  const [at, bits] = wrong[0]!;
-  expect(at).toBe(3);
+  const received = await read(socket, 6);
+  const flipped = [...received].flatMap((byte, i) => (byte === 97 ? [] : [[i, byte ^ 97]]));
+  expect(flipped).toHaveLength(1);
+  const [offset, bits] = flipped[0]!;
+  expect(offset).toBe(3);
   expect(Math.log2(bits!) % 1).toBe(0);
-  const next = open(proxy);
+  const next = connectToProxy(proxy);
   next.write('aaaaaa');
   expect((await read(next, 6)).toString()).toBe('aaaaaa');
 });
@@ -114,10 +114,10 @@ test('LinkProxy.flipByteAt flips one bit in one direction of the next connection
 test('LinkProxy.flipWithinEvery flips bits throughout a connection until heal is called', async () => {
   const proxy = await startEcho();
   proxy.flipWithinEvery(1_000);
-  const socket = open(proxy);
+  const socket = connectToProxy(proxy);
   socket.write(Buffer.alloc(100_000, 97));
-  const wrong = (await read(socket, 100_000)).filter((byte) => byte !== 97);
-  expect(wrong.length).toBeGreaterThan(1);
+  const flipped = (await read(socket, 100_000)).filter((byte) => byte !== 97);
+  expect(flipped.length).toBeGreaterThan(1);
   proxy.heal();
   socket.write(Buffer.alloc(10_000, 97));
   expect((await read(socket, 10_000)).every((byte) => byte === 97)).toBe(true);
@@ -126,13 +126,13 @@ test('LinkProxy.flipWithinEvery flips bits throughout a connection until heal is
 test('LinkProxy.cutAt closes the connection after exactly the given number of bytes', async () => {
   const proxy = await startEcho();
   proxy.cutAt(4, 'toClient');
-  const socket = open(proxy);
+  const socket = connectToProxy(proxy);
   socket.on('error', () => {});
   socket.write('abcdefgh');
-  const pieces: Buffer[] = [];
-  socket.on('data', (piece) => pieces.push(piece));
+  const chunks: Buffer[] = [];
+  socket.on('data', (chunk) => chunks.push(chunk));
   await new Promise((resolve) => socket.once('close', resolve));
-  expect(Buffer.concat(pieces).toString()).toBe('abcd');
+  expect(Buffer.concat(chunks).toString()).toBe('abcd');
 });
 
 test('randomFrom returns the same sequence for the same seed', () => {

@@ -18,16 +18,16 @@ async function startEcho() {
   // Other processes on this machine may still connect to the port's previous owner, so attribute
   // only this process's connections to "a".
   const identifyPort = (port: number) => (holdsPort(process.pid, port) ? 'a' : undefined);
-  const place = await links.listen({ target, to: 'b', identifyPort });
+  const address = await links.listen({ target, to: 'b', identifyPort });
   onTestFinished(async () => {
     await links.close();
     server.close();
   });
-  return { links, place };
+  return { links, address };
 }
 
-function open(place: string): Socket {
-  const [host, port] = place.split(':');
+function openSocket(address: string): Socket {
+  const [host, port] = address.split(':');
   const socket = connect({ host: host!, port: Number(port), allowHalfOpen: true });
   socket.on('error', () => {});
   onTestFinished(() => void socket.destroy());
@@ -35,51 +35,51 @@ function open(place: string): Socket {
 }
 
 function collect(socket: Socket): { text: string } {
-  const got = { text: '' };
-  socket.setEncoding('utf8').on('data', (piece: string) => {
-    got.text += piece;
+  const received = { text: '' };
+  socket.setEncoding('utf8').on('data', (chunk: string) => {
+    received.text += chunk;
   });
-  return got;
+  return received;
 }
 
-async function untilText(got: { text: string }, wanted: string): Promise<void> {
-  while (got.text !== wanted) await sleep(5);
+async function untilText(received: { text: string }, expected: string): Promise<void> {
+  while (received.text !== expected) await sleep(5);
 }
 
 test('RigLinks forwards bytes unchanged and propagates a half-close', async () => {
-  const { place } = await startEcho();
-  const socket = open(place);
-  const got = collect(socket);
+  const { address } = await startEcho();
+  const socket = openSocket(address);
+  const received = collect(socket);
   const sent = 'abcdefg'.repeat(50_000);
   socket.end(sent);
   await once(socket, 'end');
-  expect(got.text).toBe(sent);
+  expect(received.text).toBe(sent);
 });
 
 test('RigLinks holds back responses in one direction and delivers them when the rule is removed', async () => {
-  const { links, place } = await startEcho();
-  const socket = open(place);
-  const got = collect(socket);
+  const { links, address } = await startEcho();
+  const socket = openSocket(address);
+  const received = collect(socket);
   socket.write('1');
-  await untilText(got, '1');
+  await untilText(received, '1');
   const undo = links.addRule([['b', 'a']], { isHeld: true });
   socket.write('2');
   await sleep(100);
-  expect(got.text).toBe('1');
+  expect(received.text).toBe('1');
   undo();
-  await untilText(got, '12');
+  await untilText(received, '12');
 });
 
 test('RigLinks does not propagate a disconnect while the link is held', async () => {
-  const { links, place } = await startEcho();
-  const socket = open(place);
+  const { links, address } = await startEcho();
+  const socket = openSocket(address);
   socket.write('1');
   await once(socket, 'data');
-  const both = [
+  const bothDirections = [
     ['a', 'b'],
     ['b', 'a'],
   ] as const;
-  const undo = links.addRule(both, { isHeld: true });
+  const undo = links.addRule(bothDirections, { isHeld: true });
   socket.destroy();
   // The client's side closes immediately. The server's side closes only after the rule is removed.
   while (links.connections > 1) await sleep(5);
@@ -90,50 +90,50 @@ test('RigLinks does not propagate a disconnect while the link is held', async ()
 });
 
 test('RigLinks cuts a connection at the given byte offset, and a new connection is unaffected', async () => {
-  const { links, place } = await startEcho();
-  const socket = open(place);
-  const got = collect(socket);
+  const { links, address } = await startEcho();
+  const socket = openSocket(address);
+  const received = collect(socket);
   links.addRule([['b', 'a']], { cutAtByte: 3 });
   socket.write('12345');
   await once(socket, 'end');
-  expect(got.text).toBe('123');
-  const next = open(place);
-  const after = collect(next);
+  expect(received.text).toBe('123');
+  const next = openSocket(address);
+  const receivedNext = collect(next);
   next.write('67890');
-  await untilText(after, '67890');
+  await untilText(receivedNext, '67890');
 });
 
 test('RigLinks rules combine, and each can be removed independently', async () => {
-  const { links, place } = await startEcho();
-  const slow = links.addRule([['a', 'b']], { delayMs: [60, 60] });
-  const held = links.addRule([['a', 'b']], { isHeld: true });
-  const socket = open(place);
-  const got = collect(socket);
+  const { links, address } = await startEcho();
+  const undoDelay = links.addRule([['a', 'b']], { delayMs: [60, 60] });
+  const undoHold = links.addRule([['a', 'b']], { isHeld: true });
+  const socket = openSocket(address);
+  const received = collect(socket);
   socket.write('1');
   await sleep(80);
-  expect(got.text).toBe('');
-  held();
-  await untilText(got, '1');
+  expect(received.text).toBe('');
+  undoHold();
+  await untilText(received, '1');
   const startMs = performance.now();
   socket.write('2');
-  await untilText(got, '12');
+  await untilText(received, '12');
   expect(performance.now() - startMs).toBeGreaterThan(55);
-  slow();
+  undoDelay();
 });
 
 test('RigLinks rejects new connections on a refused link, and cut returns the number of connections closed', async () => {
-  const { links, place } = await startEcho();
-  const socket = open(place);
+  const { links, address } = await startEcho();
+  const socket = openSocket(address);
   socket.write('1');
   await once(socket, 'data');
-  let ends = 0;
+  let endCount = 0;
   links.onEnd.set('a', () => {
-    ends++;
+    endCount++;
   });
   links.addRule([['a', 'b']], { isRefused: true });
-  const refused = open(place);
-  await new Promise((resolve) => refused.once('close', resolve));
+  const refusedSocket = openSocket(address);
+  await new Promise((resolve) => refusedSocket.once('close', resolve));
   expect(links.cut('a', 'b')).toBe(1);
-  while (ends === 0) await sleep(5);
-  expect(ends).toBe(1);
+  while (endCount === 0) await sleep(5);
+  expect(endCount).toBe(1);
 });

@@ -15,7 +15,7 @@ import { errorWith, mentioning } from '../../support/errors.js';
 const START_MS_MAX = 1_000;
 const CLOSING_MS_MAX = 500;
 /** Closing takes longer without a quorum, because the client first tries in vain to deregister. */
-const FAREWELL_MS_MAX = 1_500;
+const CLOSING_WITHOUT_QUORUM_MS_MAX = 1_500;
 
 beforeAll(async () => {
   // The first start also loads and compiles what the next ones share.
@@ -28,7 +28,7 @@ async function start(options: Parameters<typeof startTestCluster>[0] = {}): Prom
   return cluster;
 }
 
-function resources(): string[] {
+function listActiveResources(): string[] {
   return process.getActiveResourcesInfo().filter((name) => name !== 'Immediate');
 }
 
@@ -36,12 +36,12 @@ function resources(): string[] {
  * Returns the active resources that were not in `before`. Polls, because destroyed sockets take
  * several event-loop iterations to close.
  */
-async function added(before: readonly string[]): Promise<string[]> {
+async function findLeakedResources(before: readonly string[]): Promise<string[]> {
   const deadlineMs = performance.now() + CLOSING_MS_MAX;
   for (;;) {
-    const left = resources();
-    for (const name of before) if (left.includes(name)) left.splice(left.indexOf(name), 1);
-    if (left.length === 0 || performance.now() > deadlineMs) return left;
+    const leaked = listActiveResources();
+    for (const name of before) if (leaked.includes(name)) leaked.splice(leaked.indexOf(name), 1);
+    if (leaked.length === 0 || performance.now() > deadlineMs) return leaked;
     await turn();
   }
 }
@@ -58,30 +58,33 @@ test('a test cluster of three members starts in under a second', async () => {
   expect(Math.min(...times)).toBeLessThan(START_MS_MAX);
 });
 
-test.each([1, 3, 5] as const)('every member of a test cluster of %i serves requests immediately after startup', async (members) => {
-  const cluster = await start({ members });
-  const roll = cluster.connect();
-  await roll.create('/greeting', 'hello');
-  expect(cluster.endpoints).toHaveLength(members);
-  for (const { endpoint } of cluster.members) {
-    const one = connect(endpoint, { learnMembers: false });
-    onTestFinished(() => one.close());
-    expect(String((await one.get('/greeting'))!.data)).toBe('hello');
-  }
-  const roles = cluster.members.map(({ state }) => state).sort();
-  expect(roles).toEqual([...Array(members - 1).fill('follower'), 'leader']);
-  const leader = await cluster.leader();
-  expect(cluster.members.find(({ name }) => name === leader)?.state).toBe('leader');
-});
+test.each([1, 3, 5] as const)(
+  'every member of a test cluster of %i serves requests immediately after startup',
+  async (members) => {
+    const cluster = await start({ members });
+    const client = cluster.connect();
+    await client.create('/greeting', 'hello');
+    expect(cluster.endpoints).toHaveLength(members);
+    for (const { endpoint } of cluster.members) {
+      const memberClient = connect(endpoint, { learnMembers: false });
+      onTestFinished(() => memberClient.close());
+      expect(String((await memberClient.get('/greeting'))!.data)).toBe('hello');
+    }
+    const roles = cluster.members.map(({ state }) => state).sort();
+    expect(roles).toEqual([...Array(members - 1).fill('follower'), 'leader']);
+    const leader = await cluster.leader();
+    expect(cluster.members.find(({ name }) => name === leader)?.state).toBe('leader');
+  },
+);
 
 test('several test clusters in one process are independent of each other', async () => {
-  const [one, other] = await Promise.all([start(), start()]);
-  const [here, there] = [one.connect(), other.connect()];
-  await here.create('/only-here');
-  expect(await there.get('/only-here')).toBeUndefined();
-  await one.kill(await one.leader());
-  await there.create('/goes-on');
-  expect((await here.status()).clusterId).not.toBe((await there.status()).clusterId);
+  const [firstCluster, secondCluster] = await Promise.all([start(), start()]);
+  const [firstClient, secondClient] = [firstCluster.connect(), secondCluster.connect()];
+  await firstClient.create('/only-here');
+  expect(await secondClient.get('/only-here')).toBeUndefined();
+  await firstCluster.kill(await firstCluster.leader());
+  await secondClient.create('/goes-on');
+  expect((await firstClient.status()).clusterId).not.toBe((await secondClient.status()).clusterId);
 });
 
 test('createSeededRandom repeats its sequence for equal seeds and covers the whole range', () => {
@@ -96,17 +99,17 @@ test('createSeededRandom repeats its sequence for equal seeds and covers the who
 
 test('a closed test cluster leaves no socket, timer, listener or handle behind', async () => {
   const events = ['SIGTERM', 'SIGINT', 'exit', 'beforeExit', 'uncaughtException'];
-  const listeners = () => events.map((event) => process.listenerCount(event));
-  const [before, listenersBefore] = [resources(), listeners()];
+  const countListeners = () => events.map((event) => process.listenerCount(event));
+  const [before, listenersBefore] = [listActiveResources(), countListeners()];
   {
     await using cluster = await startTestCluster();
-    const roll = cluster.connect();
-    await roll.register('web', { address: '10.0.0.1', port: 80 });
-    const view = roll.discover('web');
+    const client = cluster.connect();
+    await client.register('web', { address: '10.0.0.1', port: 80 });
+    const view = client.discover('web');
     await view.ready();
-    const watch = roll.watch('/');
+    const watch = client.watch('/');
     await watch[Symbol.asyncIterator]().next();
-    await roll.session();
+    await client.session();
     cluster.connect();
     const [first, second] = cluster.members.map(({ name }) => name) as [string, string];
     await cluster.kill(first);
@@ -114,29 +117,29 @@ test('a closed test cluster leaves no socket, timer, listener or handle behind',
     cluster.isolate(second);
     cluster.pause(second);
   }
-  expect(await added(before)).toEqual([]);
-  expect(listeners()).toEqual(listenersBefore);
+  expect(await findLeakedResources(before)).toEqual([]);
+  expect(countListeners()).toEqual(listenersBefore);
 });
 
 test('a test cluster closes promptly even when it has no quorum', async () => {
   const cluster = await start();
-  const roll = cluster.connect();
-  await roll.register('web', { address: '10.0.0.1', port: 80 });
+  const client = cluster.connect();
+  await client.register('web', { address: '10.0.0.1', port: 80 });
   for (const { name } of cluster.members.slice(1)) await cluster.kill(name);
   const startedMs = performance.now();
   await cluster.close();
-  expect(performance.now() - startedMs).toBeLessThan(FAREWELL_MS_MAX);
+  expect(performance.now() - startedMs).toBeLessThan(CLOSING_WITHOUT_QUORUM_MS_MAX);
 });
 
 test('a test cluster closes promptly even when a client keeps a half-open connection', async () => {
   const cluster = await startTestCluster({ members: 1 });
   const [host, port] = cluster.endpoints[0]!.split(':') as [string, string];
-  const half = connectTcp({ host, port: Number(port), allowHalfOpen: true });
-  onTestFinished(() => void half.destroy());
-  half.on('error', () => {}).resume();
+  const halfOpenSocket = connectTcp({ host, port: Number(port), allowHalfOpen: true });
+  onTestFinished(() => void halfOpenSocket.destroy());
+  halfOpenSocket.on('error', () => {}).resume();
   // This is not gRPC, so the member closes its side, while the client's side stays open.
-  half.write('GET / HTTP/1.0\r\n\r\n');
-  await once(half, 'end');
+  halfOpenSocket.write('GET / HTTP/1.0\r\n\r\n');
+  await once(halfOpenSocket, 'end');
   const startMs = performance.now();
   await cluster.close();
   expect(performance.now() - startMs).toBeLessThan(CLOSING_MS_MAX);
@@ -144,13 +147,15 @@ test('a test cluster closes promptly even when a client keeps a half-open connec
 
 test('a test cluster rejects unknown member names and invalid sizes, listing the valid values', async () => {
   const cluster = await start({ members: 1 });
-  const unknown = { code: 'INVALID_ARGUMENT', message: mentioning('r1') };
-  expect(() => cluster.pause('r2')).toThrow(expect.objectContaining(unknown));
-  expect(() => cluster.resume('R1')).toThrow(expect.objectContaining(unknown));
-  expect(() => cluster.isolate('')).toThrow(expect.objectContaining(unknown));
-  expect(() => cluster.partition(['r1'], ['r9'])).toThrow(expect.objectContaining(unknown));
-  await expect(cluster.kill('r7')).rejects.toMatchObject(unknown);
-  await expect(cluster.restart('r7')).rejects.toMatchObject(unknown);
+  const unknownMemberError = { code: 'INVALID_ARGUMENT', message: mentioning('r1') };
+  expect(() => cluster.pause('r2')).toThrow(expect.objectContaining(unknownMemberError));
+  expect(() => cluster.resume('R1')).toThrow(expect.objectContaining(unknownMemberError));
+  expect(() => cluster.isolate('')).toThrow(expect.objectContaining(unknownMemberError));
+  expect(() => cluster.partition(['r1'], ['r9'])).toThrow(
+    expect.objectContaining(unknownMemberError),
+  );
+  await expect(cluster.kill('r7')).rejects.toMatchObject(unknownMemberError);
+  await expect(cluster.restart('r7')).rejects.toMatchObject(unknownMemberError);
   expect(() => cluster.partition(['r1'], ['r1'])).toThrow(errorWith('INVALID_ARGUMENT', 'r1'));
   await cluster.kill('r1');
   expect(() => cluster.pause('r1')).toThrowErrorMatchingInlineSnapshot(

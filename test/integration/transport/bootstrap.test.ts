@@ -22,19 +22,19 @@ import { silentLogger } from '../../support/transport/support.js';
 /** One-way network delay. A response takes three such delays. */
 const ONE_WAY_MS = 450;
 
-const opened: SocketTransport[] = [];
+const openTransports: SocketTransport[] = [];
 afterEach(async () => {
-  await Promise.all(opened.splice(0).map((transport) => transport.close()));
+  await Promise.all(openTransports.splice(0).map((transport) => transport.close()));
 });
 
-async function open(name: string, id = memberId(name), listen = '127.0.0.1:0', more = {}) {
+async function open(name: string, id = memberId(name), listen = '127.0.0.1:0', overrides = {}) {
   const transport = await createSocketTransport({
-    ...more,
+    ...overrides,
     listen,
     self: { id, name },
     logger: silentLogger,
   });
-  opened.push(transport);
+  openTransports.push(transport);
   return transport;
 }
 
@@ -51,15 +51,15 @@ describe('cluster bootstrap', () => {
   it('bootstrap gives all initial members the same cluster ID, regardless of the order of their member lists', async () => {
     const [transports, initialMembers] = await openAll('abc');
     const reversed = [...initialMembers].reverse();
-    const founded = await Promise.all(
+    const bootstrapResults = await Promise.all(
       transports.map((transport, i) =>
         transport.bootstrap({ initialMembers: i === 1 ? reversed : initialMembers }),
       ),
     );
-    const ids = new Set(founded.map(({ history }) => history.lineage));
+    const ids = new Set(bootstrapResults.map(({ history }) => history.lineage));
     expect(ids.size).toBe(1);
     expect([...ids][0]).toMatch(/^[0-9a-f]{32}$/);
-    for (const { founders } of founded) {
+    for (const { founders } of bootstrapResults) {
       expect(founders).toHaveLength(3);
       expect(founders).toContainEqual({
         id: memberId('b'),
@@ -70,9 +70,9 @@ describe('cluster bootstrap', () => {
   });
 
   it('a single initial member bootstraps a cluster without contacting any peer', async () => {
-    const [[alone], initialMembers] = await openAll('a');
-    const founded = await alone!.bootstrap({ initialMembers });
-    expect(founded.founders.map(({ name }) => name)).toEqual(['a']);
+    const [[single], initialMembers] = await openAll('a');
+    const bootstrapResult = await single!.bootstrap({ initialMembers });
+    expect(bootstrapResult.founders.map(({ name }) => name)).toEqual(['a']);
   });
 
   it('bootstrap does not complete until the last initial member is up', async () => {
@@ -80,31 +80,32 @@ describe('cluster bootstrap', () => {
     const c = await open('c');
     const address = c.address;
     await c.close();
-    const all = [...initialMembers, { name: 'c', peerAddress: address }];
-    let founded = 0;
-    const waiting = [a!, b!].map(async (transport) => {
-      const result = await transport.bootstrap({ initialMembers: all });
-      founded++;
+    const allMembers = [...initialMembers, { name: 'c', peerAddress: address }];
+    let completedCount = 0;
+    const pendingBootstraps = [a!, b!].map(async (transport) => {
+      const result = await transport.bootstrap({ initialMembers: allMembers });
+      completedCount++;
       return result;
     });
-    const late = await open('c', memberId('c'), address);
-    expect(founded).toBe(0);
-    const last = await late.bootstrap({ initialMembers: all });
-    for (const result of await Promise.all(waiting)) expect(result.history).toEqual(last.history);
+    const lateMember = await open('c', memberId('c'), address);
+    expect(completedCount).toBe(0);
+    const lastResult = await lateMember.bootstrap({ initialMembers: allMembers });
+    for (const result of await Promise.all(pendingBootstraps))
+      expect(result.history).toEqual(lastResult.history);
   });
 
   it('bootstrap completes on a network where every response takes longer than the initial request timeout', async () => {
     const [transports, members] = await openAll('abc');
-    const slow = async ({ name, peerAddress }: InitialMember): Promise<InitialMember> => {
+    const withDelayProxy = async ({ name, peerAddress }: InitialMember): Promise<InitialMember> => {
       const proxy = await FaultProxy.start({ target: peerAddress });
       onTestFinished(() => proxy.close());
       proxy.delay(ONE_WAY_MS);
       return { name, peerAddress: proxy.address };
     };
-    const initialMembers = await Promise.all(members.map(slow));
-    const meet = (transport: SocketTransport) => transport.bootstrap({ initialMembers });
-    const founded = await Promise.all(transports.map(meet));
-    expect(new Set(founded.map(({ history }) => history.lineage)).size).toBe(1);
+    const initialMembers = await Promise.all(members.map(withDelayProxy));
+    const bootstrap = (transport: SocketTransport) => transport.bootstrap({ initialMembers });
+    const bootstrapResults = await Promise.all(transports.map(bootstrap));
+    expect(new Set(bootstrapResults.map(({ history }) => history.lineage)).size).toBe(1);
   });
 
   it('an initial member that lost only the cluster ID adopts it from the other members', async () => {
@@ -114,8 +115,8 @@ describe('cluster bootstrap', () => {
       b!.bootstrap({ initialMembers }),
     ]);
     await b!.close();
-    const again = await open('b', memberId('b'), initialMembers[1]!.peerAddress);
-    const adopted = await again.bootstrap({ initialMembers });
+    const restarted = await open('b', memberId('b'), initialMembers[1]!.peerAddress);
+    const adopted = await restarted.bootstrap({ initialMembers });
     expect(adopted).toEqual(first);
   });
 
@@ -133,53 +134,61 @@ describe('cluster bootstrap', () => {
   it('an initial member with an empty disk rejoins the existing cluster when --join is set', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
     const joinVia = initialMembers.map(({ peerAddress }) => peerAddress);
-    const terms = { initialMembers, joinVia };
-    const [first] = await Promise.all([a!.bootstrap(terms), b!.bootstrap(terms)]);
+    const options = { initialMembers, joinVia };
+    const [first] = await Promise.all([a!.bootstrap(options), b!.bootstrap(options)]);
     await b!.close();
     const emptied = await open('b', asMemberId('e'.repeat(16)), initialMembers[1]!.peerAddress);
-    expect(await emptied.bootstrap(terms)).toEqual(first);
+    expect(await emptied.bootstrap(options)).toEqual(first);
   });
 
   it('initial members that all lost their disks join the surviving member instead of bootstrapping a new cluster', async () => {
-    const [[left], members] = await openAll('c');
-    const { history } = await left!.bootstrap({ initialMembers: members });
+    const [[survivor], members] = await openAll('c');
+    const { history } = await survivor!.bootstrap({ initialMembers: members });
     const [emptied, initialMembers] = await openAll('ab');
     const joinVia = [...initialMembers, ...members].map(({ peerAddress }) => peerAddress);
-    const met = emptied.map((transport) => transport.bootstrap({ initialMembers, joinVia }));
-    for (const founded of await Promise.all(met)) expect(founded.history).toEqual(history);
+    const pendingBootstraps = emptied.map((transport) =>
+      transport.bootstrap({ initialMembers, joinVia }),
+    );
+    for (const bootstrapResult of await Promise.all(pendingBootstraps))
+      expect(bootstrapResult.history).toEqual(history);
   });
 
   it('bootstrap waits while a member listed in --join is down, because it may belong to an existing cluster', async () => {
-    const [[left], members] = await openAll('c');
-    const existingCluster = await left!.bootstrap({ initialMembers: members });
+    const [[survivor], members] = await openAll('c');
+    const existingCluster = await survivor!.bootstrap({ initialMembers: members });
     const [{ peerAddress }] = members as [InitialMember];
-    await left!.close();
+    await survivor!.close();
     const [[emptied], initialMembers] = await openAll('a');
-    const met = emptied!.bootstrap({ initialMembers, joinVia: [peerAddress] });
-    const before = await Promise.race([met, delay(300, 'waits')]);
-    const back = await open('c', memberId('c'), peerAddress);
-    await back.bootstrap({ initialMembers: members, existingCluster });
-    expect((await met).history).toEqual(existingCluster.history);
-    expect(before).toBe('waits');
+    const pendingBootstrap = emptied!.bootstrap({ initialMembers, joinVia: [peerAddress] });
+    const earlyResult = await Promise.race([pendingBootstrap, delay(300, 'waits')]);
+    const restarted = await open('c', memberId('c'), peerAddress);
+    await restarted.bootstrap({ initialMembers: members, existingCluster });
+    expect((await pendingBootstrap).history).toEqual(existingCluster.history);
+    expect(earlyResult).toBe('waits');
   });
 
   it('bootstrap creates a cluster once the members listed in --join report that none exists', async () => {
-    const [[a, newcomer], [first, second]] = await openAll('ab');
-    const met = a!.bootstrap({ initialMembers: [first!], joinVia: [second!.peerAddress] });
-    const joined = newcomer!.bootstrap({ initialMembers: [], joinVia: [first!.peerAddress] });
-    expect(await joined).toEqual(await met);
+    const [[a, joiner], [first, second]] = await openAll('ab');
+    const pendingBootstrap = a!.bootstrap({
+      initialMembers: [first!],
+      joinVia: [second!.peerAddress],
+    });
+    const joined = joiner!.bootstrap({ initialMembers: [], joinVia: [first!.peerAddress] });
+    expect(await joined).toEqual(await pendingBootstrap);
   });
 
   it('a new cluster starts at the highest version that all initial members support, and reports it to joining members', async () => {
     const [members, initialMembers] = await openAll('abc');
-    const known = [12, 11, 13];
-    const founded = await Promise.all(
-      members.map((one, i) => one.bootstrap({ initialMembers, maxSupportedVersion: known[i]! })),
+    const supportedVersions = [12, 11, 13];
+    const bootstrapResults = await Promise.all(
+      members.map((transport, i) =>
+        transport.bootstrap({ initialMembers, maxSupportedVersion: supportedVersions[i]! }),
+      ),
     );
-    expect(founded.map(({ version }) => version)).toEqual([11, 11, 11]);
-    const [[newcomer]] = await openAll('d');
+    expect(bootstrapResults.map(({ version }) => version)).toEqual([11, 11, 11]);
+    const [[joiner]] = await openAll('d');
     const joinVia = initialMembers.map(({ peerAddress }) => peerAddress);
-    expect(await newcomer!.bootstrap({ initialMembers: [], joinVia })).toMatchObject({
+    expect(await joiner!.bootstrap({ initialMembers: [], joinVia })).toMatchObject({
       version: 11,
     });
   });
@@ -200,10 +209,10 @@ describe('cluster bootstrap', () => {
 
   it('bootstrap fails and names the difference when two lists of initial members disagree', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
-    const other = [...initialMembers, { name: 'c', peerAddress: '127.0.0.1:1' }];
+    const differentMembers = [...initialMembers, { name: 'c', peerAddress: '127.0.0.1:1' }];
     const results = await Promise.allSettled([
       a!.bootstrap({ initialMembers }),
-      b!.bootstrap({ initialMembers: other }),
+      b!.bootstrap({ initialMembers: differentMembers }),
     ]);
     for (const result of results) {
       expect(result).toMatchObject({
@@ -216,39 +225,47 @@ describe('cluster bootstrap', () => {
   it('bootstrap rejects a member list with a wrong name, the member’s own address under another name, or no entry for it', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
     void b!.bootstrap({ initialMembers }).catch(() => {});
-    const wrong = [initialMembers[0]!, { name: 'x', peerAddress: initialMembers[1]!.peerAddress }];
+    const wrongNameMembers = [
+      initialMembers[0]!,
+      { name: 'x', peerAddress: initialMembers[1]!.peerAddress },
+    ];
     const invalid = { code: 'INVALID_ARGUMENT' };
-    await expect(a!.bootstrap({ initialMembers: wrong })).rejects.toMatchObject(invalid);
+    await expect(a!.bootstrap({ initialMembers: wrongNameMembers })).rejects.toMatchObject(invalid);
     const c = await open('c');
-    const mine = [
+    const ownAddressMembers = [
       { name: 'c', peerAddress: 'x:1' },
       { name: 'd', peerAddress: c.address },
     ];
-    await expect(c.bootstrap({ initialMembers: mine })).rejects.toMatchObject(invalid);
+    await expect(c.bootstrap({ initialMembers: ownAddressMembers })).rejects.toMatchObject(invalid);
     const d = await open('d');
     await expect(d.bootstrap({ initialMembers })).rejects.toMatchObject(invalid);
   });
 
   it('a member neither bootstraps nor joins a cluster that has a different name', async () => {
     const [[a], initialMembers] = await openAll('a');
-    const other = await open('b', memberId('b'), '127.0.0.1:0', { cluster: 'staging' });
-    const both = [...initialMembers, { name: 'b', peerAddress: other.address }];
-    const named = { code: 'INVALID_ARGUMENT', message: expect.stringMatching(/--cluster/) };
+    const stagingMember = await open('b', memberId('b'), '127.0.0.1:0', { cluster: 'staging' });
+    const bothMembers = [...initialMembers, { name: 'b', peerAddress: stagingMember.address }];
+    const clusterNameError = {
+      code: 'INVALID_ARGUMENT',
+      message: expect.stringMatching(/--cluster/),
+    };
     await Promise.all([
-      expect(a!.bootstrap({ initialMembers: both })).rejects.toMatchObject(named),
-      expect(other.bootstrap({ initialMembers: both })).rejects.toMatchObject(named),
+      expect(a!.bootstrap({ initialMembers: bothMembers })).rejects.toMatchObject(clusterNameError),
+      expect(stagingMember.bootstrap({ initialMembers: bothMembers })).rejects.toMatchObject(
+        clusterNameError,
+      ),
     ]);
-    const newcomer = await open('n', memberId('n'), '127.0.0.1:0', { cluster: 'staging' });
-    const joining = newcomer.bootstrap({ initialMembers: [], joinVia: [a!.address] });
-    await expect(joining).rejects.toMatchObject(named);
+    const joiner = await open('n', memberId('n'), '127.0.0.1:0', { cluster: 'staging' });
+    const joining = joiner.bootstrap({ initialMembers: [], joinVia: [a!.address] });
+    await expect(joining).rejects.toMatchObject(clusterNameError);
   });
 
   it('a joining member learns the cluster identity from an existing member', async () => {
     const [[a], initialMembers] = await openAll('a');
-    const founded = await a!.bootstrap({ initialMembers });
+    const bootstrapResult = await a!.bootstrap({ initialMembers });
     const joiner = await open('n');
     const joinVia = ['127.0.0.1:1', a!.address];
-    expect(await joiner.bootstrap({ initialMembers: [], joinVia })).toEqual(founded);
+    expect(await joiner.bootstrap({ initialMembers: [], joinVia })).toEqual(bootstrapResult);
   });
 
   it('a joining member waits while two different clusters respond, and joins the one that remains', async () => {
@@ -256,10 +273,10 @@ describe('cluster bootstrap', () => {
     await old!.bootstrap({ initialMembers: [first!] });
     const [[restored], [second]] = await openAll('b');
     const { history } = await restored!.bootstrap({ initialMembers: [second!] });
-    const both = [first!, second!];
-    for (const initialMembers of [[], [...both, { name: 'c', peerAddress: 'unused:1' }]]) {
+    const bothMembers = [first!, second!];
+    for (const initialMembers of [[], [...bothMembers, { name: 'c', peerAddress: 'unused:1' }]]) {
       const joiner = await open('c');
-      const joinVia = both.map(({ peerAddress }) => peerAddress);
+      const joinVia = bothMembers.map(({ peerAddress }) => peerAddress);
       const joining = joiner.bootstrap({ initialMembers, joinVia });
       expect(await Promise.race([joining, delay(300, 'waits')])).toBe('waits');
       if (initialMembers.length === 0) {
@@ -275,8 +292,8 @@ describe('cluster bootstrap', () => {
   it('a joining member chooses the recovered cluster epoch over the older one', async () => {
     const [members, initialMembers] = await openAll('ab');
     const lineage = computeClusterId([]);
-    const histories = [1, 2].map((generation) => ({ lineage, generation, mark: '' }));
-    for (const [i, history] of histories.entries())
+    const epochs = [1, 2].map((generation) => ({ lineage, generation, mark: '' }));
+    for (const [i, history] of epochs.entries())
       await members[i]!.bootstrap({
         initialMembers,
         existingCluster: { history, founders: [], version: 1 },
@@ -284,19 +301,22 @@ describe('cluster bootstrap', () => {
     const joiner = await open('n');
     const joinVia = initialMembers.map(({ peerAddress }) => peerAddress);
     const { history } = await joiner.bootstrap({ initialMembers: [], joinVia });
-    expect(history).toEqual(histories[1]);
+    expect(history).toEqual(epochs[1]);
   });
 
   it('bootstrap fails with ABORTED when it is cancelled or the transport closes', async () => {
     const [[a, b]] = await openAll('ab');
-    const nobody = (name: string) => [
+    const unreachableMembers = (name: string) => [
       { name, peerAddress: '127.0.0.1:1' },
       { name: 'z', peerAddress: '127.0.0.1:1' },
     ];
-    const calledOff = new AbortController();
-    const first = a!.bootstrap({ initialMembers: nobody('a'), signal: calledOff.signal });
-    const second = b!.bootstrap({ initialMembers: nobody('b') });
-    calledOff.abort();
+    const controller = new AbortController();
+    const first = a!.bootstrap({
+      initialMembers: unreachableMembers('a'),
+      signal: controller.signal,
+    });
+    const second = b!.bootstrap({ initialMembers: unreachableMembers('b') });
+    controller.abort();
     await expect(first).rejects.toMatchObject({ code: 'ABORTED' });
     await Promise.all([expect(second).rejects.toMatchObject({ code: 'ABORTED' }), b!.close()]);
   });
@@ -333,10 +353,10 @@ describe('initial member lists', () => {
   });
 
   it('the cluster ID depends on the initial members’ IDs but not on their addresses', () => {
-    const list = (id: string) => [{ id: asMemberId(id), name: 'a', peerAddress: 'h:1' }];
-    expect(computeClusterId(list('1'))).not.toBe(computeClusterId(list('2')));
-    expect(computeClusterId(list('1'))).toBe(
-      computeClusterId([{ ...list('1')[0]!, peerAddress: 'moved:1' }]),
+    const membersWithId = (id: string) => [{ id: asMemberId(id), name: 'a', peerAddress: 'h:1' }];
+    expect(computeClusterId(membersWithId('1'))).not.toBe(computeClusterId(membersWithId('2')));
+    expect(computeClusterId(membersWithId('1'))).toBe(
+      computeClusterId([{ ...membersWithId('1')[0]!, peerAddress: 'moved:1' }]),
     );
   });
 });

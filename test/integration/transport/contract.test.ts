@@ -22,10 +22,10 @@ import {
   TlsCluster,
 } from '../../support/transport/support.js';
 
-async function overSockets(
+async function createSocketFixture(
   prover?: (name: string) => PeerAuthenticator | Promise<PeerAuthenticator>,
 ): Promise<TransportsUnderTest> {
-  const opened: Transport[] = [];
+  const openTransports: Transport[] = [];
   const addresses = new Map<string, string>();
   return {
     open: async (name, history) => {
@@ -35,7 +35,7 @@ async function overSockets(
         logger: silentLogger,
         authenticator: await prover?.(name),
       });
-      opened.push(transport);
+      openTransports.push(transport);
       addresses.set(name, transport.address);
       await transport.bootstrap({
         initialMembers: [],
@@ -45,12 +45,12 @@ async function overSockets(
     },
     kill: (transport) => transport.close(),
     dispose: async () => {
-      await Promise.all(opened.map((transport) => transport.close()));
+      await Promise.all(openTransports.map((transport) => transport.close()));
     },
   };
 }
 
-async function inMemory(): Promise<TransportsUnderTest> {
+async function createMemoryFixture(): Promise<TransportsUnderTest> {
   const network = new MemoryNetwork({
     schedule: (delayMs, fn) => {
       if (delayMs === 0) setImmediate(fn);
@@ -65,12 +65,14 @@ async function inMemory(): Promise<TransportsUnderTest> {
   };
 }
 
-for (const describeIt of [describeTransport, describeCheckpointTransfer]) {
-  describeIt('socket transport', () => overSockets());
-  describeIt('socket transport with a join secret', () => overSockets(createSecretAuthenticator));
-  describeIt('socket transport with TLS', () => {
+for (const describeContract of [describeTransport, describeCheckpointTransfer]) {
+  describeContract('socket transport', () => createSocketFixture());
+  describeContract('socket transport with a join secret', () =>
+    createSocketFixture(createSecretAuthenticator),
+  );
+  describeContract('socket transport with TLS', () => {
     const cluster = new TlsCluster();
-    return overSockets((name) => cluster.createAuthenticator(name));
+    return createSocketFixture((name) => cluster.createAuthenticator(name));
   });
-  describeIt('in-memory transport', inMemory);
+  describeContract('in-memory transport', createMemoryFixture);
 }

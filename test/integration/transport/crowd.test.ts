@@ -15,7 +15,7 @@ import {
 import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
 import { silentLogger } from '../../support/transport/support.js';
 
-const known = { history: initialEpoch(CLUSTER), founders: [], version: 10 };
+const storedCluster = { history: initialEpoch(CLUSTER), founders: [], version: 10 };
 
 async function open(name: string): Promise<{ transport: SocketTransport; recorder: Recorder }> {
   const self = { id: memberId(name), name };
@@ -25,7 +25,7 @@ async function open(name: string): Promise<{ transport: SocketTransport; recorde
     logger: silentLogger,
   });
   onTestFinished(() => transport.close());
-  await transport.bootstrap({ initialMembers: [], existingCluster: known });
+  await transport.bootstrap({ initialMembers: [], existingCluster: storedCluster });
   const recorder = new Recorder();
   transport.start(recorder);
   return { transport, recorder };
@@ -34,7 +34,10 @@ async function open(name: string): Promise<{ transport: SocketTransport; recorde
 /**
  * Opens HTTP/2 sessions that behave correctly and respond to pings. Only their number is harmful.
  */
-async function crowd(address: string, count: number): Promise<{ readonly size: number }> {
+async function openIdleSessions(
+  address: string,
+  count: number,
+): Promise<{ readonly size: number }> {
   const sessions = new Set<ClientHttp2Session>();
   for (let i = 0; i < count; i++) {
     const session = connect(`http://${address}`);
@@ -51,17 +54,17 @@ async function crowd(address: string, count: number): Promise<{ readonly size: n
 
 it('a flood of connections to the peer port is capped, while existing and new peers stay connected', async () => {
   const [a, b, c] = [await open('a'), await open('b'), await open('c')];
-  const places = { a, b, c };
-  const peers = Object.entries(places).map(([name, { transport }]) => {
+  const membersByName = { a, b, c };
+  const peers = Object.entries(membersByName).map(([name, { transport }]) => {
     return { id: memberId(name), name, peerAddress: transport.address };
   });
   for (const { transport } of [a, b]) transport.setPeers(peers);
   await until(() => expect(a.recorder.connects).toContain(memberId('b')));
   await until(() => expect(b.recorder.connects).toContain(memberId('a')));
 
-  const strangers = await crowd(a.transport.address, 3 * PEER_CONNECTIONS_MAX);
-  await until(() => expect(strangers.size).toBeLessThan(PEER_CONNECTIONS_MAX));
-  expect(strangers.size).toBeGreaterThan(PEER_CONNECTIONS_MAX / 2);
+  const floodSessions = await openIdleSessions(a.transport.address, 3 * PEER_CONNECTIONS_MAX);
+  await until(() => expect(floodSessions.size).toBeLessThan(PEER_CONNECTIONS_MAX));
+  expect(floodSessions.size).toBeGreaterThan(PEER_CONNECTIONS_MAX / 2);
   b.transport.send(memberId('a'), [forward(1)]);
   await until(() => expect(a.recorder.received).toHaveLength(1));
   expect(b.recorder.connects.filter((id) => id === memberId('a'))).toHaveLength(1);

@@ -31,7 +31,7 @@ import {
 describe('a peer whose certificate is valid only for its own name', () => {
   const cluster = new TlsCluster();
   /** Creates an authenticator with the certificate of b and the member ID of `name`. */
-  const impostorOf = async (name: string): Promise<PeerAuthenticator> =>
+  const createImpostor = async (name: string): Promise<PeerAuthenticator> =>
     new PeerAuthenticator({
       self: { id: memberId(name), name: 'b' },
       cluster: cluster.name,
@@ -43,12 +43,12 @@ describe('a peer whose certificate is valid only for its own name', () => {
     ['after', false],
   ])(
     'a peer cannot use another member’s ID when the listener learns that ID %s the peer connects',
-    async (_when, isKnown) => {
+    async (_description, isKnown) => {
       const a = await startTransport('a', await cluster.createAuthenticator('a'));
       const peers = [{ id: memberId('c'), name: 'c', peerAddress: '127.0.0.1:1' }];
       if (isKnown) a.transport.setPeers(peers);
       const [host, port] = a.peerAddress.split(':');
-      const { socket } = await (await impostorOf('c')).dial(connect(Number(port), host));
+      const { socket } = await (await createImpostor('c')).dial(connect(Number(port), host));
       const link = new RawLink(socket);
       link.send(helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('c'), name: 'b' }));
       socket.resume();
@@ -63,25 +63,33 @@ describe('a peer whose certificate is valid only for its own name', () => {
   it('a dialing member rejects a listener that presents another member’s ID with its own certificate', async () => {
     // Completes the handshake with a peer that dialed a different member, which a real member would
     // never do.
-    const answerAs = async (connection: Socket): Promise<void> => {
-      const talk = new PeerHandshake(connection, WAIT_TIMEOUT_MS);
-      await talk.receive();
-      const own = { cluster: cluster.name, memberId: memberId('a'), name: 'b', expectedName: '' };
+    const respondAsImpostor = async (connection: Socket): Promise<void> => {
+      const handshake = new PeerHandshake(connection, WAIT_TIMEOUT_MS);
+      await handshake.receive();
+      const claimedIdentity = {
+        cluster: cluster.name,
+        memberId: memberId('a'),
+        name: 'b',
+        expectedName: '',
+      };
       const nonce = new Uint8Array(NONCE_BYTES);
-      talk.send('introduction', encodeIntroduction({ ...own, hasSecret: false, nonce }));
-      await talk.receive();
-      talk.send('proof', new Uint8Array());
-      const socket = talk.detach();
-      const hello = { history: initialEpoch(CLUSTER), memberId: memberId('a'), name: 'b' };
-      new RawLink(socket).send(helloFrame(hello));
+      handshake.send(
+        'introduction',
+        encodeIntroduction({ ...claimedIdentity, hasSecret: false, nonce }),
+      );
+      await handshake.receive();
+      handshake.send('proof', new Uint8Array());
+      const socket = handshake.detach();
+      const helloFields = { history: initialEpoch(CLUSTER), memberId: memberId('a'), name: 'b' };
+      new RawLink(socket).send(helloFrame(helloFields));
       socket.resume();
     };
-    const entrance = createPeerTlsAcceptor({
+    const acceptor = createPeerTlsAcceptor({
       source: await cluster.createSource('b'),
-      onSecureConnection: (socket) => void answerAs(socket),
+      onSecureConnection: (socket) => void respondAsImpostor(socket),
       onHandshakeError: () => {},
     });
-    const listener = createServer((socket) => entrance.accept(socket));
+    const listener = createServer((socket) => acceptor.accept(socket));
     await new Promise<void>((resolve) => listener.listen(0, '127.0.0.1', resolve));
     onTestFinished(() => void listener.close());
     const peerAddress = `127.0.0.1:${(listener.address() as { port: number }).port}`;
@@ -97,8 +105,8 @@ it('a checkpoint is served only to an authenticated peer that is a known member'
   const fetch = async (name: string) => {
     const member = await startTransport(name, createSecretAuthenticator(name));
     member.transport.setPeers([a]);
-    const place = { index: asIndex(1), term: asTerm(1), afterKey: undefined };
-    return member.transport.fetchCheckpoint(a.id, place).next();
+    const position = { index: asIndex(1), term: asTerm(1), afterKey: undefined };
+    return member.transport.fetchCheckpoint(a.id, position).next();
   };
   a.transport.setPeers([{ id: memberId('b'), name: 'b', peerAddress: '127.0.0.1:1' }]);
   a.recorder.chunks = async function* () {
@@ -128,19 +136,19 @@ it('a relay at a dead member’s address cannot forward a credential meant for t
     await startTransport('a', createSecretAuthenticator('a')),
     await startTransport('b', createSecretAuthenticator('b')),
   ];
-  const stranger = await FaultProxy.start({ target: a.peerAddress });
-  onTestFinished(() => stranger.close());
-  b.transport.setPeers([{ id: memberId('c'), name: 'c', peerAddress: stranger.address }]);
-  const why = await a.firstRejection();
-  expect(why).toMatchInlineSnapshot(`"b expected to reach c, but reached a"`);
-  await until(() => expect(b.logMessages).toContain(why));
-  const place = { index: asIndex(1), term: asTerm(1), afterKey: undefined };
-  const state = b.transport.fetchCheckpoint(memberId('c'), place);
-  await expect(state.next()).rejects.toThrow(why);
+  const relay = await FaultProxy.start({ target: a.peerAddress });
+  onTestFinished(() => relay.close());
+  b.transport.setPeers([{ id: memberId('c'), name: 'c', peerAddress: relay.address }]);
+  const reason = await a.firstRejection();
+  expect(reason).toMatchInlineSnapshot(`"b expected to reach c, but reached a"`);
+  await until(() => expect(b.logMessages).toContain(reason));
+  const position = { index: asIndex(1), term: asTerm(1), afterKey: undefined };
+  const checkpointStream = b.transport.fetchCheckpoint(memberId('c'), position);
+  await expect(checkpointStream.next()).rejects.toThrow(reason);
 });
 
 it('a recovery drill under another cluster name does not supersede the live cluster’s epoch', () => {
-  const hello = (generation: number, cluster?: string) => ({
+  const createHello = (generation: number, cluster?: string) => ({
     history: { ...initialEpoch(CLUSTER), generation },
     memberId: memberId('a'),
     name: 'a',
@@ -148,16 +156,18 @@ it('a recovery drill under another cluster name does not supersede the live clus
     proof: '',
     cluster,
   });
-  expect(isOutdated(hello(1, 'rollcall'), hello(2, 'rehearsal'))).toBe(false);
-  expect(isOutdated(hello(1, 'rollcall'), hello(2, 'rollcall'))).toBe(true);
-  expect(isOutdated(hello(1, 'rollcall'), hello(2))).toBe(true);
+  expect(isOutdated(createHello(1, 'rollcall'), createHello(2, 'rehearsal'))).toBe(false);
+  expect(isOutdated(createHello(1, 'rollcall'), createHello(2, 'rollcall'))).toBe(true);
+  expect(isOutdated(createHello(1, 'rollcall'), createHello(2))).toBe(true);
 });
 
 it('repeated peer rejections are logged once per minute, and new reasons are rate-limited', async () => {
   const log = new RejectionLogThrottle();
   const times = Array.from({ length: 120 }, (_, second) => second * 1_000);
-  const told = times.filter((now) => log.shouldLog({ peer: `10.0.0.9:${now}`, reason: 'x' }, now));
-  expect(told).toEqual([0, 60_000]);
+  const loggedTimes = times.filter((now) =>
+    log.shouldLog({ peer: `10.0.0.9:${now}`, reason: 'x' }, now),
+  );
+  expect(loggedTimes).toEqual([0, 60_000]);
   expect(log.shouldLog({ peer: '10.0.0.9:1', reason: 'y' }, 120_500)).toBe(true);
   expect(log.shouldLog({ peer: '10.0.0.8:1', reason: 'y' }, 121_000)).toBe(false);
   expect(log.shouldLog({ peer: '10.0.0.8:1', reason: 'y' }, 121_500)).toBe(true);

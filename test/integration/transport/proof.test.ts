@@ -31,7 +31,7 @@ import {
   TlsCluster,
 } from '../../support/transport/support.js';
 
-const nobody = {
+const anonymousMember = {
   name: 'x',
   memberId: '',
   clusterId: '',
@@ -39,11 +39,11 @@ const nobody = {
   protocolVersion: 1,
   version: 10,
 };
-const request = { ...nobody, generation: 1, mark: '', clusterName: '' };
+const request = { ...anonymousMember, generation: 1, mark: '', clusterName: '' };
 
 const CERTIFICATE_DATE = /\w{3} +\d+ [\d:]{8} \d{4} GMT/g;
 
-const askAt = (address: string, authenticator?: PeerAuthenticator) =>
+const sendBootstrapRequest = (address: string, authenticator?: PeerAuthenticator) =>
   callPeerOnce({
     address,
     method: PEER_SERVICE.Bootstrap,
@@ -53,29 +53,35 @@ const askAt = (address: string, authenticator?: PeerAuthenticator) =>
   });
 
 /** Returns the error of a request that must be rejected, without the address. */
-const errorAt = (address: string, prover?: PeerAuthenticator) =>
-  askAt(address, prover).then(
+const getRejection = (address: string, authenticator?: PeerAuthenticator) =>
+  sendBootstrapRequest(address, authenticator).then(
     () => expect.unreachable(),
     (error) => redact(String(error), { address, date: CERTIFICATE_DATE }),
   );
 
 describe('a peer port that requires a join secret', () => {
   it.each([
-    ['a peer with a different secret', createSecretAuthenticator('b', { secret: 'another secret' })],
+    [
+      'a peer with a different secret',
+      createSecretAuthenticator('b', { secret: 'another secret' }),
+    ],
     ['a member of another cluster', createSecretAuthenticator('b', { cluster: 'staging' })],
     ['a peer without a secret', undefined],
-  ])('a peer port with a join secret rejects %s, and both sides log the reason', async (_who, prover) => {
-    const a = await startTransport('a', createSecretAuthenticator('a'));
-    const b = await startTransport('b', prover);
-    b.transport.setPeers([a]);
-    const reason = await a.firstRejection();
-    expect(reason).toMatchSnapshot();
-    await until(() => expect(b.logMessages).toContainEqual(mentioning(reason)));
-    b.transport.send(a.id, [forward(1)]);
-    await expect(askAt(a.peerAddress, prover)).rejects.toThrow(reason);
-    expect(a.recorder.connects).toEqual([]);
-    expect(a.recorder.received).toEqual([]);
-  });
+  ])(
+    'a peer port with a join secret rejects %s, and both sides log the reason',
+    async (_description, authenticator) => {
+      const a = await startTransport('a', createSecretAuthenticator('a'));
+      const b = await startTransport('b', authenticator);
+      b.transport.setPeers([a]);
+      const reason = await a.firstRejection();
+      expect(reason).toMatchSnapshot();
+      await until(() => expect(b.logMessages).toContainEqual(mentioning(reason)));
+      b.transport.send(a.id, [forward(1)]);
+      await expect(sendBootstrapRequest(a.peerAddress, authenticator)).rejects.toThrow(reason);
+      expect(a.recorder.connects).toEqual([]);
+      expect(a.recorder.received).toEqual([]);
+    },
+  );
 
   it('a member with a join secret is notified when its peer has none', async () => {
     const a = await startTransport('a');
@@ -92,45 +98,59 @@ describe('a peer port that requires a join secret', () => {
     [undefined, 'accept'],
     ['accept', 'accept'],
     ['accept', 'require'],
-  ] as const)('a join secret can be rolled out one member at a time: mode %s connects with mode %s', async (before, after) => {
-    const a = await startTransport('a', before && createSecretAuthenticator('a', { mode: before }));
-    const b = await startTransport('b', createSecretAuthenticator('b', { mode: after }));
-    a.transport.setPeers([b]);
-    b.transport.setPeers([a]);
-    await until(() => expect(a.recorder.connects).toEqual([b.id]));
-    await until(() => expect(b.recorder.connects).toEqual([a.id]));
-    const [ofA, ofB] = [
-      before && createSecretAuthenticator('a', { mode: before }),
-      createSecretAuthenticator('b', { mode: after }),
-    ];
-    expect(await askAt(a.peerAddress, ofB)).toMatchObject({ name: 'a' });
-    expect(await askAt(b.peerAddress, ofA)).toMatchObject({ name: 'b' });
-    expect([...a.logMessages, ...b.logMessages].join('')).toBe('');
-  });
+  ] as const)(
+    'a join secret can be rolled out one member at a time: mode %s connects with mode %s',
+    async (modeA, modeB) => {
+      const a = await startTransport('a', modeA && createSecretAuthenticator('a', { mode: modeA }));
+      const b = await startTransport('b', createSecretAuthenticator('b', { mode: modeB }));
+      a.transport.setPeers([b]);
+      b.transport.setPeers([a]);
+      await until(() => expect(a.recorder.connects).toEqual([b.id]));
+      await until(() => expect(b.recorder.connects).toEqual([a.id]));
+      const [authenticatorA, authenticatorB] = [
+        modeA && createSecretAuthenticator('a', { mode: modeA }),
+        createSecretAuthenticator('b', { mode: modeB }),
+      ];
+      expect(await sendBootstrapRequest(a.peerAddress, authenticatorB)).toMatchObject({
+        name: 'a',
+      });
+      expect(await sendBootstrapRequest(b.peerAddress, authenticatorA)).toMatchObject({
+        name: 'b',
+      });
+      expect([...a.logMessages, ...b.logMessages].join('')).toBe('');
+    },
+  );
 
   it('a peer with the wrong join secret is admitted with a warning in accept mode, and rejected in require mode', async () => {
-    const problems: string[] = [];
+    const errors: string[] = [];
     const a = await startTransport(
       'a',
-      createSecretAuthenticator('a', { mode: 'accept', unproven: (p) => problems.push(p) }),
+      createSecretAuthenticator('a', { mode: 'accept', unproven: (p) => errors.push(p) }),
     );
-    const other = createSecretAuthenticator('b', { mode: 'accept', secret: 'another secret' });
-    expect(await askAt(a.peerAddress, other)).toMatchObject({ name: 'a' });
-    expect(problems).toMatchInlineSnapshot(`
+    const wrongSecretAuthenticator = createSecretAuthenticator('b', {
+      mode: 'accept',
+      secret: 'another secret',
+    });
+    expect(await sendBootstrapRequest(a.peerAddress, wrongSecretAuthenticator)).toMatchObject({
+      name: 'a',
+    });
+    expect(errors).toMatchInlineSnapshot(`
       [
         "b has another join secret than a: start both with the same --join-secret-file",
       ]
     `);
-    const strict = await startTransport('a', createSecretAuthenticator('a'));
-    await expect(askAt(strict.peerAddress, other)).rejects.toThrow(problems[0]);
+    const strictMember = await startTransport('a', createSecretAuthenticator('a'));
+    await expect(
+      sendBootstrapRequest(strictMember.peerAddress, wrongSecretAuthenticator),
+    ).rejects.toThrow(errors[0]);
   });
 
   it('a peer admitted with the wrong join secret in accept mode is not treated as authenticated', async () => {
     const [host, port] = (
       await startTransport('a', createSecretAuthenticator('a', { mode: 'accept' }))
     ).peerAddress.split(':');
-    const dial = async (prover: PeerAuthenticator) => {
-      const { socket, peer } = await prover.dial(connect(Number(port), host));
+    const dial = async (authenticator: PeerAuthenticator) => {
+      const { socket, peer } = await authenticator.dial(connect(Number(port), host));
       socket.destroy();
       return peer?.name;
     };
@@ -145,7 +165,9 @@ describe('a peer port that requires a join secret', () => {
     const link = new RawLink(a.peerAddress);
     link.close();
     await link.ended;
-    expect(await askAt(a.peerAddress, createSecretAuthenticator('b'))).toMatchObject({ name: 'a' });
+    expect(await sendBootstrapRequest(a.peerAddress, createSecretAuthenticator('b'))).toMatchObject(
+      { name: 'a' },
+    );
     expect(a.logMessages).toEqual([]);
   });
 
@@ -171,14 +193,14 @@ describe('a peer port that requires a join secret', () => {
   it('an authenticated peer receives the reason when its link is closed', async () => {
     const b = await startTransport('b', createSecretAuthenticator('b'));
     const links: RawLink[] = [];
-    const port = createServer(async (connection) => {
+    const server = createServer(async (connection) => {
       const { socket } = await createSecretAuthenticator('a').authenticateInbound(connection);
       links.push(new RawLink(socket));
       socket.resume();
     });
-    await new Promise<void>((resolve) => port.listen(0, '127.0.0.1', resolve));
-    onTestFinished(() => void port.close());
-    const peerAddress = `127.0.0.1:${(port.address() as { port: number }).port}`;
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    onTestFinished(() => void server.close());
+    const peerAddress = `127.0.0.1:${(server.address() as { port: number }).port}`;
     b.transport.setPeers([{ id: memberId('a'), name: 'a', peerAddress }]);
     await until(() => expect(links[0]?.receivedKinds).toContain('hello'));
     await b.transport.close();
@@ -186,10 +208,10 @@ describe('a peer port that requires a join secret', () => {
   });
 
   it('peer authentication times out and closes the socket when the other side never responds', async () => {
-    const silent = createServer(() => {});
-    await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
-    onTestFinished(() => void silent.close());
-    const socket = connect((silent.address() as { port: number }).port, '127.0.0.1');
+    const silentServer = createServer(() => {});
+    await new Promise<void>((resolve) => silentServer.listen(0, '127.0.0.1', resolve));
+    onTestFinished(() => void silentServer.close());
+    const socket = connect((silentServer.address() as { port: number }).port, '127.0.0.1');
     await expect(
       createSecretAuthenticator('a').dial(socket, { timeoutMs: 50 }),
     ).rejects.toThrowErrorMatchingInlineSnapshot(`[Error: peer authentication timed out]`);
@@ -199,50 +221,59 @@ describe('a peer port that requires a join secret', () => {
 
 describe('a peer port with TLS', () => {
   const cluster = new TlsCluster();
-  const strangers = new TlsCluster();
+  const untrustedCluster = new TlsCluster();
 
   /**
    * Dials with the given authenticator and snapshots the rejection reason that each side reports.
    */
-  async function isRefused(
-    prover: PeerAuthenticator | undefined,
-    variable: Record<string, RegExp> = {},
+  async function expectRejected(
+    authenticator: PeerAuthenticator | undefined,
+    redactions: Record<string, RegExp> = {},
   ): Promise<void> {
     const a = await startTransport('a', await cluster.createAuthenticator('a'));
-    const b = await startTransport('b', prover);
+    const b = await startTransport('b', authenticator);
     b.transport.setPeers([a]);
     const reasons = [
       await b.firstRejection(),
       await a.firstRejection(),
-      await errorAt(a.peerAddress, prover),
+      await getRejection(a.peerAddress, authenticator),
     ];
     const [dialer, listener, request] = reasons.map((text) =>
-      redact(text, { ...variable, date: CERTIFICATE_DATE }),
+      redact(text, { ...redactions, date: CERTIFICATE_DATE }),
     );
     expect({ dialer, listener, request }).toMatchSnapshot();
     expect(a.recorder.connects).toEqual([]);
   }
 
   it('a TLS peer port rejects a certificate from another CA', async () => {
-    const prover = cluster.createAuthenticatorWith('b', await strangers.createSource('b'));
+    const authenticator = cluster.createAuthenticatorWith(
+      'b',
+      await untrustedCluster.createSource('b'),
+    );
     // Neither side trusts the other, so the reason may name either member.
-    await isRefused(prover, { name: /\b[ab]\b(?! CA)/g });
+    await expectRejected(authenticator, { name: /\b[ab]\b(?! CA)/g });
   });
 
   it('a TLS peer port rejects another member’s certificate and a certificate for another cluster', async () => {
-    const other = await cluster.createSource('b', await cluster.certificate('c'));
-    await isRefused(cluster.createAuthenticatorWith('b', other));
+    const otherMemberSource = await cluster.createSource('b', await cluster.certificate('c'));
+    await expectRejected(cluster.createAuthenticatorWith('b', otherMemberSource));
     const staging = await cluster.certificate('b', { cluster: 'staging' });
-    const foreign = cluster.createAuthenticatorWith('b', await cluster.createSource('b', staging));
-    await isRefused(foreign);
+    const foreignAuthenticator = cluster.createAuthenticatorWith(
+      'b',
+      await cluster.createSource('b', staging),
+    );
+    await expectRejected(foreignAuthenticator);
   });
 
   it('a TLS peer port rejects a client certificate issued by the cluster’s own CA', async () => {
     const { authority, name } = cluster;
     const web = await issueClientCertificate(await authority, 'b', { cluster: name });
-    const prover = cluster.createAuthenticatorWith('b', await cluster.createSource('b', web));
+    const authenticator = cluster.createAuthenticatorWith(
+      'b',
+      await cluster.createSource('b', web),
+    );
     const a = await startTransport('a', await cluster.createAuthenticator('a'));
-    expect(await errorAt(a.peerAddress, prover)).toMatchInlineSnapshot(
+    expect(await getRejection(a.peerAddress, authenticator)).toMatchInlineSnapshot(
       `"RollcallError: UNAVAILABLE: <address>: the certificate of b is that of no member: a member called b needs one for rollcall://rollcall/member/b, from \`rollcall cert member\`"`,
     );
   });
@@ -250,31 +281,34 @@ describe('a peer port with TLS', () => {
   it('a TLS peer port rejects a client certificate from another trusted CA', async () => {
     const clients = createAuthority('clients');
     const { certificate: cert, key } = clients.issue('b');
-    const both = `${(await cluster.authority).cert}\n${clients.certificate}`;
+    const trustedCas = `${(await cluster.authority).cert}\n${clients.certificate}`;
     const a = await startTransport(
       'a',
       cluster.createAuthenticatorWith(
         'a',
-        new TestCredentialSource(await cluster.certificate('a'), both),
+        new TestCredentialSource(await cluster.certificate('a'), trustedCas),
       ),
     );
-    const prover = cluster.createAuthenticatorWith(
+    const authenticator = cluster.createAuthenticatorWith(
       'b',
-      new TestCredentialSource({ cert, key }, both),
+      new TestCredentialSource({ cert, key }, trustedCas),
     );
-    expect(await errorAt(a.peerAddress, prover)).toMatchInlineSnapshot(
+    expect(await getRejection(a.peerAddress, authenticator)).toMatchInlineSnapshot(
       `"RollcallError: UNAVAILABLE: <address>: the certificate of b is that of no member: a member called b needs one for rollcall://rollcall/member/b, from \`rollcall cert member\`"`,
     );
   });
 
   it('a TLS peer port rejects an expired certificate', async () => {
-    const ended = await cluster.createSource('b', await cluster.certificate('b', { days: -1 }));
-    await isRefused(cluster.createAuthenticatorWith('b', ended));
+    const expiredSource = await cluster.createSource(
+      'b',
+      await cluster.certificate('b', { days: -1 }),
+    );
+    await expectRejected(cluster.createAuthenticatorWith('b', expiredSource));
   });
 
   it('a TLS mismatch between peers is rejected in both directions with a clear reason', async () => {
-    await isRefused(undefined);
-    await isRefused(createSecretAuthenticator('b'));
+    await expectRejected(undefined);
+    await expectRejected(createSecretAuthenticator('b'));
     const a = await startTransport('a');
     const b = await startTransport('b', await cluster.createAuthenticator('b'));
     b.transport.setPeers([a]);
@@ -292,7 +326,7 @@ describe('a peer port with TLS', () => {
     b.transport.setPeers([a]);
     await until(() => expect(a.recorder.connects).toEqual([b.id]));
     const [host, port] = a.peerAddress.split(':');
-    const strangers = Array.from({ length: 3 * PEER_CONNECTIONS_MAX }, () => {
+    const stalledSockets = Array.from({ length: 3 * PEER_CONNECTIONS_MAX }, () => {
       const socket = connect(Number(port), host);
       socket.on('error', () => {});
       socket.write(Buffer.of(0x16, 3, 1));
@@ -300,10 +334,10 @@ describe('a peer port with TLS', () => {
       return socket.resume();
     });
     onTestFinished(() => {
-      for (const socket of strangers) socket.destroy();
+      for (const socket of stalledSockets) socket.destroy();
     });
-    const left = () => strangers.filter(({ destroyed }) => !destroyed).length;
-    await until(() => expect(left()).toBeLessThan(PEER_CONNECTIONS_MAX));
+    const countOpen = () => stalledSockets.filter(({ destroyed }) => !destroyed).length;
+    await until(() => expect(countOpen()).toBeLessThan(PEER_CONNECTIONS_MAX));
     const c = await startTransport('c', await cluster.createAuthenticator('c'));
     c.transport.setPeers([a]);
     await until(() => expect(a.recorder.connects).toEqual([b.id, c.id]));
@@ -315,10 +349,13 @@ describe('a peer port with TLS', () => {
     const b = await startTransport('b', await cluster.createAuthenticator('b'));
     b.transport.setPeers([a]);
     await until(() => expect(a.recorder.connects).toEqual([b.id]));
-    const c = await startTransport('c', await strangers.createAuthenticator('c'));
+    const c = await startTransport('c', await untrustedCluster.createAuthenticator('c'));
     c.transport.setPeers([a]);
     await until(() => expect(c.logMessages).not.toEqual([]));
-    source.replace(await strangers.certificate('a'), (await strangers.authority).cert);
+    source.replace(
+      await untrustedCluster.certificate('a'),
+      (await untrustedCluster.authority).cert,
+    );
     await until(() => expect(a.recorder.connects).toEqual([b.id, c.id]));
     b.transport.send(a.id, [forward(1)]);
     await until(() => expect(a.recorder.received).toHaveLength(1));
@@ -330,19 +367,22 @@ describe('a peer port with TLS', () => {
     ['accept', 'prefer'],
     ['prefer', 'prefer'],
     ['prefer', 'require'],
-  ] as const)('peer TLS can be rolled out one member at a time: mode %s connects with mode %s', async (before, after) => {
-    const a = await startTransport('a', before && (await cluster.createAuthenticator('a', before)));
-    const b = await startTransport('b', await cluster.createAuthenticator('b', after));
-    a.transport.setPeers([b]);
-    b.transport.setPeers([a]);
-    await until(() => expect(a.recorder.connects).toEqual([b.id]));
-    await until(() => expect(b.recorder.connects).toEqual([a.id]));
-    expect(await askAt(a.peerAddress, await cluster.createAuthenticator('b', after))).toMatchObject(
-      {
+  ] as const)(
+    'peer TLS can be rolled out one member at a time: mode %s connects with mode %s',
+    async (modeA, modeB) => {
+      const a = await startTransport('a', modeA && (await cluster.createAuthenticator('a', modeA)));
+      const b = await startTransport('b', await cluster.createAuthenticator('b', modeB));
+      a.transport.setPeers([b]);
+      b.transport.setPeers([a]);
+      await until(() => expect(a.recorder.connects).toEqual([b.id]));
+      await until(() => expect(b.recorder.connects).toEqual([a.id]));
+      expect(
+        await sendBootstrapRequest(a.peerAddress, await cluster.createAuthenticator('b', modeB)),
+      ).toMatchObject({
         name: 'a',
-      },
-    );
-  });
+      });
+    },
+  );
 });
 
 it.each([
@@ -354,37 +394,37 @@ it.each([
       return (name: string) => cluster.createAuthenticator(name);
     })(),
   ],
-])('a peer authenticated by %s cannot act as another member', async (_by, create) => {
-  const [a, prover] = [await startTransport('a', await create('a')), await create('b')];
+])('a peer authenticated by %s cannot act as another member', async (_description, create) => {
+  const [a, authenticator] = [await startTransport('a', await create('a')), await create('b')];
   const [host, port] = a.peerAddress.split(':');
-  const { socket } = await prover.dial(connect(Number(port), host));
+  const { socket } = await authenticator.dial(connect(Number(port), host));
   const link = new RawLink(socket);
   link.send(helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('c'), name: 'c' }));
   socket.resume();
   const { reason } = await link.ended;
   expect(reason).toEqual(mentioning(memberId('b'), memberId('c')));
   const join = { ...request, name: 'c', memberId: memberId('c'), peerAddress: 'c:1' };
-  const question = { address: a.peerAddress, method: PEER_SERVICE.Join, request: join };
-  const asked = callPeerOnce({ ...question, timeoutMs: 2_000, authenticator: prover });
-  await expect(asked).rejects.toThrow(reason);
+  const callOptions = { address: a.peerAddress, method: PEER_SERVICE.Join, request: join };
+  const joinCall = callPeerOnce({ ...callOptions, timeoutMs: 2_000, authenticator });
+  await expect(joinCall).rejects.toThrow(reason);
 });
 
 it('an authenticating peer port survives random bytes and connections that break at any point', async () => {
   const cluster = new TlsCluster();
-  const ports = [
+  const listeners = [
     await startTransport('a', createSecretAuthenticator('a')),
     await startTransport('a', await cluster.createAuthenticator('a')),
   ];
-  const beginnings = fc.constantFrom(PREFACE, Buffer.of(0x16, 3, 1), Buffer.from('PRI * HTTP/2.0'));
+  const prefixes = fc.constantFrom(PREFACE, Buffer.of(0x16, 3, 1), Buffer.from('PRI * HTTP/2.0'));
   const rest = fc.oneof(
     fc.uint8Array({ maxLength: 200 }),
     fc.uint8Array({ maxLength: 99 }).map((bytes) => encodeFrame('introduction', [bytes])),
   );
-  const anything = fc.record({ beginning: beginnings, rest, isReset: fc.boolean() });
+  const arbitraryInput = fc.record({ beginning: prefixes, rest, isReset: fc.boolean() });
   await fc.assert(
     fc.asyncProperty(
-      fc.constantFrom(...ports),
-      anything,
+      fc.constantFrom(...listeners),
+      arbitraryInput,
       async (a, { beginning, rest, isReset }) => {
         const [host, port] = a.peerAddress.split(':');
         const socket = connect(Number(port), host);
@@ -396,15 +436,19 @@ it('an authenticating peer port survives random bytes and connections that break
     ),
     { numRuns: 200 },
   );
-  expect(await askAt(ports[0]!.peerAddress, createSecretAuthenticator('b'))).toMatchObject({
+  expect(
+    await sendBootstrapRequest(listeners[0]!.peerAddress, createSecretAuthenticator('b')),
+  ).toMatchObject({
     name: 'a',
   });
-  const prover = await cluster.createAuthenticator('b');
-  expect(await askAt(ports[1]!.peerAddress, prover)).toMatchObject({ name: 'a' });
+  const authenticator = await cluster.createAuthenticator('b');
+  expect(await sendBootstrapRequest(listeners[1]!.peerAddress, authenticator)).toMatchObject({
+    name: 'a',
+  });
 });
 
 describe('a join secret proof', () => {
-  const introduce = (name: string, nonce: number) =>
+  const createIntroduction = (name: string, nonce: number) =>
     encodeIntroduction({
       cluster: 'rollcall',
       memberId: memberId(name),
@@ -413,21 +457,24 @@ describe('a join secret proof', () => {
       hasSecret: true,
       nonce: new Uint8Array(32).fill(nonce),
     });
-  const both = { dialing: introduce('a', 1), dialed: introduce('b', 2) };
+  const bothSides = { dialing: createIntroduction('a', 1), dialed: createIntroduction('b', 2) };
   const secret = Buffer.from('secret');
-  const proof = computeSecretProof(secret, 'dialing', both);
+  const proof = computeSecretProof(secret, 'dialing', bothSides);
 
   it('a join secret proof is valid for only one secret, connection, pair of members and direction', () => {
-    expect(proofsMatch(computeSecretProof(secret, 'dialing', { ...both }), proof)).toBe(true);
-    const others = [
-      computeSecretProof(Buffer.from('other'), 'dialing', both),
-      computeSecretProof(secret, 'dialed', both),
-      computeSecretProof(secret, 'dialing', { ...both, dialed: introduce('b', 3) }),
-      computeSecretProof(secret, 'dialing', { ...both, dialing: introduce('c', 1) }),
-      computeSecretProof(secret, 'dialing', { dialing: both.dialed, dialed: both.dialing }),
+    expect(proofsMatch(computeSecretProof(secret, 'dialing', { ...bothSides }), proof)).toBe(true);
+    const invalidProofs = [
+      computeSecretProof(Buffer.from('other'), 'dialing', bothSides),
+      computeSecretProof(secret, 'dialed', bothSides),
+      computeSecretProof(secret, 'dialing', { ...bothSides, dialed: createIntroduction('b', 3) }),
+      computeSecretProof(secret, 'dialing', { ...bothSides, dialing: createIntroduction('c', 1) }),
+      computeSecretProof(secret, 'dialing', {
+        dialing: bothSides.dialed,
+        dialed: bothSides.dialing,
+      }),
       proof.subarray(1),
       new Uint8Array(),
     ];
-    for (const other of others) expect(proofsMatch(other, proof)).toBe(false);
+    for (const other of invalidProofs) expect(proofsMatch(other, proof)).toBe(false);
   });
 });

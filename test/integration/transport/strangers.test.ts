@@ -40,15 +40,15 @@ beforeEach(async () => {
 
 afterEach(() => transport.close());
 
-const hello = (change: Partial<PeerHello>): Buffer =>
-  helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('b'), ...change });
+const createHello = (overrides: Partial<PeerHello>): Buffer =>
+  helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('b'), ...overrides });
 
-const messages = (): Buffer => messageFrames([forward(1)])[0]!;
+const createMessageFrame = (): Buffer => messageFrames([forward(1)])[0]!;
 
 /**
  * Sends the frames on a new link, sends nothing further, and resolves with the link's close reason.
  */
-function converse(frames: readonly Uint8Array[]): Promise<CloseReason> {
+function sendFrames(frames: readonly Uint8Array[]): Promise<CloseReason> {
   const link = new RawLink(transport.address, false);
   link.send(...frames);
   return link.ended;
@@ -61,9 +61,9 @@ describe('the peer port', () => {
     ['without a cluster epoch', { history: undefined }],
     ['with another protocol version', { protocolVersion: PEER_PROTOCOL_VERSION + 1 }],
     ['with the ID of the listening member', { memberId: memberId('a') }],
-  ])('the peer port rejects a member %s', async (_who, change) => {
+  ])('the peer port rejects a member %s', async (_description, overrides) => {
     transport.start(recorder);
-    const end = await converse([hello(change), messages()]);
+    const end = await sendFrames([createHello(overrides), createMessageFrame()]);
     expect(end.isRefused).toBe(true);
     expect(end.reason).toMatchSnapshot();
     expect(recorder.received).toEqual([]);
@@ -72,28 +72,28 @@ describe('the peer port', () => {
 
   it('the peer port rejects messages that are sent before a hello', async () => {
     transport.start(recorder);
-    expect((await converse([messages()])).isRefused).toBe(true);
+    expect((await sendFrames([createMessageFrame()])).isRefused).toBe(true);
     expect(recorder.received).toEqual([]);
   });
 
   it('the peer port closes links as not ready before the transport is started', async () => {
-    const end = await converse([hello({}), messages()]);
+    const end = await sendFrames([createHello({}), createMessageFrame()]);
     expect(end.isRefused).toBe(false);
     expect(end.reason).toMatchInlineSnapshot(`"the member is not ready"`);
   });
 
   it('the peer port keeps only the newest link from each member', async () => {
     transport.start(recorder);
-    const first = converse([hello({})]);
+    const first = sendFrames([createHello({})]);
     await until(() => expect(recorder.connects).toHaveLength(1));
     const second = new RawLink(transport.address);
     onTestFinished(() => second.close());
-    second.send(hello({}));
+    second.send(createHello({}));
     const end = await first;
     expect(end.isRefused).toBe(false);
     expect(end.reason).toMatchInlineSnapshot(`"replaced by a newer link"`);
     await until(() => expect(second.receivedKinds).toContain('hello'));
-    second.send(messages());
+    second.send(createMessageFrame());
     await until(() => expect(recorder.received).toHaveLength(1));
   });
 
@@ -102,14 +102,16 @@ describe('the peer port', () => {
     recorder.receive = () => {};
     const anyFrames = fc.array(fc.uint8Array({ maxLength: 200 }), { minLength: 1, maxLength: 4 });
     await fc.assert(
-      fc.asyncProperty(fc.boolean(), anyFrames, async (greets, frames) => {
-        const bad = [...frames, Uint8Array.of(1)];
-        const end = await converse(greets ? [hello({}), ...bad, Buffer.alloc(20)] : bad);
+      fc.asyncProperty(fc.boolean(), anyFrames, async (sendsHello, frames) => {
+        const invalidFrames = [...frames, Uint8Array.of(1)];
+        const end = await sendFrames(
+          sendsHello ? [createHello({}), ...invalidFrames, Buffer.alloc(20)] : invalidFrames,
+        );
         expect(end.reason).toMatch(/damaged|replaced|hello/);
       }),
       { numRuns: 40 },
     );
-    void converse([hello({ memberId: memberId('c') }), messages()]);
+    void sendFrames([createHello({ memberId: memberId('c') }), createMessageFrame()]);
     await until(() => expect(recorder.connects).toContain(memberId('c')));
   });
 
@@ -142,20 +144,26 @@ describe('the peer port', () => {
 
   it('the peer port rejects an oversized bootstrap request with RESOURCE_EXHAUSTED', async () => {
     const { path, requestSerialize, responseDeserialize } = PEER_SERVICE.Bootstrap;
-    const founder = { name: 'x'.repeat(1_000), id: 'x', peerAddress: 'x:1' };
-    const nobody = { name: 'b', memberId: 'b', clusterId: '', protocolVersion: 1, generation: 1 };
-    const question = {
-      ...nobody,
+    const initialMember = { name: 'x'.repeat(1_000), id: 'x', peerAddress: 'x:1' };
+    const sender = { name: 'b', memberId: 'b', clusterId: '', protocolVersion: 1, generation: 1 };
+    const oversizedRequest = {
+      ...sender,
       mark: '',
       clusterName: 'rollcall',
       version: 10,
-      initialMembers: Array(100).fill(founder),
+      initialMembers: Array(100).fill(initialMember),
     };
     const { address } = transport;
     const client = dialPeer({ address, resolvedAddress: parseHostPort(address)! });
     onTestFinished(() => client.close());
     const error = await new Promise<ServiceError | null>((resolve) =>
-      client.makeUnaryRequest(path, requestSerialize, responseDeserialize, question, resolve),
+      client.makeUnaryRequest(
+        path,
+        requestSerialize,
+        responseDeserialize,
+        oversizedRequest,
+        resolve,
+      ),
     );
     expect(error?.code).toBe(status.RESOURCE_EXHAUSTED);
   });

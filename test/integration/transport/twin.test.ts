@@ -37,35 +37,35 @@ afterEach(async () => {
 });
 
 /** Opens a link as member b. The argument sets whether the simulated process responds to pings. */
-function speak(answers: boolean): RawLink {
-  const link = new RawLink(transport.address, answers);
+function connectAsMemberB(isResponsive: boolean): RawLink {
+  const link = new RawLink(transport.address, isResponsive);
   links.push(link);
   link.send(helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('b') }));
   return link;
 }
 
-const isGreeted = ({ receivedKinds }: RawLink): boolean => receivedKinds.includes('hello');
-const something = (): Buffer[] => messageFrames([forward(1)]);
+const hasReceivedHello = ({ receivedKinds }: RawLink): boolean => receivedKinds.includes('hello');
+const createMessageFrames = (): Buffer[] => messageFrames([forward(1)]);
 
 it('a second process with the same member ID is rejected while the first responds, and its messages are dropped', async () => {
-  const first = speak(true);
-  await until(() => expect(isGreeted(first)).toBe(true));
-  const second = speak(true);
-  second.send(...something());
+  const first = connectAsMemberB(true);
+  await until(() => expect(hasReceivedHello(first)).toBe(true));
+  const second = connectAsMemberB(true);
+  second.send(...createMessageFrames());
   const reason = mentioning(memberId('b'));
   expect(await second.ended).toEqual({ isRefused: true, reason });
-  expect([isGreeted(second), first.end, recorder.received]).toEqual([false, undefined, []]);
-  first.send(...something());
+  expect([hasReceivedHello(second), first.end, recorder.received]).toEqual([false, undefined, []]);
+  first.send(...createMessageFrames());
   await until(() => expect(recorder.received).not.toEqual([]));
 });
 
 it('a restarted member takes over from its previous link when that link no longer responds', async () => {
-  const lost = speak(false);
-  await until(() => expect(isGreeted(lost)).toBe(true));
-  const back = speak(true);
-  await until(() => expect(isGreeted(back)).toBe(true));
-  await until(() => expect(lost.end).toBeDefined());
-  back.send(...something());
+  const deadLink = connectAsMemberB(false);
+  await until(() => expect(hasReceivedHello(deadLink)).toBe(true));
+  const restartedLink = connectAsMemberB(true);
+  await until(() => expect(hasReceivedHello(restartedLink)).toBe(true));
+  await until(() => expect(deadLink.end).toBeDefined());
+  restartedLink.send(...createMessageFrames());
   await until(() => expect(recorder.received).not.toEqual([]));
 });
 
@@ -73,22 +73,22 @@ it('the process at a member’s configured address takes over from a responsive 
   const self = { id: memberId('b'), name: 'b' };
   const member = await createSocketTransport({ listen: '127.0.0.1:0', self, logger: silentLogger });
   onTestFinished(() => member.close());
-  const stranger = speak(true);
-  await until(() => expect(isGreeted(stranger)).toBe(true));
+  const impostor = connectAsMemberB(true);
+  await until(() => expect(hasReceivedHello(impostor)).toBe(true));
   transport.setPeers([{ ...self, peerAddress: member.address }]);
   const existingCluster = { history: initialEpoch(CLUSTER), founders: [], version: 10 };
   await member.bootstrap({ initialMembers: [], existingCluster });
   member.setPeers([{ id: memberId('a'), name: 'a', peerAddress: transport.address }]);
   member.start(new Recorder());
-  await until(() => expect(stranger.end).toBeDefined());
-  expect(stranger.end?.reason).toMatchInlineSnapshot(`"replaced by a newer link"`);
-  const again = speak(true);
+  await until(() => expect(impostor.end).toBeDefined());
+  expect(impostor.end?.reason).toMatchInlineSnapshot(`"replaced by a newer link"`);
+  const secondImpostor = connectAsMemberB(true);
   await until(() =>
-    expect(again.end).toEqual({ isRefused: true, reason: mentioning(memberId('b')) }),
+    expect(secondImpostor.end).toEqual({ isRefused: true, reason: mentioning(memberId('b')) }),
   );
   await until(() => {
     member.send(memberId('a'), [forward(1)]);
     expect(recorder.received).not.toEqual([]);
   });
-  expect(isGreeted(again)).toBe(false);
+  expect(hasReceivedHello(secondImpostor)).toBe(false);
 });

@@ -15,50 +15,56 @@ import { connect } from '../../support/client.js';
 import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 
 const READER = { identities: ['ip:127.0.0.1'] };
-const LONG = { waitMs: 60_000 };
+const LONG_WAIT = { waitMs: 60_000 };
 
 let harness: Harness;
-let rolls: CatalogCache;
-let roll: ReturnType<typeof connect>;
+let cache: CatalogCache;
+let client: ReturnType<typeof connect>;
 beforeAll(async () => {
   harness = await Harness.start();
   const { service } = harness.member;
   const ticker = new SharedTicker(systemTime);
-  rolls = new CatalogCache({
+  cache = new CatalogCache({
     service,
     onFault: createFaultHandler(NOOP_LOGGER),
     deps: systemTime,
     ticker,
   });
-  roll = connect(harness.address);
+  client = connect(harness.address);
 });
 afterAll(async () => {
-  rolls.close();
-  await roll.close();
+  cache.close();
+  await client.close();
   await harness.stop();
 });
 
-const idsOf = (set: { readonly instances: readonly { readonly id: string }[] }) =>
+const instanceIds = (set: { readonly instances: readonly { readonly id: string }[] }) =>
   set.instances.map(({ id }) => id);
 
 test('a blocking query returns on the next change of its service, and ignores other services', async () => {
-  const first = await rolls.read('web', READER);
+  const first = await cache.read('web', READER);
   expect(first).toMatchObject({ instances: [], lastChangeRevision: 1 });
-  const coming = rolls.waitForChange('web', READER, { after: first.lastChangeRevision, ...LONG });
-  await roll.register('other', { port: 1, address: '10.0.0.1' }, { id: 'x' });
-  const a = await roll.register('web', { port: 1, address: '10.0.0.1' }, { id: 'a' });
-  const joined = await coming;
-  expect(idsOf(joined)).toEqual(['a']);
+  const pending = cache.waitForChange('web', READER, {
+    after: first.lastChangeRevision,
+    ...LONG_WAIT,
+  });
+  await client.register('other', { port: 1, address: '10.0.0.1' }, { id: 'x' });
+  const a = await client.register('web', { port: 1, address: '10.0.0.1' }, { id: 'a' });
+  const joined = await pending;
+  expect(instanceIds(joined)).toEqual(['a']);
   expect(joined.lastChangeRevision).toBe(a.revision);
   expect(joined.revision).toBeGreaterThanOrEqual(joined.lastChangeRevision);
-  const leaving = rolls.waitForChange('web', READER, { after: joined.lastChangeRevision, ...LONG });
+  const pendingLeave = cache.waitForChange('web', READER, {
+    after: joined.lastChangeRevision,
+    ...LONG_WAIT,
+  });
   await a.close();
-  const left = await leaving;
-  expect(idsOf(left)).toEqual([]);
-  expect(left.since(joined.lastChangeRevision)).toMatchObject([
+  const afterLeave = await pendingLeave;
+  expect(instanceIds(afterLeave)).toEqual([]);
+  expect(afterLeave.since(joined.lastChangeRevision)).toMatchObject([
     { type: 'leave', reason: 'closed' },
   ]);
-  expect(left.since(left.lastChangeRevision)).toEqual([]);
+  expect(afterLeave.since(afterLeave.lastChangeRevision)).toEqual([]);
 });
 
 test('a blocking query is not woken when the member regains its leader and nothing has changed', async () => {
@@ -69,115 +75,121 @@ test('a blocking query is not woken when the member regains its leader and nothi
     return member.attach(options, sink);
   };
   const service = new Proxy(member, {
-    get(whole, name) {
-      const part = name === 'attach' ? attach : Reflect.get(whole, name, whole);
-      return typeof part === 'function' ? part.bind(whole) : part;
+    get(target, name) {
+      const value = name === 'attach' ? attach : Reflect.get(target, name, target);
+      return typeof value === 'function' ? value.bind(target) : value;
     },
   });
   const ticker = new SharedTicker(systemTime);
-  const own = new CatalogCache({
+  const localCache = new CatalogCache({
     service,
     onFault: createFaultHandler(NOOP_LOGGER),
     deps: systemTime,
     ticker,
   });
-  onTestFinished(() => own.close());
-  const { lastChangeRevision, revision } = await own.read('led', READER);
-  let isAnswered = false;
-  const coming = own.waitForChange('led', READER, { after: lastChangeRevision, ...LONG });
-  void coming.then(() => {
-    isAnswered = true;
+  onTestFinished(() => localCache.close());
+  const { lastChangeRevision, revision } = await localCache.read('led', READER);
+  let hasResolved = false;
+  const pending = localCache.waitForChange('led', READER, {
+    after: lastChangeRevision,
+    ...LONG_WAIT,
+  });
+  void pending.then(() => {
+    hasResolved = true;
   });
   await new Promise(setImmediate);
   for (const sink of sinks) sink.deliver([{ type: 'live', revision: asRevision(revision) }]);
   await new Promise(setImmediate);
-  expect(isAnswered).toBe(false);
-  await roll.register('led', { port: 1, address: '10.0.0.1' }, { id: 'a' });
-  expect(idsOf(await coming)).toEqual(['a']);
+  expect(hasResolved).toBe(false);
+  await client.register('led', { port: 1, address: '10.0.0.1' }, { id: 'a' });
+  expect(instanceIds(await pending)).toEqual(['a']);
 });
 
 test('all instances of a revoked session disappear in a single blocking query response', async () => {
   const server = connect(harness.address);
   for (const id of ['a', 'b', 'c'])
     await server.register('pool', { port: 1, address: '10.0.0.1' }, { id });
-  const all = await rolls.read('pool', READER);
-  expect(idsOf(all)).toEqual(['a', 'b', 'c']);
-  const next = rolls.waitForChange('pool', READER, { after: all.lastChangeRevision, ...LONG });
+  const all = await cache.read('pool', READER);
+  expect(instanceIds(all)).toEqual(['a', 'b', 'c']);
+  const next = cache.waitForChange('pool', READER, { after: all.lastChangeRevision, ...LONG_WAIT });
   const [session] = server.describe().sessions;
-  await roll.admin.revokeSession(session!.id);
-  const left = await next;
-  expect(idsOf(left)).toEqual([]);
-  expect(left.since(all.lastChangeRevision)).toHaveLength(3);
+  await client.admin.revokeSession(session!.id);
+  const afterLeave = await next;
+  expect(instanceIds(afterLeave)).toEqual([]);
+  expect(afterLeave.since(all.lastChangeRevision)).toHaveLength(3);
   await server.close();
 });
 
 test('a blocking query with an outdated or future index returns immediately', async () => {
-  const now = await rolls.read('web', READER);
-  for (const after of [now.lastChangeRevision - 1, now.lastChangeRevision + 1_000_000])
-    expect(await rolls.waitForChange('web', READER, { after, ...LONG })).toMatchObject({
-      lastChangeRevision: now.lastChangeRevision,
+  const current = await cache.read('web', READER);
+  for (const after of [current.lastChangeRevision - 1, current.lastChangeRevision + 1_000_000])
+    expect(await cache.waitForChange('web', READER, { after, ...LONG_WAIT })).toMatchObject({
+      lastChangeRevision: current.lastChangeRevision,
     });
-  expect(now.since(now.lastChangeRevision + 1_000_000)).toBeUndefined();
+  expect(current.since(current.lastChangeRevision + 1_000_000)).toBeUndefined();
 });
 
 test('a blocking query returns the unchanged instances when it times out or is aborted', async () => {
-  const { lastChangeRevision } = await rolls.read('web', READER);
+  const { lastChangeRevision } = await cache.read('web', READER);
   expect(
-    await rolls.waitForChange('web', READER, { after: lastChangeRevision, waitMs: 20 }),
+    await cache.waitForChange('web', READER, { after: lastChangeRevision, waitMs: 20 }),
   ).toMatchObject({
     lastChangeRevision,
   });
   const signal = AbortSignal.abort();
   expect(
-    await rolls.waitForChange('web', READER, { after: lastChangeRevision, ...LONG, signal }),
+    await cache.waitForChange('web', READER, { after: lastChangeRevision, ...LONG_WAIT, signal }),
   ).toMatchObject({
     lastChangeRevision,
   });
 });
 
 test('a service with 2,000 instances is loaded in chunks and includes changes made during the load', async () => {
-  await roll.create('/services/large', '', { parents: true });
+  await client.create('/services/large', '', { parents: true });
   const ids = Array.from({ length: 2_000 }, (_, i) => `i${i}`);
   const dataOf = (id: string) => JSON.stringify({ name: 'large', id, address: 'h', port: 1 });
-  const create = (some: readonly string[]) =>
-    roll.transact((t) => {
-      for (const id of some) t.create(`/services/large/${id}`, dataOf(id));
+  const create = (batch: readonly string[]) =>
+    client.transact((t) => {
+      for (const id of batch) t.create(`/services/large/${id}`, dataOf(id));
     });
   for (let from = 0; from < ids.length; from += 200) await create(ids.slice(from, from + 200));
-  const reading = rolls.read('large', READER);
-  const changing = [create(['late']), roll.delete('/services/large/i0')];
-  await Promise.all([reading, ...changing]);
+  const reading = cache.read('large', READER);
+  const writes = [create(['late']), client.delete('/services/large/i0')];
+  await Promise.all([reading, ...writes]);
   const expected = [...ids.slice(1), 'late'];
   let set = await reading;
-  while (idsOf(set).length !== expected.length || idsOf(set)[0] === 'i0')
-    set = await rolls.waitForChange('large', READER, { after: set.lastChangeRevision, ...LONG });
-  expect(idsOf(set)).toEqual(expected);
+  while (instanceIds(set).length !== expected.length || instanceIds(set)[0] === 'i0')
+    set = await cache.waitForChange('large', READER, {
+      after: set.lastChangeRevision,
+      ...LONG_WAIT,
+    });
+  expect(instanceIds(set)).toEqual(expected);
 });
 
 test('reading a service with an invalid name fails with INVALID_ARGUMENT', async () => {
-  await expect(rolls.read('a/b', READER)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  await expect(cache.read('a/b', READER)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
 });
 
 test('readAll returns all services at one revision, and its blocking query returns on any change', async () => {
   const server = connect(harness.address);
   for (const service of ['all-a', 'all-b'])
     await server.register(service, { port: 1, address: '10.0.0.1' }, { id: 'x' });
-  const first = await rolls.readAll(READER);
+  const first = await cache.readAll(READER);
   expect([...first.services.keys()].filter((name) => name.startsWith('all-'))).toEqual([
     'all-a',
     'all-b',
   ]);
-  expect(idsOf({ instances: first.services.get('all-a')! })).toEqual(['x']);
-  const next = rolls.waitForAnyChange(READER, { after: first.lastChangeRevision, ...LONG });
+  expect(instanceIds({ instances: first.services.get('all-a')! })).toEqual(['x']);
+  const next = cache.waitForAnyChange(READER, { after: first.lastChangeRevision, ...LONG_WAIT });
   const [session] = server.describe().sessions;
-  await roll.admin.revokeSession(session!.id);
-  const left = await next;
-  expect([...left.services.keys()].filter((name) => name.startsWith('all-'))).toEqual([]);
-  expect(left.lastChangeRevision).toBeGreaterThan(first.lastChangeRevision);
+  await client.admin.revokeSession(session!.id);
+  const afterLeave = await next;
+  expect([...afterLeave.services.keys()].filter((name) => name.startsWith('all-'))).toEqual([]);
+  expect(afterLeave.lastChangeRevision).toBeGreaterThan(first.lastChangeRevision);
   expect(
-    await rolls.waitForAnyChange(READER, { after: left.lastChangeRevision, waitMs: 20 }),
+    await cache.waitForAnyChange(READER, { after: afterLeave.lastChangeRevision, waitMs: 20 }),
   ).toMatchObject({
-    lastChangeRevision: left.lastChangeRevision,
+    lastChangeRevision: afterLeave.lastChangeRevision,
   });
   await server.close();
 });
@@ -188,10 +200,10 @@ test('readAll returns all services at one revision, and its blocking query retur
  */
 test('the polling interval is measured per client, even when several clients poll alternately', async () => {
   const { service } = harness.member;
-  const heard: number[] = [];
+  const pollIntervals: number[] = [];
   let nowMs = 0;
-  const readers = { heard: (_: string, ms: number) => heard.push(ms), waitMs: () => 0 };
-  const watched = new Proxy(service, {
+  const readers = { heard: (_: string, ms: number) => pollIntervals.push(ms), waitMs: () => 0 };
+  const instrumented = new Proxy(service, {
     get: (target, name) => {
       if (name === 'readers') return readers;
       const value = Reflect.get(target, name, target);
@@ -200,35 +212,35 @@ test('the polling interval is measured per client, even when several clients pol
   });
   const deps = { ...systemTime, nowMs: () => nowMs };
   const ticker = new SharedTicker(systemTime);
-  const own = new CatalogCache({
-    service: watched,
+  const localCache = new CatalogCache({
+    service: instrumented,
     onFault: createFaultHandler(NOOP_LOGGER),
     deps,
     ticker,
   });
-  for (let turn = 0; turn < 4; turn++) {
-    await own.read('web', { identities: [`ip:10.0.0.${turn % 2}`] });
+  for (let i = 0; i < 4; i++) {
+    await localCache.read('web', { identities: [`ip:10.0.0.${i % 2}`] });
     nowMs += 5_000;
   }
-  expect(heard).toEqual([10_000, 10_000]);
+  expect(pollIntervals).toEqual([10_000, 10_000]);
   // The member's own reads must not count. Otherwise, each heartbeat through the Consul API would
   // make all servers drain for the interval between those heartbeats.
-  for (let turn = 0; turn < 3; turn++) {
-    await own.readAll({ identities: [LOCAL_MEMBER_IDENTITY] });
+  for (let i = 0; i < 3; i++) {
+    await localCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY] });
     nowMs += 5_000;
   }
-  own.close();
-  expect(heard).toHaveLength(2);
+  localCache.close();
+  expect(pollIntervals).toHaveLength(2);
 });
 
 test('readAll omits an instance whose ACL hides it from the reader', async () => {
   const owner = [{ scheme: 'digest', id: 'ann:x', permissions: 31 }];
   for (const id of ['open', 'hidden'])
-    await roll.register('listed', { port: 1, address: '10.0.0.1' }, { id });
-  await roll.setAcl('/services/listed/hidden', owner);
-  await roll.register('listed', { port: 1, address: '10.0.0.1' }, { id: 'later' });
+    await client.register('listed', { port: 1, address: '10.0.0.1' }, { id });
+  await client.setAcl('/services/listed/hidden', owner);
+  await client.register('listed', { port: 1, address: '10.0.0.1' }, { id: 'later' });
   const seenBy = async (...identities: string[]) =>
-    idsOf({ instances: (await rolls.readAll({ identities })).services.get('listed')! });
+    instanceIds({ instances: (await cache.readAll({ identities })).services.get('listed')! });
   expect(await seenBy('ip:127.0.0.1')).toEqual(['open', 'later']);
   expect(await seenBy('digest:ann:x')).toEqual(['open', 'hidden', 'later']);
 });
@@ -238,27 +250,27 @@ test('readAll omits an instance whose ACL hides it from the reader', async () =>
  * that client's blocking queries would never block.
  */
 test('the catalog-wide index is the same in a newly created cache as in a long-running one', async () => {
-  const given = {
+  const deps = {
     service: harness.member.service,
     onFault: createFaultHandler(NOOP_LOGGER),
     deps: systemTime,
   };
-  const begun = async () => {
-    const other = new CatalogCache({ ...given, ticker: new SharedTicker(systemTime) });
+  const readIndexFromNewCache = async () => {
+    const other = new CatalogCache({ ...deps, ticker: new SharedTicker(systemTime) });
     const { lastChangeRevision } = await other.readAll(READER);
     other.close();
     return lastChangeRevision;
   };
-  const agreed = async () =>
-    expect(await begun()).toBe((await rolls.readAll(READER)).lastChangeRevision);
-  const server = await roll.register('counted', { port: 1, address: '10.0.0.1' }, { id: 'a' });
-  await agreed();
-  await roll.put('/elsewhere', 'x');
-  await agreed();
+  const expectSameIndex = async () =>
+    expect(await readIndexFromNewCache()).toBe((await cache.readAll(READER)).lastChangeRevision);
+  const server = await client.register('counted', { port: 1, address: '10.0.0.1' }, { id: 'a' });
+  await expectSameIndex();
+  await client.put('/elsewhere', 'x');
+  await expectSameIndex();
   await server.close();
-  await agreed();
-  await roll.delete('/services/counted');
-  await agreed();
+  await expectSameIndex();
+  await client.delete('/services/counted');
+  await expectSameIndex();
 });
 
 test('reads of unknown services keep a bounded number of watches, and evict no blocking query', async () => {
@@ -275,26 +287,26 @@ test('reads of unknown services keep a bounded number of watches, and evict no b
     return attachment;
   };
   const service = new Proxy(member, {
-    get(whole, name) {
-      const part = name === 'attach' ? attach : Reflect.get(whole, name, whole);
-      return typeof part === 'function' ? part.bind(whole) : part;
+    get(target, name) {
+      const value = name === 'attach' ? attach : Reflect.get(target, name, target);
+      return typeof value === 'function' ? value.bind(target) : value;
     },
   });
   const ticker = new SharedTicker(systemTime);
-  const own = new CatalogCache({
+  const localCache = new CatalogCache({
     service,
     onFault: createFaultHandler(NOOP_LOGGER),
     deps: systemTime,
     ticker,
   });
-  onTestFinished(() => own.close());
-  const blocking = own.waitForChange('future', READER, { after: 1, ...LONG });
+  onTestFinished(() => localCache.close());
+  const blocking = localCache.waitForChange('future', READER, { after: 1, ...LONG_WAIT });
   for (let i = 0; i < 2 * CATALOG_CACHE_EMPTY_SERVICES_MAX; i++)
-    await own.read(await own.resolveServiceName(`unknown-${i}`, READER), READER);
+    await localCache.read(await localCache.resolveServiceName(`unknown-${i}`, READER), READER);
   await new Promise(setImmediate);
   // Two watches exist besides those of the empty services: one for the blocking query and one for
   // the list of all services.
   expect(opened - closed).toBeLessThanOrEqual(CATALOG_CACHE_EMPTY_SERVICES_MAX + 2);
-  await roll.register('future', { port: 1, address: '10.0.0.1' }, { id: 'a' });
-  expect(idsOf(await blocking)).toEqual(['a']);
+  await client.register('future', { port: 1, address: '10.0.0.1' }, { id: 'a' });
+  expect(instanceIds(await blocking)).toEqual(['a']);
 });

@@ -26,11 +26,11 @@ async function serve(): Promise<string> {
 test('fetchDirectly returns a standard Response with status, headers and body', async () => {
   const url = await serve();
   const signal = AbortSignal.timeout(WAIT_TIMEOUT_MS);
-  const answer = await fetchDirectly(`${url}/404`, { method: 'PUT', body: 'text', signal });
-  expect([answer.status, answer.statusText, answer.ok]).toEqual([404, 'As asked', false]);
-  expect(answer.headers.get('x-method')).toBe('PUT');
-  expect(answer.headers.getSetCookie()).toEqual(['a', 'b']);
-  expect(await answer.text()).toBe('text');
+  const result = await fetchDirectly(`${url}/404`, { method: 'PUT', body: 'text', signal });
+  expect([result.status, result.statusText, result.ok]).toEqual([404, 'As asked', false]);
+  expect(result.headers.get('x-method')).toBe('PUT');
+  expect(result.headers.getSetCookie()).toEqual(['a', 'b']);
+  expect(await result.text()).toBe('text');
   expect((await fetchDirectly(`${url}/204`, { signal })).body).toBeNull();
 });
 
@@ -39,6 +39,6 @@ test('fetchDirectly rejects when the connection is refused or the request is abo
   await expect(fetchDirectly('http://127.0.0.1:9/', { signal })).rejects.toMatchObject({
     code: 'ECONNREFUSED',
   });
-  const gone = fetchDirectly(`${await serve()}/200`, { signal: AbortSignal.abort() });
-  await expect(gone).rejects.toMatchObject({ name: 'AbortError' });
+  const aborted = fetchDirectly(`${await serve()}/200`, { signal: AbortSignal.abort() });
+  await expect(aborted).rejects.toMatchObject({ name: 'AbortError' });
 });

@@ -5,7 +5,7 @@ import { startTestCluster } from '../../../src/testing/index.js';
 import { connect } from '../../support/client.js';
 import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 
-const WHERE = '127.0.0.1:8655';
+const ENDPOINT = '127.0.0.1:8655';
 
 describe('CLI error hints', () => {
   it('the CLI shows the expired-token hint when the member returns the reason TOKEN_EXPIRED', async () => {
@@ -15,6 +15,6 @@ describe('CLI error hints', () => {
     await using client = connect(cluster.endpoints, { token, failFast: true });
     const request = () => client.services().catch((error: unknown) => error);
     await expect.poll(request).toMatchObject({ code: 'UNAUTHENTICATED', reason: 'TOKEN_EXPIRED' });
-    expect(describeFailure(await request(), WHERE).hint).toBe(CAUSES.tokenEnded.hint);
+    expect(describeFailure(await request(), ENDPOINT).hint).toBe(CAUSES.tokenEnded.hint);
   });
 });

@@ -31,9 +31,9 @@ async function rollcall(line: string): Promise<string> {
       return true;
     }),
   );
-  const words = [...line.split(' '), '--endpoints', harness.address];
+  const args = [...line.split(' '), '--endpoints', harness.address];
   try {
-    await (await createProgram(words)).parseAsync(words, { from: 'user' });
+    await (await createProgram(args)).parseAsync(args, { from: 'user' });
   } finally {
     for (const spy of spies) spy.mockRestore();
   }
@@ -105,8 +105,8 @@ describe('with suspects beside a healthy instance', () => {
   });
 
   it('--suspect-timeout 0 removes existing suspects, and services show displays it as "off"', async () => {
-    const changed = await rollcall('services set web --suspect-timeout 0');
-    expect(changed).toContain('suspect timeout: 5m (default) -> off');
+    const output = await rollcall('services set web --suspect-timeout 0');
+    expect(output).toContain('suspect timeout: 5m (default) -> off');
     expect(await rollcall('services show web')).toMatch(/suspect timeout +off/);
     await harness.advanceUntil(async () => (await suspects()).length === 0);
   });
@@ -156,8 +156,8 @@ describe('split, when the old version has only unlisted suspects', () => {
   });
 
   it('rollcall split requires --yes to move traffic to a version that has only suspects', async () => {
-    const refusal = { hint: mentioning('--yes') };
-    await expect(rollcall('split web version=8 --weight 0')).rejects.toMatchObject(refusal);
+    const expectedError = { hint: mentioning('--yes') };
+    await expect(rollcall('split web version=8 --weight 0')).rejects.toMatchObject(expectedError);
     expect(await weight()).toBe('100');
     await rollcall('split web version=8 --weight 0 --yes');
     expect(await weight()).toBe('0');
@@ -173,8 +173,8 @@ describe('split, when the old version has only unlisted suspects', () => {
   });
 
   it('rollcall split requires --yes before a new split sends traffic to suspects', async () => {
-    const refusal = { hint: mentioning('--yes') };
-    await expect(rollcall('split web version=7 --weight 5')).rejects.toMatchObject(refusal);
+    const expectedError = { hint: mentioning('--yes') };
+    await expect(rollcall('split web version=7 --weight 5')).rejects.toMatchObject(expectedError);
   });
 });
 

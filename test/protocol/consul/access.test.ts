@@ -17,7 +17,7 @@ const ROUTES = [
   ...CATALOG_ROUTES,
   ...EUREKA_API.routes,
 ];
-const PUBLIC = ['/v1/catalog/datacenters', '/v1/status/leader'];
+const PUBLIC_PATHS = ['/v1/catalog/datacenters', '/v1/status/leader'];
 const GRANTS = {
   web: ['register web'],
   reader: ['read web', 'read Shop', 'read gone'],
@@ -36,16 +36,16 @@ function send(request: string, token?: string, body?: object) {
   return sendRaw(address, path, { method, headers, body: body ? JSON.stringify(body) : '' });
 }
 
-const statusOf = async (request: string, token?: string) => (await send(request, token)).status;
-const keysOf = async (request: string, token: string) =>
+const getStatus = async (request: string, token?: string) => (await send(request, token)).status;
+const getResponseKeys = async (request: string, token: string) =>
   Object.keys(JSON.parse((await send(request, token)).body));
 const registration = (Name: string) => ({ Name, Port: 80, Check: { TTL: '5m' } });
 
 beforeAll(async () => {
   harness = await Harness.start({ extraListeners: [startConsulServer, startEurekaServer] });
-  const founder = connect(harness.address);
-  tokens.admin = await founder.admin.access.createToken('admin', { roles: ['admin'] });
-  await founder.close();
+  const bootstrapClient = connect(harness.address);
+  tokens.admin = await bootstrapClient.admin.access.createToken('admin', { roles: ['admin'] });
+  await bootstrapClient.close();
   admin = connect(harness.address, { token: tokens.admin });
   const { access } = admin.admin;
   for (const [name, grants] of Object.entries(GRANTS)) {
@@ -76,24 +76,24 @@ test.each(ROUTES.map(({ verb, path }) => [verb, path]))(
       const [present, absent] = await Promise.all(
         ['db', 'none'].map((name) => send(`${verb} ${path.replace(/:\w+/g, name)}${query}`)),
       );
-      expect(present!.status).toBe(PUBLIC.includes(path) ? 200 : 403);
+      expect(present!.status).toBe(PUBLIC_PATHS.includes(path) ? 200 : 403);
       expect(present).toEqual(absent);
     }
   },
 );
 
 test('the Consul agent API lists only the services on which the token has a permission', async () => {
-  expect(await keysOf('GET /v1/agent/services', 'admin')).toEqual(['Shop', 'db', 'web']);
-  expect(await keysOf('GET /v1/agent/services', 'reader')).toEqual(['Shop', 'web']);
-  expect(await keysOf('GET /v1/agent/services', 'web')).toEqual(['web']);
-  expect(await keysOf('GET /v1/agent/checks', 'web')).toEqual(['service:web']);
+  expect(await getResponseKeys('GET /v1/agent/services', 'admin')).toEqual(['Shop', 'db', 'web']);
+  expect(await getResponseKeys('GET /v1/agent/services', 'reader')).toEqual(['Shop', 'web']);
+  expect(await getResponseKeys('GET /v1/agent/services', 'web')).toEqual(['web']);
+  expect(await getResponseKeys('GET /v1/agent/checks', 'web')).toEqual(['service:web']);
 });
 
 test.each(['services', 'checks'])(
   '/v1/agent/%s returns 403 in a namespace where the token has no role',
   async (list) => {
-    expect(await statusOf(`GET /v1/agent/${list}?ns=staging`, 'web')).toBe(403);
-    expect(await keysOf(`GET /v1/agent/${list}?ns=staging`, 'admin')).toHaveLength(1);
+    expect(await getStatus(`GET /v1/agent/${list}?ns=staging`, 'web')).toBe(403);
+    expect(await getResponseKeys(`GET /v1/agent/${list}?ns=staging`, 'admin')).toHaveLength(1);
   },
 );
 
@@ -116,9 +116,9 @@ test.each(['/eureka/apps', '/v1/health/service', '/v1/catalog/service'])(
   '%s/NAME authorizes against the registered spelling of a case-insensitive service name',
   async (path) => {
     for (const name of ['WEB', 'SHOP', 'shop'])
-      expect([name, await statusOf(`GET ${path}/${name}`, 'reader')]).toEqual([name, 200]);
-    const empty = path.startsWith('/eureka') ? 404 : 200;
-    expect(await statusOf(`GET ${path}/GONE`, 'reader')).toBe(empty);
+      expect([name, await getStatus(`GET ${path}/${name}`, 'reader')]).toEqual([name, 200]);
+    const emptyStatus = path.startsWith('/eureka') ? 404 : 200;
+    expect(await getStatus(`GET ${path}/GONE`, 'reader')).toBe(emptyStatus);
     expect(await send(`GET ${path}/DB`, 'reader')).toEqual({
       status: 403,
       body: expect.not.stringContaining('db'),
@@ -135,7 +135,7 @@ test('a token with only `register` can update and deregister its own Consul regi
     ['service/maintenance/web?enable=false', ['UP']],
     ['service/deregister/web', []],
   ] as const) {
-    const status = await statusOf(`PUT /v1/agent/${request}`, 'web');
+    const status = await getStatus(`PUT /v1/agent/${request}`, 'web');
     expect([request, status, await states()]).toEqual([request, 200, expected]);
   }
 });

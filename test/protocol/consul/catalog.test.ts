@@ -22,13 +22,13 @@ test('the Consul API returns an empty service list with a valid index when nothi
   expect(index).toBeGreaterThanOrEqual(1);
 });
 
-const idsOf = ({ body }: ConsulResponse): string[] =>
+const serviceIds = ({ body }: ConsulResponse): string[] =>
   body.map(({ Service }: { Service: { ID: string } }) => Service.ID);
-const put = (service: string, id: string, more: object = {}) =>
-  consul.client.register(service, { port: 8080, address: '10.0.0.1', ...more }, { id });
+const registerInstance = (service: string, id: string, overrides: object = {}) =>
+  consul.client.register(service, { port: 8080, address: '10.0.0.1', ...overrides }, { id });
 
 test('the Consul health and catalog endpoints return all instance fields that Consul clients read', async () => {
-  await put('web', 'a', { tags: { version: '2', canary: '' }, zone: 'z1', weight: 0 });
+  await registerInstance('web', 'a', { tags: { version: '2', canary: '' }, zone: 'z1', weight: 0 });
   const { status, headers, index, body } = await consul.request('/v1/health/service/web');
   expect([status, headers.get('content-type')]).toEqual([200, 'application/json']);
   expect(index).toBeGreaterThan(0);
@@ -53,20 +53,20 @@ test('the Consul health and catalog endpoints return all instance fields that Co
 });
 
 test('a Consul blocking query returns on the next change of its service, and ignores other services', async () => {
-  const a = await put('waits', 'a');
+  const a = await registerInstance('waits', 'a');
   const { index } = await consul.request('/v1/health/service/waits');
   const next = consul.request(`/v1/health/service/waits?index=${index}&wait=60000ms&stale=`);
-  await put('another', 'x');
-  const b = await put('waits', 'b');
+  await registerInstance('another', 'x');
+  const b = await registerInstance('waits', 'b');
   const joined = await next;
-  expect([idsOf(joined), joined.index]).toEqual([['a', 'b'], b.revision]);
-  const leaving = consul.request(`/v1/health/service/waits?index=${joined.index}&wait=60s`);
+  expect([serviceIds(joined), joined.index]).toEqual([['a', 'b'], b.revision]);
+  const pendingLeave = consul.request(`/v1/health/service/waits?index=${joined.index}&wait=60s`);
   await a.close();
-  expect(idsOf(await leaving)).toEqual(['b']);
+  expect(serviceIds(await pendingLeave)).toEqual(['b']);
   // An index from the future, such as one from a replaced cluster, returns immediately. Consul
   // itself would block.
   const ahead = await consul.request('/v1/health/service/waits?index=99999999&wait=60s');
-  expect(idsOf(ahead)).toEqual(['b']);
+  expect(serviceIds(ahead)).toEqual(['b']);
 });
 
 test('all instances of a closed client disappear in a single Consul blocking query response', async () => {
@@ -78,7 +78,7 @@ test('all instances of a closed client disappear in a single Consul blocking que
     `/v1/health/service/whole?passing=1&stale=&wait=60000ms&index=${index}`,
   );
   await process.close();
-  expect(idsOf(await next)).toEqual([]);
+  expect(serviceIds(await next)).toEqual([]);
 });
 
 test('the Consul API ignores an h2c upgrade offer, which Spring sends with every request', async () => {
@@ -92,34 +92,35 @@ test('the Consul API ignores an h2c upgrade offer, which Spring sends with every
 });
 
 test('an unknown service returns an empty list with an index, and a blocking query returns once it appears', async () => {
-  const none = await consul.request('/v1/health/service/later');
-  expect([none.status, none.body]).toEqual([200, []]);
-  expect(none.index).toBeGreaterThanOrEqual(1);
-  const next = consul.request(`/v1/health/service/later?index=${none.index}&wait=60s`);
-  await put('later', 'a');
-  expect(idsOf(await next)).toEqual(['a']);
+  const emptyResponse = await consul.request('/v1/health/service/later');
+  expect([emptyResponse.status, emptyResponse.body]).toEqual([200, []]);
+  expect(emptyResponse.index).toBeGreaterThanOrEqual(1);
+  const next = consul.request(`/v1/health/service/later?index=${emptyResponse.index}&wait=60s`);
+  await registerInstance('later', 'a');
+  expect(serviceIds(await next)).toEqual(['a']);
 });
 
 test('a blocking query on the Consul service list returns on any catalog change', async () => {
-  await put('listed', 'a', { tags: { one: '' } });
+  await registerInstance('listed', 'a', { tags: { one: '' } });
   const first = await consul.request('/v1/catalog/services');
   expect(first.body.listed).toEqual(['one']);
   const next = consul.request(`/v1/catalog/services?index=${first.index}&wait=60s`);
-  await put('listed', 'b', { tags: { two: '' } });
+  await registerInstance('listed', 'b', { tags: { two: '' } });
   expect((await next).body.listed).toEqual(['one', 'two']);
   const checks = await consul.request('/v1/health/state/any');
   expect(checks.body.map((check: { ServiceID: string }) => check.ServiceID)).toContain('b');
 });
 
 test('the passing and tag filters, and case-insensitive service names, work as in Consul', async () => {
-  await put('chosen', 'up', { tags: { version: '2' } });
-  await put('chosen', 'drains', { state: 'DRAINING', tags: { version: '2', b: '' } });
-  const ask = async (query: string) => idsOf(await consul.request(`/v1/health/service/${query}`));
-  expect(await ask('chosen?passing=false')).toEqual(['up', 'drains']);
+  await registerInstance('chosen', 'up', { tags: { version: '2' } });
+  await registerInstance('chosen', 'drains', { state: 'DRAINING', tags: { version: '2', b: '' } });
+  const queryIds = async (query: string) =>
+    serviceIds(await consul.request(`/v1/health/service/${query}`));
+  expect(await queryIds('chosen?passing=false')).toEqual(['up', 'drains']);
   for (const passing of ['passing', 'passing=1', 'passing=true'])
-    expect(await ask(`chosen?${passing}`)).toEqual(['up']);
-  expect(await ask('chosen?tag=version=2&tag=B')).toEqual(['drains']);
-  expect(await ask('CHOSEN')).toEqual(['up', 'drains']);
+    expect(await queryIds(`chosen?${passing}`)).toEqual(['up']);
+  expect(await queryIds('chosen?tag=version=2&tag=B')).toEqual(['drains']);
+  expect(await queryIds('CHOSEN')).toEqual(['up', 'drains']);
 });
 
 test.each([
@@ -131,9 +132,9 @@ test.each([
   ['/v1/session/list', 501, ['--zookeeper', '/api']],
   ['/v1/query', 501, ['GET /v1/query']],
 ])('the Consul request %s is rejected with status %i', async (path, status, mentions) => {
-  const said = await consul.request(path);
-  expect([said.status, said.body]).toEqual([status, mentioning(...mentions)]);
-  expect(said.body).toMatchSnapshot();
+  const response = await consul.request(path);
+  expect([response.status, response.body]).toEqual([status, mentioning(...mentions)]);
+  expect(response.body).toMatchSnapshot();
 });
 
 test('the Consul API serves agent info, the leader, datacenters and nodes', async () => {

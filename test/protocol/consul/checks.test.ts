@@ -17,29 +17,33 @@ afterAll(() => consul.stop());
 
 const register = (body: object) =>
   consul.request('/v1/agent/service/register', { method: 'PUT', body: JSON.stringify(body) });
-const becomes = (name: string, wanted: string) =>
-  runChecksUntil(consul, () => checkStatus(consul, name), wanted);
+const waitForStatus = (name: string, expectedStatus: string) =>
+  runChecksUntil(consul, () => checkStatus(consul, name), expectedStatus);
 
 test.each(['HTTP', 'TCP'])(
   'a Consul %s check is passing while the server responds, and critical otherwise',
   async (kind) => {
     const { server, port } = await serve((_, response) => response.end());
-    const place = kind === 'HTTP' ? `http://127.0.0.1:${port}/health` : `127.0.0.1:${port}`;
+    const target = kind === 'HTTP' ? `http://127.0.0.1:${port}/health` : `127.0.0.1:${port}`;
     const Name = `by-${kind}`;
-    const Check = { [kind]: place, Interval: '1s', Timeout: '10s', Header: null };
+    const Check = { [kind]: target, Interval: '1s', Timeout: '10s', Header: null };
     expect(await register({ Name, Port: port, Check })).toMatchObject({ status: 200 });
-    await becomes(Name, 'passing');
+    await waitForStatus(Name, 'passing');
     server.close();
     server.closeAllConnections();
-    await becomes(Name, 'critical');
+    await waitForStatus(Name, 'critical');
     await serve((_, response) => response.end(), port);
-    await becomes(Name, 'passing');
+    await waitForStatus(Name, 'passing');
   },
 );
 
 test.each([
   ['times out makes the instance a suspect', 'silent', { state: 'UP', suspect: true }],
-  ['gets connection refused marks the instance DOWN', 'refusing', { state: 'DOWN', suspect: undefined }],
+  [
+    'gets connection refused marks the instance DOWN',
+    'refusing',
+    { state: 'DOWN', suspect: undefined },
+  ],
 ])('a Consul HTTP check that %s', async (_, Name, expected) => {
   // Below the `minimumHealthy` threshold, even a single suspect is listed.
   await consul.client.admin.setService(Name, { minimumHealthy: 50 });
@@ -47,7 +51,7 @@ test.each([
   const { server, port } = await serve((_, response) => isResponding && response.end());
   const Check = { HTTP: `http://127.0.0.1:${port}/`, Interval: '1s', Timeout: '300ms' };
   await register({ Name, Port: port, Check });
-  await becomes(Name, 'passing');
+  await waitForStatus(Name, 'passing');
   isResponding = false;
   if (Name === 'refusing') server.close();
   const read = async () => {
@@ -62,16 +66,20 @@ test.each([
 
 test('a Consul HTTP check does not follow redirects', async () => {
   let visits = 0;
-  const inner = await serve((_, response) => response.end(String(++visits)));
-  let asked = 0;
-  const outer = await serve((_, response) => {
-    asked++;
-    response.writeHead(302, { location: `http://127.0.0.1:${inner.port}/` }).end();
+  const redirectTarget = await serve((_, response) => response.end(String(++visits)));
+  let checkCount = 0;
+  const redirectingServer = await serve((_, response) => {
+    checkCount++;
+    response.writeHead(302, { location: `http://127.0.0.1:${redirectTarget.port}/` }).end();
   });
-  const Check = { HTTP: `http://127.0.0.1:${outer.port}/`, Interval: '1s', Status: 'passing' };
+  const Check = {
+    HTTP: `http://127.0.0.1:${redirectingServer.port}/`,
+    Interval: '1s',
+    Status: 'passing',
+  };
   await register({ Name: 'redirects', Port: 1, Check });
-  await becomes('redirects', 'critical');
-  expect([asked > 0, visits]).toEqual([true, 0]);
+  await waitForStatus('redirects', 'critical');
+  expect([checkCount > 0, visits]).toEqual([true, 0]);
 });
 
 test.each([
@@ -83,10 +91,17 @@ test.each([
   [{ HTTP: 'http://127.0.0.1/', Method: 'DELETE' }, ['GET', 'Method']],
   [{ HTTP: 'http://127.0.0.1/', Header: { a: ['b'] } }, ['GET', 'Header']],
   [{ HTTP: 'http://127.0.0.1/', Interval: 'soon' }, ['Interval', 'soon']],
-])('a Consul registration with the disallowed or invalid check %j is rejected with 400', async (check, mentions) => {
-  const said = await register({ Name: 'refused', Port: 1, Check: { Interval: '10s', ...check } });
-  expect([said.status, said.body]).toEqual([400, mentioning(...mentions)]);
-});
+])(
+  'a Consul registration with the disallowed or invalid check %j is rejected with 400',
+  async (check, mentions) => {
+    const response = await register({
+      Name: 'refused',
+      Port: 1,
+      Check: { Interval: '10s', ...check },
+    });
+    expect([response.status, response.body]).toEqual([400, mentioning(...mentions)]);
+  },
+);
 
 test('a Consul TCP check outside the default namespace is rejected, whether selected by ?ns or by token', async () => {
   await consul.client.admin.createNamespace('team');
@@ -95,51 +110,53 @@ test('a Consul TCP check outside the default namespace is rejected, whether sele
   const token = await owner.admin.access.createToken('server', { roles: ['service'] });
   const Check = { TCP: '127.0.0.1:1', Interval: '1s' };
   const body = JSON.stringify({ Name: 'elsewhere', Port: 1, Check });
-  for (const [query, shown] of [
+  for (const [query, presentedToken] of [
     ['?ns=team', ''],
     ['', token],
   ] as const) {
-    const headers = { 'x-consul-token': shown };
+    const headers = { 'x-consul-token': presentedToken };
     const path = `/v1/agent/service/register${query}`;
-    const said = await consul.request(path, { method: 'PUT', body, headers });
-    expect(said.status).toBe(400);
-    expect(said.body).toMatchSnapshot();
+    const response = await consul.request(path, { method: 'PUT', body, headers });
+    expect(response.status).toBe(400);
+    expect(response.body).toMatchSnapshot();
   }
 });
 
 test('in enforce mode, members run Consul checks only for tokens that may register the service', async () => {
-  const guarded = await ConsulHarness.start({ checks: '127.0.0.1' });
-  onTestFinished(() => guarded.stop());
-  const founder = connect(guarded.harness.address);
-  onTestFinished(() => founder.close());
-  const { access } = founder.admin;
+  const enforcing = await ConsulHarness.start({ checks: '127.0.0.1' });
+  onTestFinished(() => enforcing.stop());
+  const bootstrapClient = connect(enforcing.harness.address);
+  onTestFinished(() => bootstrapClient.close());
+  const { access } = bootstrapClient.admin;
   const admin = await access.createToken('admin', { roles: ['admin'] });
-  const owner = connect(guarded.harness.address, { token: admin });
+  const owner = connect(enforcing.harness.address, { token: admin });
   onTestFinished(() => owner.close());
   await access.setRole('server', ['register guarded']);
   const token = await access.createToken('server', { roles: ['server'] });
-  const team = await access.createToken('reader', { roles: ['caller'] });
-  const accepted = { allowUnauthenticatedPeers: true, allowDeregistrations: true };
-  await owner.admin.access.setMode('enforce', accepted);
+  const readerToken = await access.createToken('reader', { roles: ['caller'] });
+  const confirmations = { allowUnauthenticatedPeers: true, allowDeregistrations: true };
+  await owner.admin.access.setMode('enforce', confirmations);
 
   const { server, port } = await serve((_, response) => response.end());
   const Check = { HTTP: `http://127.0.0.1:${port}/`, Interval: '1s' };
-  const put = (shown: string | undefined, Name = 'guarded') => {
-    const headers: Record<string, string> = shown === undefined ? {} : { 'x-consul-token': shown };
+  const put = (presentedToken: string | undefined, Name = 'guarded') => {
+    const headers: Record<string, string> =
+      presentedToken === undefined ? {} : { 'x-consul-token': presentedToken };
     const body = JSON.stringify({ Name, Port: port, Check });
-    return guarded.request('/v1/agent/service/register', { method: 'PUT', body, headers });
+    return enforcing.request('/v1/agent/service/register', { method: 'PUT', body, headers });
   };
-  for (const [shown, name] of [[undefined], [team], [token, 'other']] as const)
-    expect(await put(shown, name)).toMatchObject({ status: 403 });
+  for (const [presentedToken, name] of [[undefined], [readerToken], [token, 'other']] as const)
+    expect(await put(presentedToken, name)).toMatchObject({ status: 403 });
   expect(await put(token)).toMatchObject({ status: 200 });
-  const status = () => checkStatus(guarded, 'guarded', { 'x-consul-token': admin });
-  const becomes = (wanted: string) => runChecksUntil(guarded, status, wanted);
-  await becomes('passing');
+  const status = () => checkStatus(enforcing, 'guarded', { 'x-consul-token': admin });
+  const waitForStatus = (expectedStatus: string) =>
+    runChecksUntil(enforcing, status, expectedStatus);
+  await waitForStatus('passing');
   server.close();
   server.closeAllConnections();
-  await becomes('critical');
+  await waitForStatus('critical');
   await serve((_, response) => response.end(), port);
-  await becomes('passing');
+  await waitForStatus('passing');
 });
 
 test('the check allowlist permits the cloud metadata address only if it is listed exactly', () => {

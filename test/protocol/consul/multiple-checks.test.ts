@@ -19,9 +19,9 @@ async function put(path: string, body?: object): Promise<void> {
 const register = (Name: string, Checks: readonly object[]) =>
   put('service/register', { Name, Port: 1, Checks });
 
-const statusOf = (name: string) => checkStatus(consul, name);
+const getStatus = (name: string) => checkStatus(consul, name);
 const expectAfterChecks = (name: string, status: string) =>
-  runChecksUntil(consul, () => statusOf(name), status);
+  runChecksUntil(consul, () => getStatus(name), status);
 
 test.each([1, 2])(
   'an instance is critical while HTTP check %i of two fails, and then recovers',
@@ -57,18 +57,18 @@ test.each(EITHER_ORDER)(
   async ({ failing, other }) => {
     const name = `ttl-${failing}`;
     await register(name, ttlChecks());
-    await expect.poll(() => statusOf(name)).toBe('passing');
+    await expect.poll(() => getStatus(name)).toBe('passing');
     await put(`check/fail/service:${name}:${failing}`);
     await put(`check/pass/service:${name}:${other}`);
-    expect(await statusOf(name)).toBe('critical');
+    expect(await getStatus(name)).toBe('critical');
     // Neither maintenance nor registering again resets the checks.
     for (const enable of [true, false]) await put(`service/maintenance/${name}?enable=${enable}`);
-    expect(await statusOf(name)).toBe('critical');
+    expect(await getStatus(name)).toBe('critical');
     await register(name, ttlChecks());
     await put(`check/pass/service:${name}:${other}`);
-    expect(await statusOf(name)).toBe('critical');
+    expect(await getStatus(name)).toBe('critical');
     await put(`check/pass/service:${name}:${failing}`);
-    expect(await statusOf(name)).toBe('passing');
+    expect(await getStatus(name)).toBe('passing');
   },
 );
 
@@ -77,20 +77,20 @@ test.each(EITHER_ORDER)(
   async ({ failing, other }) => {
     const name = `initial-${failing}`;
     await register(name, ttlChecks(failing));
-    expect(await statusOf(name)).toBe('critical');
+    expect(await getStatus(name)).toBe('critical');
     await put(`check/pass/service:${name}:${other}`);
-    expect(await statusOf(name)).toBe('critical');
+    expect(await getStatus(name)).toBe('critical');
     await put(`check/pass/service:${name}:${failing}`);
-    expect(await statusOf(name)).toBe('passing');
+    expect(await getStatus(name)).toBe('passing');
   },
 );
 
 test('an expired instance with two TTL checks is critical until both pass again', async () => {
   await register('expired', ttlChecks(undefined, '40s'));
   await time.advance(42_000);
-  expect(await statusOf('expired')).toBeUndefined();
+  expect(await getStatus('expired')).toBeUndefined();
   await put('check/pass/service:expired:1');
-  expect(await statusOf('expired')).toBe('critical');
+  expect(await getStatus('expired')).toBe('critical');
   await put('check/pass/service:expired:2');
-  expect(await statusOf('expired')).toBe('passing');
+  expect(await getStatus('expired')).toBe('passing');
 });

@@ -17,18 +17,18 @@ const [CONSUL, EUREKA, REST, DNS] = [1, 2, 3, 4];
 
 let harness: Harness;
 let client: ReturnType<typeof connect>;
-const addressOf = (listener: number) => harness.member.protocolServers[listener]!.address;
+const listenerAddress = (listener: number) => harness.member.protocolServers[listener]!.address;
 
 beforeAll(async () => {
   harness = await Harness.start({
     extraListeners: [startConsulServer, startEurekaServer, startHttpServer, startDnsServer],
   });
   client = connect(harness.address);
-  await untilServing(addressOf(DNS));
-  await create('weights', { 1: {}, 2: { weight: 0, tags: { spare: 'yes' } } });
-  await create('suspects', { 1: { suspect: 'session', tags: { role: 'primary' } } });
-  await create('mixed', { 1: { suspect: 'session' }, 2: {} });
-  await create('split', { 1: {}, 2: { tags: { version: '2' } } });
+  await untilServing(listenerAddress(DNS));
+  await createInstances('weights', { 1: {}, 2: { weight: 0, tags: { spare: 'yes' } } });
+  await createInstances('suspects', { 1: { suspect: 'session', tags: { role: 'primary' } } });
+  await createInstances('mixed', { 1: { suspect: 'session' }, 2: {} });
+  await createInstances('split', { 1: {}, 2: { tags: { version: '2' } } });
   const fields = toSplitFields({ tag: 'version', value: '2', weight: 0, seed: 's' });
   await client.admin.setService('split', { fields });
 });
@@ -41,7 +41,7 @@ afterAll(async () => {
  * Creates the instance nodes directly in the tree. Instance N has the ID N and the address
  * 10.0.0.N.
  */
-async function create(service: string, instances: Record<number, object>): Promise<void> {
+async function createInstances(service: string, instances: Record<number, object>): Promise<void> {
   for (const [id, fields] of Object.entries(instances)) {
     const data = JSON.stringify({ address: `10.0.0.${id}`, port: 80, state: 'UP', ...fields });
     await client.create(`/services/${service}/${id}`, data, { parents: true });
@@ -50,15 +50,18 @@ async function create(service: string, instances: Record<number, object>): Promi
 
 function request(listener: number, path: string, init: RequestInit = {}): Promise<Response> {
   const headers = { accept: 'application/json', 'content-type': 'application/json' };
-  return fetch(`http://${addressOf(listener)}${path}`, { headers, ...init });
+  return fetch(`http://${listenerAddress(listener)}${path}`, { headers, ...init });
 }
 
-async function get(listener: number, path: string) {
+async function getJson(listener: number, path: string) {
   return JSON.parse(await (await request(listener, path)).text());
 }
 
 async function resolve(name: string) {
-  const { answers = [] } = await createDnsClient(addressOf(DNS))(`${name}.rollcall.internal`, 'A');
+  const { answers = [] } = await createDnsClient(listenerAddress(DNS))(
+    `${name}.rollcall.internal`,
+    'A',
+  );
   return answers.map((answer) => (answer as { data: string }).data).sort();
 }
 
@@ -66,46 +69,53 @@ describe('an instance with weight 0 in a service that also has a weighted instan
   const critical = { ServiceID: '2', Status: 'critical', Output: mentioning('weight 0') };
 
   test('Consul reports an instance with weight 0 as critical and gives the reason', async () => {
-    expect(await get(CONSUL, '/v1/health/service/weights')).toMatchObject([
+    expect(await getJson(CONSUL, '/v1/health/service/weights')).toMatchObject([
       { Checks: [{ Status: 'passing', Output: '' }] },
       { Checks: [critical] },
     ]);
-    expect(await get(CONSUL, '/v1/health/state/critical')).toMatchObject([critical]);
+    expect(await getJson(CONSUL, '/v1/health/state/critical')).toMatchObject([critical]);
   });
 
-  test.each(['health', 'catalog'])('Consul omits an instance with weight 0 from %s/service?passing', async (endpoint) => {
-    expect(await get(CONSUL, `/v1/${endpoint}/service/weights?passing`)).toHaveLength(1);
-  });
+  test.each(['health', 'catalog'])(
+    'Consul omits an instance with weight 0 from %s/service?passing',
+    async (endpoint) => {
+      expect(await getJson(CONSUL, `/v1/${endpoint}/service/weights?passing`)).toHaveLength(1);
+    },
+  );
 
   test('an instance with weight 0 receives traffic from a caller that selects it by tag', async () => {
-    expect(await get(CONSUL, '/v1/health/service/weights?passing&tag=spare=yes')).toHaveLength(1);
-    expect(await get(REST, '/api/v1/services/weights/pick?tag=spare=yes')).toMatchObject({
+    expect(await getJson(CONSUL, '/v1/health/service/weights?passing&tag=spare=yes')).toHaveLength(
+      1,
+    );
+    expect(await getJson(REST, '/api/v1/services/weights/pick?tag=spare=yes')).toMatchObject({
       id: '2',
     });
     expect(await resolve('spare-yes.weights')).toEqual(['10.0.0.2']);
   });
 
   test('Eureka reports an instance with weight 0 as OUT_OF_SERVICE, including in apps__hashcode', async () => {
-    const out = { instanceId: '2', status: 'OUT_OF_SERVICE' };
-    const { application } = await get(EUREKA, '/eureka/apps/WEIGHTS');
-    expect(application.instance).toMatchObject([{ status: 'UP' }, out]);
-    expect(await get(EUREKA, '/eureka/apps/WEIGHTS/2')).toMatchObject({ instance: out });
-    const { applications } = await get(EUREKA, '/eureka/apps');
+    const outOfService = { instanceId: '2', status: 'OUT_OF_SERVICE' };
+    const { application } = await getJson(EUREKA, '/eureka/apps/WEIGHTS');
+    expect(application.instance).toMatchObject([{ status: 'UP' }, outOfService]);
+    expect(await getJson(EUREKA, '/eureka/apps/WEIGHTS/2')).toMatchObject({
+      instance: outOfService,
+    });
+    const { applications } = await getJson(EUREKA, '/eureka/apps');
     expect(applications.apps__hashcode).toMatch(/^OUT_OF_SERVICE_1_UP_/);
   });
 });
 
 describe('a version with 0 % of a traffic split', () => {
   test('a version with 0 % of a traffic split is not passing in Consul and not UP in Eureka', async () => {
-    const passing: { ServiceName: string }[] = await get(CONSUL, '/v1/health/state/passing');
+    const passing: { ServiceName: string }[] = await getJson(CONSUL, '/v1/health/state/passing');
     expect(passing.filter(({ ServiceName }) => ServiceName === 'split')).toMatchObject([
       { ServiceID: '1' },
     ]);
-    expect((await get(EUREKA, '/eureka/apps/SPLIT/2')).instance.status).toBe('OUT_OF_SERVICE');
+    expect((await getJson(EUREKA, '/eureka/apps/SPLIT/2')).instance.status).toBe('OUT_OF_SERVICE');
   });
 
   test('a version with 0 % of a traffic split remains a Prometheus target with effective weight 0', async () => {
-    expect(await get(REST, '/api/v1/prometheus?service=split')).toMatchObject([
+    expect(await getJson(REST, '/api/v1/prometheus?service=split')).toMatchObject([
       { labels: { __meta_rollcall_effective_weight: '100', __meta_rollcall_suspect: 'false' } },
       { labels: { __meta_rollcall_effective_weight: '0', __meta_rollcall_weight: '100' } },
     ]);
@@ -114,21 +124,21 @@ describe('a version with 0 % of a traffic split', () => {
 
 describe('a listed suspect', () => {
   test('a listed suspect instance is served by every protocol and flagged as suspect', async () => {
-    expect(await get(CONSUL, '/v1/health/service/suspects?passing')).toMatchObject([
+    expect(await getJson(CONSUL, '/v1/health/service/suspects?passing')).toMatchObject([
       { Checks: [{ Status: 'passing', Notes: 'suspect', Output: mentioning('suspect') }] },
     ]);
-    expect((await get(EUREKA, '/eureka/apps/SUSPECTS')).application.instance).toMatchObject([
+    expect((await getJson(EUREKA, '/eureka/apps/SUSPECTS')).application.instance).toMatchObject([
       { status: 'UP', metadata: { 'rollcall.suspect': 'true' } },
     ]);
-    expect(await get(REST, '/api/v1/prometheus?service=suspects')).toMatchObject([
+    expect(await getJson(REST, '/api/v1/prometheus?service=suspects')).toMatchObject([
       { labels: { __meta_rollcall_suspect: 'true' } },
     ]);
-    expect(await get(REST, '/api/v1/services/suspects/pick')).toMatchObject({ suspect: true });
+    expect(await getJson(REST, '/api/v1/services/suspects/pick')).toMatchObject({ suspect: true });
     expect(await resolve('suspects')).toEqual(['10.0.0.1']);
   });
 
   test('REST pick returns both a listed suspect and a healthy instance, as under a protection threshold', async () => {
-    const picks = Array.from({ length: 40 }, () => get(REST, '/api/v1/services/mixed/pick'));
+    const picks = Array.from({ length: 40 }, () => getJson(REST, '/api/v1/services/mixed/pick'));
     expect(new Set((await Promise.all(picks)).map(({ id }) => id))).toEqual(new Set(['1', '2']));
   });
 
@@ -145,41 +155,50 @@ test("Consul's agent endpoints return the registered weight and status, not the 
     const body = JSON.stringify(service);
     await request(CONSUL, '/v1/agent/service/register', { method: 'PUT', body });
   }
-  expect(await get(CONSUL, '/v1/agent/services')).toMatchObject({
+  expect(await getJson(CONSUL, '/v1/agent/services')).toMatchObject({
     w0: { Weights: { Passing: 0 } },
     w3: { Weights: { Passing: 3 } },
   });
-  expect((await get(CONSUL, '/v1/agent/checks'))['service:w0'].Status).toBe('passing');
+  expect((await getJson(CONSUL, '/v1/agent/checks'))['service:w0'].Status).toBe('passing');
 });
 
 describe.each(['consul', 'eureka'])('the reserved tag %s', (name) => {
   const tags = { [name]: '{}' };
   const target = { address: '10.0.1.1', port: 80 };
-  const refused = errorWith('INVALID_ARGUMENT', `"${name}"`);
+  const expectedError = errorWith('INVALID_ARGUMENT', `"${name}"`);
 
   test('the SDK rejects a reserved tag with INVALID_ARGUMENT on registration and on update', async () => {
-    await expect(client.register('reserved', { ...target, tags })).rejects.toEqual(refused);
+    await expect(client.register('reserved', { ...target, tags })).rejects.toEqual(expectedError);
     const registration = await client.register('reserved', target);
-    await expect(registration.set({ tags })).rejects.toEqual(refused);
+    await expect(registration.set({ tags })).rejects.toEqual(expectedError);
     await registration.close();
   });
 
   test('a reserved tag is accepted on an instance that has the mirrored-from tag', async () => {
-    const copied = { ...tags, 'mirrored-from': 'other' };
-    const registration = await client.register('reserved', { ...target, tags: copied });
-    expect((await client.instances('reserved')).instances).toMatchObject([{ tags: copied }]);
+    const mirroredTags = { ...tags, 'mirrored-from': 'other' };
+    const registration = await client.register('reserved', { ...target, tags: mirroredTags });
+    expect((await client.instances('reserved')).instances).toMatchObject([{ tags: mirroredTags }]);
     await registration.close();
   });
 
-  const consul = (fields: object) => ({ Name: 'reserved', Port: 80, ...fields });
-  const eureka = { instance: { hostName: 'h', port: 80, metadata: tags } };
+  const consulBody = (fields: object) => ({ Name: 'reserved', Port: 80, ...fields });
+  const eurekaBody = { instance: { hostName: 'h', port: 80, metadata: tags } };
   test.each([
     ['REST', REST, 'PUT', '/api/v1/services/reserved/instances/a', { port: 80, tags }],
-    ['Consul Tags', CONSUL, 'PUT', '/v1/agent/service/register', consul({ Tags: [`${name}=1`] })],
-    ['Consul Meta', CONSUL, 'PUT', '/v1/agent/service/register', consul({ Meta: tags })],
-    ['Eureka metadata', EUREKA, 'POST', '/eureka/apps/RESERVED', eureka],
-  ])('a registration with a reserved tag in %s is rejected with 400', async (_, listener, method, path, body) => {
-    const response = await request(listener, path, { method, body: JSON.stringify(body) });
-    expect([response.status, await response.text()]).toEqual([400, mentioning(name, 'reserved')]);
-  });
+    [
+      'Consul Tags',
+      CONSUL,
+      'PUT',
+      '/v1/agent/service/register',
+      consulBody({ Tags: [`${name}=1`] }),
+    ],
+    ['Consul Meta', CONSUL, 'PUT', '/v1/agent/service/register', consulBody({ Meta: tags })],
+    ['Eureka metadata', EUREKA, 'POST', '/eureka/apps/RESERVED', eurekaBody],
+  ])(
+    'a registration with a reserved tag in %s is rejected with 400',
+    async (_, listener, method, path, body) => {
+      const response = await request(listener, path, { method, body: JSON.stringify(body) });
+      expect([response.status, await response.text()]).toEqual([400, mentioning(name, 'reserved')]);
+    },
+  );
 });

@@ -41,20 +41,21 @@ const ADAPTERS = {
   dns: startDnsServer,
   zookeeper: startZooKeeperServer,
 };
-const SILENT_TTL_MS = 4_000;
+const SHORT_TTL_MS = 4_000;
 const SAMPLES = 50;
 /**
  * Allowed error in a traffic share, in percentage points. Some protocols round weights to 256
  * steps.
  */
-const ROUNDING = 0.5;
-const POLL = { interval: 5, timeout: WAIT_TIMEOUT_MS };
+const ROUNDING_TOLERANCE = 0.5;
+const POLL_OPTIONS = { interval: 5, timeout: WAIT_TIMEOUT_MS };
 
-const serviceOf = (situation: Situation): string => `s${SITUATIONS.indexOf(situation)}`;
+const serviceNameFor = (situation: Situation): string => `s${SITUATIONS.indexOf(situation)}`;
 /** Returns the instance's unique address, which identifies it in every protocol. */
-const addressOf = (situation: Situation, id: string): string =>
+const instanceAddress = (situation: Situation, id: string): string =>
   `10.0.${SITUATIONS.indexOf(situation)}.${id.charCodeAt(0)}`;
-const idAt = (address: string): string => String.fromCharCode(Number(address.split('.')[3]));
+const idFromAddress = (address: string): string =>
+  String.fromCharCode(Number(address.split('.')[3]));
 
 const cleanups: (() => unknown)[] = [];
 let directory: string;
@@ -104,35 +105,47 @@ async function startCluster(name: string, size = 1) {
   return { time, members, service, at: Object.fromEntries(addresses) as Listeners };
 }
 
-async function register(at: Listeners, situation: Situation, id: string, fields = {}) {
+async function register(listeners: Listeners, situation: Situation, id: string, fields = {}) {
   const tags = { version: id >= 'x' ? 'new' : 'old' };
-  const instance = { address: addressOf(situation, id), port: 80, tags, ttlMs: 600_000, ...fields };
-  const url = `http://${at.http}/api/v1/services/${serviceOf(situation)}/instances/${id}`;
+  const instance = {
+    address: instanceAddress(situation, id),
+    port: 80,
+    tags,
+    ttlMs: 600_000,
+    ...fields,
+  };
+  const url = `http://${listeners.http}/api/v1/services/${serviceNameFor(situation)}/instances/${id}`;
   const response = await fetch(url, { method: 'PUT', body: JSON.stringify(instance) });
   expect(response.status, await response.text()).toBe(200);
 }
 
-async function registerAll(at: Listeners, situations: readonly Situation[]): Promise<void> {
-  await Promise.all(situations.flatMap((row) => row.instances.map((id) => register(at, row, id))));
+async function registerAll(listeners: Listeners, situations: readonly Situation[]): Promise<void> {
+  await Promise.all(
+    situations.flatMap((row) => row.instances.map((id) => register(listeners, row, id))),
+  );
 }
 
 /** Applies the changes that turn healthy instances into the state that each situation describes. */
-async function applyAll(at: Listeners, situations: readonly Situation[]): Promise<void> {
-  await using client = connect(at.grpc);
+async function applySituations(
+  listeners: Listeners,
+  situations: readonly Situation[],
+): Promise<void> {
+  await using client = connect(listeners.grpc);
   const apply = async (situation: Situation): Promise<void> => {
     const { split, minimumHealthy = 0, suspectTimeoutMs, updates = {} } = situation;
-    const service = serviceOf(situation);
+    const service = serviceNameFor(situation);
     const fields =
       split === undefined
         ? {}
         : toSplitFields({ tag: 'version', value: 'new', weight: split, seed: 's' });
     if (suspectTimeoutMs !== undefined) fields[SUSPECT_TIMEOUT_FIELD] = String(suspectTimeoutMs);
     await client.admin.setService(service, { minimumHealthy, fields });
-    for (const [id, update] of Object.entries(updates)) await register(at, situation, id, update);
+    for (const [id, update] of Object.entries(updates))
+      await register(listeners, situation, id, update);
     for (const id of situation.drained ?? []) await client.admin.drain(service, id);
     for (const id of situation.deregistered ?? []) await client.deregister(service, id);
     for (const id of situation.timedOut ?? [])
-      await register(at, situation, id, { ...updates[id], ttlMs: SILENT_TTL_MS });
+      await register(listeners, situation, id, { ...updates[id], ttlMs: SHORT_TTL_MS });
   };
   await Promise.all(situations.map(apply));
 }
@@ -140,95 +153,105 @@ async function applyAll(at: Listeners, situations: readonly Situation[]): Promis
 /** Streaming views that were opened before the changes of their situation were applied. */
 const earlyViews = new Map<string, View>();
 
-async function openStreams(at: Listeners, situations: readonly Situation[]): Promise<void> {
+async function openStreams(listeners: Listeners, situations: readonly Situation[]): Promise<void> {
   const open = async (reader: Reader, situation: Situation): Promise<void> => {
-    const view = await reader.open(at, serviceOf(situation));
+    const view = await reader.open(listeners, serviceNameFor(situation));
     cleanups.push(() => view.close?.());
     earlyViews.set(`${reader.name} ${situation.name}`, view);
-    await vi.waitFor(async () => expect(await view.read(1)).not.toEqual([]), POLL);
+    await vi.waitFor(async () => expect(await view.read(1)).not.toEqual([]), POLL_OPTIONS);
   };
   for (const reader of READERS.filter(({ isStream }) => isStream))
     await Promise.all(situations.map((situation) => open(reader, situation)));
 }
 
-type Arrange = (
+type ClusterSetup = (
   situations: readonly Situation[],
 ) => Promise<{ at: Listeners; time: FastForwardClock }>;
 
-const CLUSTERS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', Arrange>> = {
-  async normal(situations) {
-    const { at, time } = await startCluster('normal');
-    await registerAll(at, situations);
-    await openStreams(at, situations);
-    await applyAll(at, situations);
-    // Wait for two TTLs, because an instance that timed out may stay listed as a suspect for one
-    // more.
-    await time.advance(2 * SILENT_TTL_MS + 1_000);
-    return { at, time };
-  },
-  async leaderless(situations) {
-    const { at, time, members, service } = await startCluster('leaderless', 2);
-    await registerAll(at, situations);
-    await openStreams(at, situations);
-    await applyAll(at, situations);
-    await time.advance(1_000);
-    for (const view of earlyViews.values()) await view.read(1);
-    await time.advanceUntil(members[1]!.close());
-    while (service.status().hasQuorum) await time.advance(100);
-    await time.advance(5_000);
-    return { at, time };
-  },
-  async restored(situations) {
-    const original = await startCluster('original');
-    await registerAll(original.at, situations);
-    const file = join(directory, 'backup');
-    await original.time.advanceUntil(writeFile(file, encodeBackupFile(original.service.backup())));
-    const [name, clock] = ['restored0', original.time];
-    await restoreBackup({ file, out: join(directory, name), name, actor: 'test', clock });
-    const { at, time } = await startCluster('restored');
-    await openStreams(at, situations);
-    await applyAll(at, situations);
-    await time.advance(1_000);
-    return { at, time };
-  },
-};
+const CLUSTER_SETUPS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', ClusterSetup>> =
+  {
+    async normal(situations) {
+      const { at, time } = await startCluster('normal');
+      await registerAll(at, situations);
+      await openStreams(at, situations);
+      await applySituations(at, situations);
+      // Wait for two TTLs, because an instance that timed out may stay listed as a suspect for one
+      // more.
+      await time.advance(2 * SHORT_TTL_MS + 1_000);
+      return { at, time };
+    },
+    async leaderless(situations) {
+      const { at, time, members, service } = await startCluster('leaderless', 2);
+      await registerAll(at, situations);
+      await openStreams(at, situations);
+      await applySituations(at, situations);
+      await time.advance(1_000);
+      for (const view of earlyViews.values()) await view.read(1);
+      await time.advanceUntil(members[1]!.close());
+      while (service.status().hasQuorum) await time.advance(100);
+      await time.advance(5_000);
+      return { at, time };
+    },
+    async restored(situations) {
+      const original = await startCluster('original');
+      await registerAll(original.at, situations);
+      const file = join(directory, 'backup');
+      await original.time.advanceUntil(
+        writeFile(file, encodeBackupFile(original.service.backup())),
+      );
+      const [name, clock] = ['restored0', original.time];
+      await restoreBackup({ file, out: join(directory, name), name, actor: 'test', clock });
+      const { at, time } = await startCluster('restored');
+      await openStreams(at, situations);
+      await applySituations(at, situations);
+      await time.advance(1_000);
+      return { at, time };
+    },
+  };
 
 /**
  * Returns the situation's expected shares and suspects, reduced to what the protocol can express.
  */
-function expectedOf(situation: Situation, reader: Pick<Reader, 'weights' | 'suspects'>) {
+function expectedRouting(situation: Situation, reader: Pick<Reader, 'weights' | 'suspects'>) {
   const { shares, suspects = [], unweighted = Object.keys(shares) } = situation;
   const ids = reader.weights === 'none' ? unweighted : Object.keys(shares);
   const { withoutSuspects = ids.filter((id) => !suspects.includes(id)) } = situation;
-  const served = reader.suspects === 'hidden' ? withoutSuspects : ids;
-  const shareOf = (id: string) => (reader.weights === 'none' ? 100 / served.length : shares[id]!);
+  const servedIds = reader.suspects === 'hidden' ? withoutSuspects : ids;
+  const expectedShare = (id: string) =>
+    reader.weights === 'none' ? 100 / servedIds.length : shares[id]!;
   return {
-    shares: Object.fromEntries(served.map((id) => [id, shareOf(id)])),
+    shares: Object.fromEntries(servedIds.map((id) => [id, expectedShare(id)])),
     suspects: reader.suspects === 'marked' ? suspects : [],
   };
 }
 
-async function expectCell(view: View, situation: Situation, reader: Reader): Promise<void> {
-  const expected = expectedOf(situation, reader);
+async function expectRouting(view: View, situation: Situation, reader: Reader): Promise<void> {
+  const expected = expectedRouting(situation, reader);
   const summarize = (endpoints: readonly Endpoint[]) => {
     const total = endpoints.reduce((sum, { weight = 1 }) => sum + weight, 0);
     // For sampled picks, the tolerance is two standard deviations. A sample outside it is drawn
     // again.
-    const tolerance = reader.weights === 'sampled' ? 100 / Math.sqrt(total) : ROUNDING;
+    const tolerance = reader.weights === 'sampled' ? 100 / Math.sqrt(total) : ROUNDING_TOLERANCE;
     const shares: Record<string, number> = {};
     for (const { address, weight = 1 } of endpoints)
-      shares[idAt(address)] = (shares[idAt(address)] ?? 0) + (100 * weight) / total;
+      shares[idFromAddress(address)] =
+        (shares[idFromAddress(address)] ?? 0) + (100 * weight) / total;
     for (const [id, share] of Object.entries(expected.shares))
       if (Math.abs(shares[id]! - share) <= tolerance) shares[id] = share;
-    const suspects = endpoints.filter(({ suspect }) => suspect).map(({ address }) => idAt(address));
+    const suspects = endpoints
+      .filter(({ suspect }) => suspect)
+      .map(({ address }) => idFromAddress(address));
     return { shares, suspects: [...new Set(suspects)].sort() };
   };
-  await vi.waitFor(async () => expect(summarize(await view.read(SAMPLES))).toEqual(expected), POLL);
+  await vi.waitFor(
+    async () => expect(summarize(await view.read(SAMPLES))).toEqual(expected),
+    POLL_OPTIONS,
+  );
 }
 
 /** Runs `rollcall url` in this process. Returns the ID of the instance that it prints, if any. */
-async function runUrl(at: Listeners, service: string): Promise<string | undefined> {
-  const args = ['--endpoints', at.grpc, 'url', service];
+async function runUrlCommand(listeners: Listeners, service: string): Promise<string | undefined> {
+  const args = ['--endpoints', listeners.grpc, 'url', service];
   using stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   try {
     await (await createProgram(args)).parseAsync(args, { from: 'user' });
@@ -236,40 +259,40 @@ async function runUrl(at: Listeners, service: string): Promise<string | undefine
     expect(error).toMatchObject({ code: 'NO_INSTANCE' });
     return undefined;
   }
-  return idAt(new URL(String(stdout.mock.lastCall![0])).hostname);
+  return idFromAddress(new URL(String(stdout.mock.lastCall![0])).hostname);
 }
 
-describe.each(Object.entries(CLUSTERS))('%s cluster', (kind, arrange) => {
+describe.each(Object.entries(CLUSTER_SETUPS))('%s cluster', (kind, setUpCluster) => {
   const situations = SITUATIONS.filter(({ cluster = 'normal' }) => cluster === kind);
   let at: Listeners;
   let time: FastForwardClock;
   beforeAll(async () => {
-    ({ at, time } = await arrange(situations));
+    ({ at, time } = await setUpCluster(situations));
   });
   afterAll(cleanUp);
 
   describe.each(situations.map((row) => [row.name, row] as const))('%s', (_, situation) => {
     for (const reader of READERS) {
       test(reader.name, async ({ onTestFinished }) => {
-        const opening = reader.open(at, serviceOf(situation));
+        const viewPromise = reader.open(at, serviceNameFor(situation));
         if (reader.needsLeader && kind === 'leaderless')
-          return expect(time.advanceUntil(Promise.resolve(opening))).rejects.toThrow();
-        const view = await opening;
+          return expect(time.advanceUntil(Promise.resolve(viewPromise))).rejects.toThrow();
+        const view = await viewPromise;
         onTestFinished(async () => void (await view.close?.()));
-        await expectCell(view, situation, reader);
+        await expectRouting(view, situation, reader);
       });
       if (reader.isStream)
         test(`${reader.name}, opened before the change, converges on the expected traffic shares`, () =>
-          expectCell(earlyViews.get(`${reader.name} ${situation.name}`)!, situation, reader));
+          expectRouting(earlyViews.get(`${reader.name} ${situation.name}`)!, situation, reader));
     }
 
     // The command picks one instance per run, so this checks only that the instance is eligible for
     // traffic, not the shares.
     test('rollcall url prints a healthy instance that is eligible for traffic, or fails with NO_INSTANCE', async () => {
       const { shares, suspects = [] } = situation;
-      const healthy = Object.keys(shares).filter((id) => !suspects.includes(id));
-      const allowed = healthy.length === 0 ? [undefined] : healthy;
-      expect(allowed).toContain(await runUrl(at, serviceOf(situation)));
+      const healthyIds = Object.keys(shares).filter((id) => !suspects.includes(id));
+      const allowedIds = healthyIds.length === 0 ? [undefined] : healthyIds;
+      expect(allowedIds).toContain(await runUrlCommand(at, serviceNameFor(situation)));
     });
   });
 });

@@ -15,7 +15,7 @@ import { errorWith } from '../../support/errors.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import { auth, create, get, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
 
-const AT = { address: '10.0.0.1', port: 80 };
+const TARGET = { address: '10.0.0.1', port: 80 };
 const EPHEMERAL = 1;
 const DENIED = errorWith('DENIED');
 
@@ -23,7 +23,7 @@ let harness: Harness;
 let adminToken: string;
 const clients: Client[] = [];
 
-function clientOf(token: string, namespace?: string): Client {
+function connectWithToken(token: string, namespace?: string): Client {
   clients.push(connect(harness.address, { token, namespace }));
   return clients.at(-1)!;
 }
@@ -36,9 +36,11 @@ beforeAll(async () => {
     startZooKeeperServer,
   ];
   harness = await Harness.start({ extraListeners });
-  await using founder = connect(harness.address);
-  adminToken = await founder.admin.access.createToken('admin', { roles: ['admin'] });
-  await clientOf(adminToken).admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
+  await using bootstrapClient = connect(harness.address);
+  adminToken = await bootstrapClient.admin.access.createToken('admin', { roles: ['admin'] });
+  await connectWithToken(adminToken).admin.access.setMode('enforce', {
+    allowUnauthenticatedPeers: true,
+  });
 });
 
 afterAll(async () => {
@@ -48,10 +50,10 @@ afterAll(async () => {
 
 /** Creates an empty namespace and a service token for `web` in it. */
 async function createNamespace(name: string) {
-  await clientOf(adminToken).admin.createNamespace(name);
-  const admin = clientOf(adminToken, name);
+  await connectWithToken(adminToken).admin.createNamespace(name);
+  const admin = connectWithToken(adminToken, name);
   const token = await admin.admin.access.createToken('web', { service: 'web' });
-  return { admin, token, web: clientOf(token) };
+  return { admin, token, web: connectWithToken(token) };
 }
 
 async function request(
@@ -75,16 +77,18 @@ async function request(
 describe('a service token used through the SDK', () => {
   test('a service token registers only its own service, but may discover and report on others', async () => {
     const { admin, web } = await createNamespace('catalog');
-    await admin.register('db', AT, { id: 'a', static: true });
-    await web.register('web', AT, { id: 'a' });
+    await admin.register('db', TARGET, { id: 'a', static: true });
+    await web.register('web', TARGET, { id: 'a' });
     expect((await web.instances('db')).instances).toMatchObject([{ id: 'a' }]);
     const report = await web.admin.access.explain({ verb: 'report', path: '/services/db' });
     expect(report.isAllowed).toBe(true);
     for (const service of ['db', 'web2'])
-      await expect(web.register(service, AT, { id: 'b' })).rejects.toEqual(DENIED);
+      await expect(web.register(service, TARGET, { id: 'b' })).rejects.toEqual(DENIED);
     await expect(web.admin.drain('web', 'a')).rejects.toEqual(DENIED);
     await expect(web.admin.access.rules()).rejects.toEqual(DENIED);
-    await expect(clientOf(adminToken).instances('web')).resolves.toMatchObject({ instances: [] });
+    await expect(connectWithToken(adminToken).instances('web')).resolves.toMatchObject({
+      instances: [],
+    });
   });
 
   test('a service token reads and writes only its own configuration', async () => {
@@ -131,14 +135,21 @@ describe('a service token used through the SDK', () => {
     expect(await rules()).toEqual([]);
   });
 
-  test.each(['*', 'web-*', 'a b', '', '..', 'a/b'])('creating a service token for the invalid service name "%s" fails with INVALID_ARGUMENT', async (service) => {
-    const created = clientOf(adminToken).admin.access.createToken('bad', { service });
-    await expect(created).rejects.toEqual(errorWith('INVALID_ARGUMENT'));
-  });
+  test.each(['*', 'web-*', 'a b', '', '..', 'a/b'])(
+    'creating a service token for the invalid service name "%s" fails with INVALID_ARGUMENT',
+    async (service) => {
+      const createTokenCall = connectWithToken(adminToken).admin.access.createToken('bad', {
+        service,
+      });
+      await expect(createTokenCall).rejects.toEqual(errorWith('INVALID_ARGUMENT'));
+    },
+  );
 
   test('redefining the role of a service token fails with INVALID_ARGUMENT', async () => {
-    const defined = clientOf(adminToken).admin.access.setRole('service:web', ['read /']);
-    await expect(defined).rejects.toEqual(errorWith('INVALID_ARGUMENT'));
+    const setRoleCall = connectWithToken(adminToken).admin.access.setRole('service:web', [
+      'read /',
+    ]);
+    await expect(setRoleCall).rejects.toEqual(errorWith('INVALID_ARGUMENT'));
   });
 });
 
@@ -146,8 +157,8 @@ test('through REST, a service token uses only its own service and configuration'
   const { token } = await createNamespace('rest');
   const rest = (method: string, path: string, body?: object) =>
     request(1, method, `/api/v1${path}`, token, body);
-  expect(await rest('PUT', '/services/web/instances/a?ttl=10m', AT)).toBe(200);
-  expect(await rest('PUT', '/services/db/instances/a?ttl=10m', AT)).toBe(403);
+  expect(await rest('PUT', '/services/web/instances/a?ttl=10m', TARGET)).toBe(200);
+  expect(await rest('PUT', '/services/db/instances/a?ttl=10m', TARGET)).toBe(403);
   expect(await rest('GET', '/services/db')).toBe(200);
   expect(await rest('PUT', '/nodes/config/web/a/limits?parents=true', {})).toBe(200);
   expect(await rest('GET', '/nodes/config/web/a/limits')).toBe(200);
@@ -169,7 +180,7 @@ test('through Consul, a service token registers only its service and reads other
 
 test('through Eureka, a service token registers only its service and reads others', async () => {
   const { admin, token } = await createNamespace('eureka');
-  await admin.register('db', AT, { id: 'a', static: true });
+  await admin.register('db', TARGET, { id: 'a', static: true });
   const register = (app: string) => {
     const instance = { instanceId: 'b', hostName: '10.0.0.2', app, status: 'UP', port: { $: 80 } };
     return request(3, 'POST', `/eureka/apps/${app}`, token, { instance });
@@ -179,13 +190,13 @@ test('through Eureka, a service token registers only its service and reads other
 });
 
 test('through ZooKeeper, a user with the service role uses only its own nodes', async () => {
-  const admin = clientOf(adminToken);
+  const admin = connectWithToken(adminToken);
   const hash = createHash('sha1').update('shop:secret').digest('base64');
   await admin.admin.access.setRoles(`digest:shop:${hash}`, ['service:shop']);
-  await admin.register('db', AT, { id: 'a', static: true });
-  const talk = await ZooKeeperWireClient.begin(harness.member.protocolServers[4]!.address);
-  onTestFinished(() => talk.close());
-  await talk.do(...auth('digest', 'shop:secret'));
+  await admin.register('db', TARGET, { id: 'a', static: true });
+  const zkClient = await ZooKeeperWireClient.begin(harness.member.protocolServers[4]!.address);
+  onTestFinished(() => zkClient.close());
+  await zkClient.do(...auth('digest', 'shop:secret'));
   const cases = [
     [create('/services/shop'), OK],
     [create('/services/shop/a', '', EPHEMERAL), OK],
@@ -201,6 +212,6 @@ test('through ZooKeeper, a user with the service role uses only its own nodes', 
     [get('/config/db'), NO_AUTH],
   ] as const;
   const codes = [];
-  for (const [attempt] of cases) codes.push((await talk.do(...attempt)).code);
+  for (const [attempt] of cases) codes.push((await zkClient.do(...attempt)).code);
   expect(codes).toEqual(cases.map(([, code]) => code));
 });

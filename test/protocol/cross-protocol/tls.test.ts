@@ -35,22 +35,22 @@ import { TestCredentialSource } from '../../support/transport/support.js';
 
 let member: Harness;
 let ca: CertKeyPair;
-let own: CertKeyPair;
-const logged: { readonly event?: string; readonly reason?: string }[] = [];
-const note = (fields: object): void => void logged.push(fields);
-const logger = { debug() {}, info() {}, warn: note, error: note };
+let serverPair: CertKeyPair;
+const logEntries: { readonly event?: string; readonly reason?: string }[] = [];
+const recordLog = (fields: object): void => void logEntries.push(fields);
+const logger = { debug() {}, info() {}, warn: recordLog, error: recordLog };
 
 beforeAll(async () => {
   member = await Harness.start();
   ca = await mintAuthority('demo', 2);
-  own = await issueMemberCertificate(ca, 'a', { hosts: ['localhost', '127.0.0.1'] });
+  serverPair = await issueMemberCertificate(ca, 'a', { hosts: ['localhost', '127.0.0.1'] });
 });
 afterAll(() => member.stop());
 
-async function open(opener: ProtocolServerFactory, mode: TlsMode) {
+async function startListener(startServer: ProtocolServerFactory, mode: TlsMode) {
   const { service, metrics } = member.member;
-  const source = new TestCredentialSource(own, ca.cert);
-  const door = await opener({
+  const source = new TestCredentialSource(serverPair, ca.cert);
+  const listener = await startServer({
     service,
     metrics,
     registry: metrics.registry,
@@ -59,34 +59,42 @@ async function open(opener: ProtocolServerFactory, mode: TlsMode) {
     time: systemTime,
     tls: { source, mode, cluster: 'demo' },
   });
-  onTestFinished(() => door.close(0));
-  return { source, address: door.address };
+  onTestFinished(() => listener.close(0));
+  return { source, address: listener.address };
 }
 
-function client(endpoint: string, tls: TlsOptions | false) {
-  const made = connect(endpoint, { tls, learnMembers: false, failFast: true });
-  onTestFinished(() => made.close());
-  return made;
+function connectClient(endpoint: string, tls: TlsOptions | false) {
+  const connection = connect(endpoint, { tls, learnMembers: false, failFast: true });
+  onTestFinished(() => connection.close());
+  return connection;
 }
 
 const validTo = ({ cert }: CertKeyPair): string => new X509Certificate(cert).validTo;
 
 /** Returns the reason in the first `client.refused` log entry. */
-const loggedRefusal = (): string => logged.find(({ event }) => event === 'client.refused')!.reason!;
+const loggedRejectionReason = (): string =>
+  logEntries.find(({ event }) => event === 'client.refused')!.reason!;
 
-const shown = ({ cert, key }: CertKeyPair): TlsOptions => ({ ca: ca.cert, certificate: cert, key });
+const tlsOptionsFor = ({ cert, key }: CertKeyPair): TlsOptions => ({
+  ca: ca.cert,
+  certificate: cert,
+  key,
+});
 
 describe('TLS on the gRPC listener', () => {
-  test.each(['accept', 'prefer'] as const)('the gRPC listener serves both TLS and plaintext clients with --tls %s', async (mode) => {
-    const { address } = await open(startGrpcServer, mode);
-    for (const tls of [false, { ca: ca.cert }] as const)
-      expect((await client(address, tls).status()).name).toBe('a');
-  });
+  test.each(['accept', 'prefer'] as const)(
+    'the gRPC listener serves both TLS and plaintext clients with --tls %s',
+    async (mode) => {
+      const { address } = await startListener(startGrpcServer, mode);
+      for (const tls of [false, { ca: ca.cert }] as const)
+        expect((await connectClient(address, tls).status()).name).toBe('a');
+    },
+  );
 
   test('rejects a plaintext client with UNAUTHENTICATED and a hint when TLS is required', async () => {
-    const { address } = await open(startGrpcServer, 'require');
-    expect(await client(address, { ca: ca.cert }).get('/')).toBeDefined();
-    const plain = client(address, false);
+    const { address } = await startListener(startGrpcServer, 'require');
+    expect(await connectClient(address, { ca: ca.cert }).get('/')).toBeDefined();
+    const plain = connectClient(address, false);
     await expect(plain.get('/')).rejects.toThrow(
       errorWith('UNAUTHENTICATED', 'TLS', 'ROLLCALL_CA'),
     );
@@ -96,149 +104,165 @@ describe('TLS on the gRPC listener', () => {
   });
 
   test('matches cert: and x509: ACL entries against the client certificate', async () => {
-    const { address } = await open(startGrpcServer, 'require');
-    const web = client(address, shown(await issueClientCertificate(ca, 'web')));
-    const shop = client(address, shown(await issueClientCertificate(ca, 'shop')));
-    const nobody = client(address, { ca: ca.cert });
+    const { address } = await startListener(startGrpcServer, 'require');
+    const web = connectClient(address, tlsOptionsFor(await issueClientCertificate(ca, 'web')));
+    const shop = connectClient(address, tlsOptionsFor(await issueClientCertificate(ca, 'shop')));
+    const anonymous = connectClient(address, { ca: ca.cert });
     for (const id of ['cert:web', 'x509:CN=web,O=demo']) {
       const [scheme, name] = id.split(/:(.*)/s) as [string, string];
       const path = `/of-${scheme}`;
       await web.create(path, 'x', { acl: [{ scheme, id: name, permissions: PERMISSIONS_ALL }] });
       expect(String((await web.get(path))!.data)).toBe('x');
       await expect(shop.get(path)).rejects.toMatchObject({ code: 'DENIED' });
-      await expect(nobody.get(path)).rejects.toMatchObject({ code: 'DENIED' });
+      await expect(anonymous.get(path)).rejects.toMatchObject({ code: 'DENIED' });
     }
   });
 
   test('authenticates unary calls from the same address separately, by certificate', async () => {
-    const { address } = await open(startGrpcServer, 'require');
+    const { address } = await startListener(startGrpcServer, 'require');
     const web = await issueClientCertificate(ca, 'web');
     const acl = [{ scheme: 'cert', id: 'web', permissions: PERMISSIONS_ALL }];
-    await client(address, shown(web)).create('/unary', 'x', { acl });
-    const ask = (by?: CertKeyPair) => {
+    await connectClient(address, tlsOptionsFor(web)).create('/unary', 'x', { acl });
+    const callGet = (clientPair?: CertKeyPair) => {
       const pem = (text: string | undefined) => (text === undefined ? null : Buffer.from(text));
-      const terms = credentials.createSsl(Buffer.from(ca.cert), pem(by?.key), pem(by?.cert));
-      const caller = new Client(`localhost:${address.split(':')[1]}`, terms);
+      const channelCredentials = credentials.createSsl(
+        Buffer.from(ca.cert),
+        pem(clientPair?.key),
+        pem(clientPair?.cert),
+      );
+      const caller = new Client(`localhost:${address.split(':')[1]}`, channelCredentials);
       onTestFinished(() => caller.close());
       return callOn(caller, services.Tree.Get, { path: '/unary' });
     };
-    await expect(ask()).rejects.toMatchObject({ code: status.PERMISSION_DENIED });
-    expect((await ask(web)).node?.data.toString()).toBe('x');
-    await expect(ask()).rejects.toMatchObject({ code: status.PERMISSION_DENIED });
+    await expect(callGet()).rejects.toMatchObject({ code: status.PERMISSION_DENIED });
+    expect((await callGet(web)).node?.data.toString()).toBe('x');
+    await expect(callGet()).rejects.toMatchObject({ code: status.PERMISSION_DENIED });
   });
 
   test.each<[string, () => Promise<CertKeyPair>]>([
     ['has expired', () => issueClientCertificate(ca, 'web', { days: -0.01 })],
-    ['is from another CA', async () => issueClientCertificate(await mintAuthority('demo', 1), 'web')],
-  ])('rejects a client with UNAUTHENTICATED and the reason when its certificate %s', async (_, minted) => {
-    const { address } = await open(startGrpcServer, 'accept');
-    const pair = await minted();
-    logged.length = 0;
-    const refused = client(address, shown(pair));
-    for (const ask of [() => refused.get('/'), () => refused.status()]) {
-      const call = ask();
-      await expect(call).rejects.toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'not-applied' });
-      await expect(call).rejects.toThrow(loggedRefusal());
-    }
-    expect(redact(loggedRefusal(), { validTo: validTo(pair) })).toMatchSnapshot();
-  });
+    [
+      'is from another CA',
+      async () => issueClientCertificate(await mintAuthority('demo', 1), 'web'),
+    ],
+  ])(
+    'rejects a client with UNAUTHENTICATED and the reason when its certificate %s',
+    async (_, createPair) => {
+      const { address } = await startListener(startGrpcServer, 'accept');
+      const pair = await createPair();
+      logEntries.length = 0;
+      const rejectedClient = connectClient(address, tlsOptionsFor(pair));
+      for (const sendRequest of [() => rejectedClient.get('/'), () => rejectedClient.status()]) {
+        const call = sendRequest();
+        await expect(call).rejects.toMatchObject({
+          code: 'UNAUTHENTICATED',
+          outcome: 'not-applied',
+        });
+        await expect(call).rejects.toThrow(loggedRejectionReason());
+      }
+      expect(redact(loggedRejectionReason(), { validTo: validTo(pair) })).toMatchSnapshot();
+    },
+  );
 
   test('gives no cert: identity to a client whose certificate was issued for another cluster', async () => {
-    const { address } = await open(startGrpcServer, 'require');
-    const other = client(
+    const { address } = await startListener(startGrpcServer, 'require');
+    const otherClusterClient = connectClient(
       address,
-      shown(await issueClientCertificate(ca, 'web', { cluster: 'other' })),
+      tlsOptionsFor(await issueClientCertificate(ca, 'web', { cluster: 'other' })),
     );
     const acl = [{ scheme: 'cert', id: 'web', permissions: PERMISSIONS_ALL }];
-    await other.create('/for-web-of-demo', 'x', { acl });
-    await expect(other.get('/for-web-of-demo')).rejects.toMatchObject({ code: 'DENIED' });
+    await otherClusterClient.create('/for-web-of-demo', 'x', { acl });
+    await expect(otherClusterClient.get('/for-web-of-demo')).rejects.toMatchObject({
+      code: 'DENIED',
+    });
   });
 
   test('counts TLS connections and their traffic like plaintext ones, and applies ip: ACLs to them', async () => {
     const { connections } = member.member.service;
     await expect.poll(() => connections.current).toBe(0);
     const { sent } = connections.traffic();
-    const { address } = await open(startGrpcServer, 'require');
-    const secure = client(address, { ca: ca.cert });
+    const { address } = await startListener(startGrpcServer, 'require');
+    const tlsClient = connectClient(address, { ca: ca.cert });
     const acl = [{ scheme: 'ip', id: '127.0.0.1', permissions: PERMISSIONS_ALL }];
-    await secure.create('/of-this-machine', 'x'.repeat(10_000), { acl });
-    expect((await secure.get('/of-this-machine'))!.data).toHaveLength(10_000);
+    await tlsClient.create('/of-this-machine', 'x'.repeat(10_000), { acl });
+    expect((await tlsClient.get('/of-this-machine'))!.data).toHaveLength(10_000);
     expect(connections.current).toBe(1);
     expect(connections.traffic().sent - sent).toBeGreaterThan(10_000);
-    await secure.close();
+    await tlsClient.close();
     await expect.poll(() => connections.current).toBe(0);
   });
 
   test('uses a renewed certificate for new connections and keeps existing connections open', async () => {
-    const { address, source } = await open(startGrpcServer, 'require');
-    const living = client(address, { ca: ca.cert });
-    const session = await living.session();
-    const before = await certificateAt(address);
+    const { address, source } = await startListener(startGrpcServer, 'require');
+    const existingClient = connectClient(address, { ca: ca.cert });
+    const session = await existingClient.session();
+    const before = await fetchFingerprint(address);
     source.replace(await issueMemberCertificate(ca, 'a'), ca.cert);
-    expect(await certificateAt(address)).not.toBe(before);
+    expect(await fetchFingerprint(address)).not.toBe(before);
     expect(session.state).toBe('CONNECTED');
     await session.create('/after-the-renewal', 'x', { kind: 'ephemeral' });
-    expect(living.state).toBe('READY');
+    expect(existingClient.state).toBe('READY');
   });
 });
 
-async function certificateAt(address: string): Promise<string> {
-  const socket = await encrypted(address, { ALPNProtocols: ['h2'] });
+async function fetchFingerprint(address: string): Promise<string> {
+  const socket = await connectEncrypted(address, { ALPNProtocols: ['h2'] });
   const { fingerprint256 } = socket.getPeerCertificate();
   socket.destroy();
   return fingerprint256;
 }
 
-function encrypted(address: string, options: object = {}): Promise<TLSSocket> {
+function connectEncrypted(address: string, options: object = {}): Promise<TLSSocket> {
   const [host, port] = address.split(':');
   return new Promise((resolve, reject) => {
-    const terms = { host: host!, port: Number(port), ca: ca.cert, ...options };
-    const socket = connectTls(terms, () => resolve(socket)).once('error', reject);
+    const connectOptions = { host: host!, port: Number(port), ca: ca.cert, ...options };
+    const socket = connectTls(connectOptions, () => resolve(socket)).once('error', reject);
   });
 }
 
 describe('TLS on the HTTP listener', () => {
-  const lineOf = (text: string, name: string) => text.match(new RegExp(`^${name} .*`, 'm'))?.[0];
+  const findMetricLine = (text: string, name: string) =>
+    text.match(new RegExp(`^${name} .*`, 'm'))?.[0];
 
-  async function ask(address: string, path: string, isEncrypted: boolean): Promise<string> {
+  async function httpGet(address: string, path: string, isEncrypted: boolean): Promise<string> {
     const [host, port] = address.split(':');
-    const socket = isEncrypted ? await encrypted(address) : connectPlain(Number(port), host);
+    const socket = isEncrypted ? await connectEncrypted(address) : connectPlain(Number(port), host);
     socket.write(`GET ${path} HTTP/1.1\r\nHost: member\r\nConnection: close\r\n\r\n`);
-    let answer = '';
-    for await (const part of socket) answer += part;
-    return answer;
+    let response = '';
+    for await (const part of socket) response += part;
+    return response;
   }
 
   test('serves health probes over plaintext but rejects plaintext /metrics when TLS is required', async () => {
-    const { address } = await open(startHttpServer, 'require');
+    const { address } = await startListener(startHttpServer, 'require');
     for (const path of ['/livez', '/readyz']) {
-      expect(await ask(address, path, false)).toMatch(/^HTTP\/1\.1 200 /);
-      expect(await ask(address, path, true)).toMatch(/^HTTP\/1\.1 200 /);
+      expect(await httpGet(address, path, false)).toMatch(/^HTTP\/1\.1 200 /);
+      expect(await httpGet(address, path, true)).toMatch(/^HTTP\/1\.1 200 /);
     }
-    expect(await ask(address, '/metrics', false)).toMatch(/^HTTP\/1\.1 403 .*ROLLCALL_CA/s);
-    expect(await ask(address, '/metrics', true)).toMatch(/^HTTP\/1\.1 200 .*rollcall_/s);
+    expect(await httpGet(address, '/metrics', false)).toMatch(/^HTTP\/1\.1 403 .*ROLLCALL_CA/s);
+    expect(await httpGet(address, '/metrics', true)).toMatch(/^HTTP\/1\.1 200 .*rollcall_/s);
   });
 
   test('counts plaintext HTTP connections in a metric, excluding health probes', async () => {
-    const { address } = await open(startHttpServer, 'accept');
-    const plaintext = async () => {
+    const { address } = await startListener(startHttpServer, 'accept');
+    const readPlaintextMetric = async () => {
       const text = await member.member.metrics.registry.metrics();
-      return lineOf(text, 'rollcall_listener_plaintext_connections_total{protocol="http"}');
+      return findMetricLine(text, 'rollcall_listener_plaintext_connections_total{protocol="http"}');
     };
-    const before = Number((await plaintext())?.split(' ')[1] ?? 0);
-    await ask(address, '/livez', false);
-    await ask(address, '/metrics', true);
-    expect(Number((await plaintext())?.split(' ')[1] ?? 0)).toBe(before);
-    await ask(address, '/metrics', false);
-    expect(Number((await plaintext())?.split(' ')[1])).toBe(before + 1);
+    const before = Number((await readPlaintextMetric())?.split(' ')[1] ?? 0);
+    await httpGet(address, '/livez', false);
+    await httpGet(address, '/metrics', true);
+    expect(Number((await readPlaintextMetric())?.split(' ')[1] ?? 0)).toBe(before);
+    await httpGet(address, '/metrics', false);
+    expect(Number((await readPlaintextMetric())?.split(' ')[1])).toBe(before + 1);
   });
 });
 
 describe('TLS on the ZooKeeper listener', () => {
   test('the ZooKeeper listener accepts TLS 1.2 and plaintext, and authenticates clients by certificate', async () => {
-    const { address } = await open(startZooKeeperServer, 'accept');
+    const { address } = await startListener(startZooKeeperServer, 'accept');
     const { cert, key } = await issueClientCertificate(ca, 'web');
-    const socket = await encrypted(address, { cert, key, maxVersion: 'TLSv1.2' });
+    const socket = await connectEncrypted(address, { cert, key, maxVersion: 'TLSv1.2' });
     const web = new ZooKeeperWireClient(socket);
     await web.handshake({});
     const acl = [{ permissions: PERMISSIONS_ALL, scheme: 'x509', id: 'CN=web,O=demo' }];
@@ -249,12 +273,12 @@ describe('TLS on the ZooKeeper listener', () => {
   });
 
   test('the ZooKeeper listener closes a connection with an expired certificate and logs the reason', async () => {
-    const { address } = await open(startZooKeeperServer, 'accept');
+    const { address } = await startListener(startZooKeeperServer, 'accept');
     const expired = await issueClientCertificate(ca, 'late', { days: -0.01 });
     const { cert, key } = expired;
-    logged.length = 0;
-    const talk = new ZooKeeperWireClient(await encrypted(address, { cert, key }));
-    await expect(talk.handshake({})).rejects.toThrow(/ended/);
-    expect(loggedRefusal()).toContain(validTo(expired));
+    logEntries.length = 0;
+    const zkClient = new ZooKeeperWireClient(await connectEncrypted(address, { cert, key }));
+    await expect(zkClient.handshake({})).rejects.toThrow(/ended/);
+    expect(loggedRejectionReason()).toContain(validTo(expired));
   });
 });

@@ -12,24 +12,28 @@ import { type CallFailure, callOn } from '../../support/protocols/grpc/harness.j
 const { Catalog } = services;
 const service = 'web';
 const TTL_MS = 30_000;
-const [FIRST, SECOND, UNKNOWN] = ['127.0.0.2', '127.0.0.3', '127.0.0.4'];
+const [FIRST_HOST, SECOND_HOST, UNKNOWN_HOST] = ['127.0.0.2', '127.0.0.3', '127.0.0.4'];
 const ACCEPTED = 200;
 const FORBIDDEN = 403;
 const CONFLICT = 409;
 
 interface Protocol {
-  register(at: Listeners, address: string, options?: object): Promise<number>;
-  leave(at: Listeners, address: string): Promise<number>;
+  register(listeners: Listeners, address: string, options?: object): Promise<number>;
+  deregister(listeners: Listeners, address: string): Promise<number>;
 }
 
-const restUrl = (at: Listeners) => `${at.http}/api/v1/services/web/instances/a`;
+const restUrl = (listeners: Listeners) => `${listeners.http}/api/v1/services/web/instances/a`;
 const REST: Protocol = {
-  register: (at, from, options) =>
-    send(restUrl(at), { method: 'PUT', from, body: { port: 80, ttlMs: TTL_MS, ...options } }),
-  leave: (at, from) => send(restUrl(at), { method: 'DELETE', from }),
+  register: (listeners, from, options) =>
+    send(restUrl(listeners), {
+      method: 'PUT',
+      from,
+      body: { port: 80, ttlMs: TTL_MS, ...options },
+    }),
+  deregister: (listeners, from) => send(restUrl(listeners), { method: 'DELETE', from }),
 };
 
-function statusOf(call: Promise<unknown>): Promise<number> {
+function toHttpStatus(call: Promise<unknown>): Promise<number> {
   return call.then(
     () => ACCEPTED,
     (error: CallFailure) => (error.detail?.code === 'ID_IN_USE' ? CONFLICT : Promise.reject(error)),
@@ -39,42 +43,42 @@ function statusOf(call: Promise<unknown>): Promise<number> {
 const GRPC: Protocol = {
   register: ({ channel }, address, options) => {
     const message = { service, id: 'a', address, port: 80, ttlMs: TTL_MS, ...options };
-    return statusOf(callOn(channel, Catalog.RegisterTtl, message));
+    return toHttpStatus(callOn(channel, Catalog.RegisterTtl, message));
   },
-  leave: ({ channel }, address) =>
-    statusOf(callOn(channel, Catalog.DeregisterTtl, { service, id: 'a', address, port: 80 })),
+  deregister: ({ channel }, address) =>
+    toHttpStatus(callOn(channel, Catalog.DeregisterTtl, { service, id: 'a', address, port: 80 })),
 };
 
-const eurekaUrl = (at: Listeners) => `${at.eureka}/eureka/apps/WEB`;
+const eurekaUrl = (listeners: Listeners) => `${listeners.eureka}/eureka/apps/WEB`;
 const EUREKA: Protocol = {
-  register: async (at, from) => {
+  register: async (listeners, from) => {
     const leaseInfo = { durationInSecs: TTL_MS / 1_000 };
     const body = { instance: { instanceId: 'a', ipAddr: from, port: 80, leaseInfo } };
-    const status = await send(eurekaUrl(at), { method: 'POST', from, body });
+    const status = await send(eurekaUrl(listeners), { method: 'POST', from, body });
     return status === 204 ? ACCEPTED : status;
   },
-  leave: (at, from) => send(`${eurekaUrl(at)}/a`, { method: 'DELETE', from }),
+  deregister: (listeners, from) => send(`${eurekaUrl(listeners)}/a`, { method: 'DELETE', from }),
 };
 
 /** Starts three members. Successive calls of `nextMember` return their listeners round-robin. */
 async function setUp() {
   const cluster = await startMembers(3);
-  let turn = 0;
-  const next = () => cluster.listeners[turn++ % cluster.listeners.length]!;
+  let callCount = 0;
+  const nextMember = () => cluster.listeners[callCount++ % cluster.listeners.length]!;
   const instances = async () =>
-    (await callOn(next().channel, Catalog.Instances, { service })).instances;
-  const healthy = async () =>
+    (await callOn(nextMember().channel, Catalog.Instances, { service })).instances;
+  const healthyAddresses = async () =>
     (await instances())
       .filter(({ suspect, state }) => !suspect && state === toStateEnum('UP'))
       .map(({ address, port }) => `${address}:${port}`);
   /** Runs `action` every five seconds until slightly more than one TTL has passed. */
-  const forOneTtl = async (act: () => Promise<unknown>) => {
+  const repeatForOneTtl = async (action: () => Promise<unknown>) => {
     for (let ms = 0; ms <= TTL_MS; ms += 5_000) {
-      await act();
+      await action();
       await cluster.time.advance(5_000);
     }
   };
-  return { ...cluster, next, instances, healthy, forOneTtl };
+  return { ...cluster, nextMember, instances, healthyAddresses, repeatForOneTtl };
 }
 
 describe.each([
@@ -84,23 +88,28 @@ describe.each([
   test.each([
     ['the same TTL', TTL_MS],
     ['another TTL', 600_000],
-  ])('a conflicting registration with %s does not renew the current one, and succeeds once that expires', async (_, ttlMs) => {
-    const { next, healthy, forOneTtl } = await setUp();
-    await register(next(), FIRST);
-    const statuses: number[] = [];
-    await forOneTtl(async () => statuses.push(await register(next(), SECOND, { ttlMs })));
-    expect(statuses.slice(0, 3)).toEqual([CONFLICT, CONFLICT, CONFLICT]);
-    expect(await register(next(), SECOND, { ttlMs })).toBe(ACCEPTED);
-    expect(await healthy()).toEqual([`${SECOND}:80`]);
-  });
+  ])(
+    'a conflicting registration with %s does not renew the current one, and succeeds once that expires',
+    async (_, ttlMs) => {
+      const { nextMember, healthyAddresses, repeatForOneTtl } = await setUp();
+      await register(nextMember(), FIRST_HOST);
+      const statuses: number[] = [];
+      await repeatForOneTtl(async () =>
+        statuses.push(await register(nextMember(), SECOND_HOST, { ttlMs })),
+      );
+      expect(statuses.slice(0, 3)).toEqual([CONFLICT, CONFLICT, CONFLICT]);
+      expect(await register(nextMember(), SECOND_HOST, { ttlMs })).toBe(ACCEPTED);
+      expect(await healthyAddresses()).toEqual([`${SECOND_HOST}:80`]);
+    },
+  );
 
   test("a conflicting registration opens no session and leaves the current owner's session unchanged", async () => {
-    const { next } = await setUp();
+    const { nextMember } = await setUp();
     const sessions = async () =>
-      (await callOn(next().channel, services.Sessions.List, {})).sessions;
-    await register(next(), FIRST);
+      (await callOn(nextMember().channel, services.Sessions.List, {})).sessions;
+    await register(nextMember(), FIRST_HOST);
     const before = await sessions();
-    expect(await register(next(), FIRST, { port: 81, ttlMs: 2_000 })).toBe(CONFLICT);
+    expect(await register(nextMember(), FIRST_HOST, { port: 81, ttlMs: 2_000 })).toBe(CONFLICT);
     expect(await sessions()).toEqual(before);
   });
 });
@@ -109,41 +118,42 @@ describe.each([
   ['REST', REST],
   ['gRPC', GRPC],
   ['Eureka', EUREKA],
-])('the former owner of a TTL registration in %s', (_, { register, leave }) => {
+])('the former owner of a TTL registration in %s', (_, { register, deregister }) => {
   test('a former owner cannot deregister the server that took over its ID, before or after a leader failover', async () => {
-    const { next, healthy, stopLeader } = await setUp();
-    await register(next(), FIRST);
-    await register(next(), SECOND, { takeover: true });
-    expect(await leave(next(), FIRST)).toBe(CONFLICT);
+    const { nextMember, healthyAddresses, stopLeader } = await setUp();
+    await register(nextMember(), FIRST_HOST);
+    await register(nextMember(), SECOND_HOST, { takeover: true });
+    expect(await deregister(nextMember(), FIRST_HOST)).toBe(CONFLICT);
     await stopLeader();
-    expect(await leave(next(), FIRST)).toBe(CONFLICT);
-    expect(await healthy()).toEqual([`${SECOND}:80`]);
-    expect(await leave(next(), SECOND)).toBe(ACCEPTED);
-    expect(await healthy()).toEqual([]);
+    expect(await deregister(nextMember(), FIRST_HOST)).toBe(CONFLICT);
+    expect(await healthyAddresses()).toEqual([`${SECOND_HOST}:80`]);
+    expect(await deregister(nextMember(), SECOND_HOST)).toBe(ACCEPTED);
+    expect(await healthyAddresses()).toEqual([]);
   });
 
   test('a former owner cannot deregister the server that replaced it while it was a suspect', async () => {
-    const { next, instances, healthy, time, advanceUntil } = await setUp();
+    const { nextMember, instances, healthyAddresses, time, advanceUntil } = await setUp();
     const settings = { minimumHealthy: 50 };
-    await callOn(next().channel, Catalog.SetService, { service, settings });
-    await register(next(), FIRST);
+    await callOn(nextMember().channel, Catalog.SetService, { service, settings });
+    await register(nextMember(), FIRST_HOST);
     await time.advance(TTL_MS);
     await advanceUntil(async () => (await instances())[0]?.suspect === true);
-    expect(await register(next(), SECOND)).toBe(ACCEPTED);
-    expect(await leave(next(), FIRST)).toBe(CONFLICT);
-    expect(await healthy()).toEqual([`${SECOND}:80`]);
+    expect(await register(nextMember(), SECOND_HOST)).toBe(ACCEPTED);
+    expect(await deregister(nextMember(), FIRST_HOST)).toBe(CONFLICT);
+    expect(await healthyAddresses()).toEqual([`${SECOND_HOST}:80`]);
   });
 });
 
 test('the former owner of a Eureka registration can neither renew its successor nor change its status', async () => {
-  const { next, healthy, forOneTtl } = await setUp();
-  const put = (path: string) => send(eurekaUrl(next()) + path, { method: 'PUT', from: FIRST });
-  await EUREKA.register(next(), FIRST);
-  await EUREKA.register(next(), SECOND);
+  const { nextMember, healthyAddresses, repeatForOneTtl } = await setUp();
+  const put = (path: string) =>
+    send(eurekaUrl(nextMember()) + path, { method: 'PUT', from: FIRST_HOST });
+  await EUREKA.register(nextMember(), FIRST_HOST);
+  await EUREKA.register(nextMember(), SECOND_HOST);
   expect([await put('/a'), await put('/a/status?value=DOWN')]).toEqual([CONFLICT, CONFLICT]);
-  expect(await healthy()).toEqual([`${SECOND}:80`]);
-  await forOneTtl(() => put('/a'));
-  expect(await healthy()).toEqual([]);
+  expect(await healthyAddresses()).toEqual([`${SECOND_HOST}:80`]);
+  await repeatForOneTtl(() => put('/a'));
+  expect(await healthyAddresses()).toEqual([]);
   // A Eureka client registers again when it receives 404.
   expect(await put('/a')).toBe(404);
 });
@@ -151,23 +161,26 @@ test('the former owner of a Eureka registration can neither renew its successor 
 test.each([
   ['REST', REST],
   ['Eureka', EUREKA],
-])('the owner of a %s registration can deregister from a new source address', async (_, { register, leave }) => {
-  const { next, healthy } = await setUp();
-  await register(next(), FIRST);
-  await register(next(), SECOND, { takeover: true });
-  expect(await leave(next(), UNKNOWN)).toBe(ACCEPTED);
-  expect(await healthy()).toEqual([]);
-});
+])(
+  'the owner of a %s registration can deregister from a new source address',
+  async (_, { register, deregister }) => {
+    const { nextMember, healthyAddresses } = await setUp();
+    await register(nextMember(), FIRST_HOST);
+    await register(nextMember(), SECOND_HOST, { takeover: true });
+    expect(await deregister(nextMember(), UNKNOWN_HOST)).toBe(ACCEPTED);
+    expect(await healthyAddresses()).toEqual([]);
+  },
+);
 
 describe('a read-only client when roles are bound to IP addresses', () => {
   async function setUpRoles() {
     const cluster = await setUp();
     const { grpc } = cluster.listeners[0]!;
-    await using founder = connect(grpc);
-    const token = await founder.admin.access.createToken('ann', { roles: ['admin'] });
+    await using bootstrapClient = connect(grpc);
+    const token = await bootstrapClient.admin.access.createToken('ann', { roles: ['admin'] });
     await using admin = connect(grpc, { token });
     const { access } = admin.admin;
-    await access.setRoles(`ip:${FIRST}`, ['service']);
+    await access.setRoles(`ip:${FIRST_HOST}`, ['service']);
     await access.setRoles('anonymous', ['caller']);
     await access.setMode('enforce', { allowUnauthenticatedPeers: true });
     return cluster;
@@ -176,57 +189,62 @@ describe('a read-only client when roles are bound to IP addresses', () => {
   test.each([
     ['REST', REST],
     ['Eureka', EUREKA],
-  ])('a read-only client cannot remove a %s registration', async (_, { register, leave }) => {
-    const { next, healthy } = await setUpRoles();
-    await register(next(), FIRST);
-    expect(await leave(next(), UNKNOWN)).toBe(FORBIDDEN);
-    expect(await healthy()).toEqual([`${FIRST}:80`]);
-    expect(await leave(next(), FIRST)).toBe(ACCEPTED);
+  ])('a read-only client cannot remove a %s registration', async (_, { register, deregister }) => {
+    const { nextMember, healthyAddresses } = await setUpRoles();
+    await register(nextMember(), FIRST_HOST);
+    expect(await deregister(nextMember(), UNKNOWN_HOST)).toBe(FORBIDDEN);
+    expect(await healthyAddresses()).toEqual([`${FIRST_HOST}:80`]);
+    expect(await deregister(nextMember(), FIRST_HOST)).toBe(ACCEPTED);
   });
 
-  test.each([TTL_MS, 600_000])('a read-only client cannot renew a registration with a TTL of %i ms', async (ttlMs) => {
-    const { next, healthy, forOneTtl } = await setUpRoles();
-    await REST.register(next(), FIRST);
-    await forOneTtl(async () =>
-      expect(await REST.register(next(), UNKNOWN, { address: FIRST, ttlMs })).toBe(FORBIDDEN),
-    );
-    expect(await healthy()).toEqual([]);
-  });
+  test.each([TTL_MS, 600_000])(
+    'a read-only client cannot renew a registration with a TTL of %i ms',
+    async (ttlMs) => {
+      const { nextMember, healthyAddresses, repeatForOneTtl } = await setUpRoles();
+      await REST.register(nextMember(), FIRST_HOST);
+      await repeatForOneTtl(async () =>
+        expect(
+          await REST.register(nextMember(), UNKNOWN_HOST, { address: FIRST_HOST, ttlMs }),
+        ).toBe(FORBIDDEN),
+      );
+      expect(await healthyAddresses()).toEqual([]);
+    },
+  );
 });
 
 describe('REST DELETE of an instance', () => {
-  const remove = (at: Listeners, query: string) =>
-    send(restUrl(at) + query, { method: 'DELETE', from: FIRST });
+  const remove = (listeners: Listeners, query: string) =>
+    send(restUrl(listeners) + query, { method: 'DELETE', from: FIRST_HOST });
 
   test('DELETE with a port distinguishes two servers on the same host', async () => {
-    const { next } = await setUp();
-    await REST.register(next(), FIRST);
-    await REST.register(next(), FIRST, { port: 81, takeover: true });
-    expect(await remove(next(), '?port=80')).toBe(CONFLICT);
-    expect(await remove(next(), `?address=${SECOND}&port=81`)).toBe(CONFLICT);
-    expect(await remove(next(), `?address=${FIRST}&port=81`)).toBe(ACCEPTED);
+    const { nextMember } = await setUp();
+    await REST.register(nextMember(), FIRST_HOST);
+    await REST.register(nextMember(), FIRST_HOST, { port: 81, takeover: true });
+    expect(await remove(nextMember(), '?port=80')).toBe(CONFLICT);
+    expect(await remove(nextMember(), `?address=${SECOND_HOST}&port=81`)).toBe(CONFLICT);
+    expect(await remove(nextMember(), `?address=${FIRST_HOST}&port=81`)).toBe(ACCEPTED);
   });
 
   test("DELETE from a former owner's address is accepted if the current owner also registered from there", async () => {
-    const { next } = await setUp();
-    await REST.register(next(), FIRST);
-    await REST.register(next(), FIRST, { address: 'web.example.org', takeover: true });
-    expect(await remove(next(), '')).toBe(ACCEPTED);
+    const { nextMember } = await setUp();
+    await REST.register(nextMember(), FIRST_HOST);
+    await REST.register(nextMember(), FIRST_HOST, { address: 'web.example.org', takeover: true });
+    expect(await remove(nextMember(), '')).toBe(ACCEPTED);
   });
 
   test('DELETE with a reason removes the instance regardless of its owner, and rejects a port parameter', async () => {
-    const { next, healthy } = await setUp();
-    await REST.register(next(), FIRST);
-    await REST.register(next(), SECOND, { takeover: true });
-    expect(await remove(next(), '?reason=broken&port=80')).toBe(400);
-    expect(await remove(next(), '?reason=broken')).toBe(ACCEPTED);
-    expect(await healthy()).toEqual([]);
+    const { nextMember, healthyAddresses } = await setUp();
+    await REST.register(nextMember(), FIRST_HOST);
+    await REST.register(nextMember(), SECOND_HOST, { takeover: true });
+    expect(await remove(nextMember(), '?reason=broken&port=80')).toBe(400);
+    expect(await remove(nextMember(), '?reason=broken')).toBe(ACCEPTED);
+    expect(await healthyAddresses()).toEqual([]);
   });
 });
 
 describe('Consul', () => {
-  const agent = (at: Listeners, path: string, options: object) =>
-    send(`${at.consul}/v1/agent/${path}`, { method: 'PUT', from: FIRST, ...options });
+  const callAgent = (listeners: Listeners, path: string, options: object) =>
+    send(`${listeners.consul}/v1/agent/${path}`, { method: 'PUT', from: FIRST_HOST, ...options });
   const registration = (Port: number) => ({
     ID: 'a',
     Name: service,
@@ -235,7 +253,7 @@ describe('Consul', () => {
   });
 
   test('a former Consul owner with a different token cannot renew, change or remove its successor', async () => {
-    const { listeners, next, healthy, forOneTtl } = await setUp();
+    const { listeners, nextMember, healthyAddresses, repeatForOneTtl } = await setUp();
     const [former, successor] = await Promise.all(
       ['former', 'successor'].map(async (name) => {
         await using client = connect(listeners[0]!.grpc);
@@ -243,26 +261,31 @@ describe('Consul', () => {
         return { 'x-consul-token': token };
       }),
     );
-    await agent(listeners[0]!, 'service/register', { headers: former, body: registration(80) });
-    await agent(listeners[1]!, 'service/register', { headers: successor, body: registration(81) });
+    await callAgent(listeners[0]!, 'service/register', { headers: former, body: registration(80) });
+    await callAgent(listeners[1]!, 'service/register', {
+      headers: successor,
+      body: registration(81),
+    });
     // The first member still remembers the former registration.
-    const pass = () => agent(listeners[0]!, 'check/pass/service:a', { headers: former });
-    expect(await pass()).not.toBe(ACCEPTED);
+    const passCheck = () => callAgent(listeners[0]!, 'check/pass/service:a', { headers: former });
+    expect(await passCheck()).not.toBe(ACCEPTED);
     for (const path of ['check/fail/service:a', 'service/maintenance/a?enable=true'])
-      expect(await agent(next(), path, { headers: former })).not.toBe(ACCEPTED);
-    expect(await healthy()).toEqual([`${FIRST}:81`]);
-    await agent(listeners[1]!, 'service/deregister/a', { headers: former });
-    expect(await healthy()).toEqual([`${FIRST}:81`]);
-    await forOneTtl(pass);
-    expect(await healthy()).not.toContain(`${FIRST}:81`);
+      expect(await callAgent(nextMember(), path, { headers: former })).not.toBe(ACCEPTED);
+    expect(await healthyAddresses()).toEqual([`${FIRST_HOST}:81`]);
+    await callAgent(listeners[1]!, 'service/deregister/a', { headers: former });
+    expect(await healthyAddresses()).toEqual([`${FIRST_HOST}:81`]);
+    await repeatForOneTtl(passCheck);
+    expect(await healthyAddresses()).not.toContain(`${FIRST_HOST}:81`);
   });
 
   test('a Consul request from another host does not affect a registration with the same ID', async () => {
-    const { next, healthy, forOneTtl } = await setUp();
-    await agent(next(), 'service/register', { body: registration(80) });
-    await agent(next(), 'service/deregister/a', { from: SECOND });
-    expect(await healthy()).toEqual([`${FIRST}:80`]);
-    await forOneTtl(() => agent(next(), 'check/pass/service:a', { from: SECOND }));
-    expect(await healthy()).toEqual([]);
+    const { nextMember, healthyAddresses, repeatForOneTtl } = await setUp();
+    await callAgent(nextMember(), 'service/register', { body: registration(80) });
+    await callAgent(nextMember(), 'service/deregister/a', { from: SECOND_HOST });
+    expect(await healthyAddresses()).toEqual([`${FIRST_HOST}:80`]);
+    await repeatForOneTtl(() =>
+      callAgent(nextMember(), 'check/pass/service:a', { from: SECOND_HOST }),
+    );
+    expect(await healthyAddresses()).toEqual([]);
   });
 });

@@ -9,67 +9,67 @@ import { createDnsClient, untilServing } from '../../support/protocols/dns/ask.j
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
-let roll: ReturnType<typeof connect>;
-let ask: ReturnType<typeof createDnsClient>;
+let client: ReturnType<typeof connect>;
+let query: ReturnType<typeof createDnsClient>;
 beforeAll(async () => {
   harness = await Harness.start({ extraListeners: [startDnsServer] });
-  const founder = connect(harness.address);
-  const token = await founder.admin.access.createToken('ann', { roles: ['admin'] });
-  await founder.close();
-  roll = connect(harness.address, { token });
-  await roll.register('web', { port: 80, address: '10.0.0.1' }, { static: true });
-  await roll.register('db', { port: 80, address: '10.0.0.2' }, { static: true });
-  ask = createDnsClient(harness.member.protocolServers[1]!.address);
+  const bootstrapClient = connect(harness.address);
+  const token = await bootstrapClient.admin.access.createToken('ann', { roles: ['admin'] });
+  await bootstrapClient.close();
+  client = connect(harness.address, { token });
+  await client.register('web', { port: 80, address: '10.0.0.1' }, { static: true });
+  await client.register('db', { port: 80, address: '10.0.0.2' }, { static: true });
+  query = createDnsClient(harness.member.protocolServers[1]!.address);
   await untilServing(harness.member.protocolServers[1]!.address);
 });
 afterAll(async () => {
-  await roll.close();
+  await client.close();
   await harness.stop();
 });
 
-const codesOf = (...names: string[]) =>
-  Promise.all(names.map(async (name) => (await ask(`${name}.rollcall.internal`, 'A')).rcode));
+const responseCodes = (...names: string[]) =>
+  Promise.all(names.map(async (name) => (await query(`${name}.rollcall.internal`, 'A')).rcode));
 
-async function reported(): Promise<number> {
+async function countReportedDenials(): Promise<number> {
   const text = await harness.member.metrics.registry.metrics();
   return Number(/^rollcall_access_denials_total\{result="reported"\} (\d+)/m.exec(text)?.[1] ?? 0);
 }
 
 test('in report mode, DNS queries are not refused but would-be denials are counted', async () => {
-  const before = await reported();
-  await roll.admin.access.setMode('report');
-  expect(await codesOf('web', 'nobody')).toEqual(['NOERROR', 'NXDOMAIN']);
-  expect(await reported()).toBeGreaterThan(before);
+  const before = await countReportedDenials();
+  await client.admin.access.setMode('report');
+  expect(await responseCodes('web', 'nobody')).toEqual(['NOERROR', 'NXDOMAIN']);
+  expect(await countReportedDenials()).toBeGreaterThan(before);
 });
 
 test('in enforce mode, a network resolves only the services that its role may read', async () => {
-  const { access } = roll.admin;
+  const { access } = client.admin;
   await access.setMode('enforce', { allowUnauthenticatedPeers: true });
-  expect(await codesOf('web', 'db', 'nobody')).toEqual(['REFUSED', 'REFUSED', 'REFUSED']);
+  expect(await responseCodes('web', 'db', 'nobody')).toEqual(['REFUSED', 'REFUSED', 'REFUSED']);
   await access.setRole('proxies', ['read web']);
   await access.setRoles('ip:127.0.0.0/8', ['proxies']);
-  expect(await codesOf('web', 'db', 'nobody')).toEqual(['NOERROR', 'REFUSED', 'REFUSED']);
+  expect(await responseCodes('web', 'db', 'nobody')).toEqual(['NOERROR', 'REFUSED', 'REFUSED']);
   await access.remove('holder', 'ip:127.0.0.0/8');
-  expect(await codesOf('web')).toEqual(['REFUSED']);
+  expect(await responseCodes('web')).toEqual(['REFUSED']);
   await access.setRoles('anonymous', ['proxies']);
-  expect(await codesOf('web', 'db')).toEqual(['NOERROR', 'REFUSED']);
+  expect(await responseCodes('web', 'db')).toEqual(['NOERROR', 'REFUSED']);
   await access.remove('holder', 'anonymous');
-  expect(await codesOf('web')).toEqual(['REFUSED']);
+  expect(await responseCodes('web')).toEqual(['REFUSED']);
 });
 
 test('no form of DNS name reveals a service that the client may not read', async () => {
-  const { access } = roll.admin;
-  await roll.register('orders.eu', { port: 80, address: '10.0.0.3' }, { static: true });
+  const { access } = client.admin;
+  await client.register('orders.eu', { port: 80, address: '10.0.0.3' }, { static: true });
   await access.setRole('proxies', ['read web*']);
   await access.setRoles('anonymous', ['proxies']);
-  expect(await codesOf('_grpc_config.db', 'eu')).toEqual(['REFUSED', 'REFUSED']);
-  expect(await codesOf('web.db', 'web.nobody')).toEqual(['NXDOMAIN', 'NXDOMAIN']);
+  expect(await responseCodes('_grpc_config.db', 'eu')).toEqual(['REFUSED', 'REFUSED']);
+  expect(await responseCodes('web.db', 'web.nobody')).toEqual(['NXDOMAIN', 'NXDOMAIN']);
 });
 
 test('a DNS name is authorized as its service, whether or not that service is registered', async () => {
-  const { access } = roll.admin;
+  const { access } = client.admin;
   await access.setRole('proxies', ['read web', 'read gone']);
   await access.setRoles('anonymous', ['proxies']);
-  expect(await codesOf('WEB', '_grpc_config.web')).toEqual(['NOERROR', 'NOERROR']);
-  expect(await codesOf('_gone._tcp', 'canary.gone')).toEqual(['NXDOMAIN', 'NXDOMAIN']);
+  expect(await responseCodes('WEB', '_grpc_config.web')).toEqual(['NOERROR', 'NOERROR']);
+  expect(await responseCodes('_gone._tcp', 'canary.gone')).toEqual(['NXDOMAIN', 'NXDOMAIN']);
 });

@@ -10,36 +10,40 @@ import { connect } from '../../support/client.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
-let base: string;
-let roll: ReturnType<typeof connect>;
+let baseUrl: string;
+let client: ReturnType<typeof connect>;
 beforeAll(async () => {
   harness = await Harness.start({ extraListeners: [startEurekaServer] });
-  base = `http://${harness.member.protocolServers[1]!.address}/eureka`;
-  roll = connect(harness.address);
+  baseUrl = `http://${harness.member.protocolServers[1]!.address}/eureka`;
+  client = connect(harness.address);
 });
 afterAll(async () => {
-  await roll.close();
+  await client.close();
   await harness.stop();
 });
 
-const JSON_ONLY = { accept: 'application/json', 'content-type': 'application/json' };
+const JSON_HEADERS = { accept: 'application/json', 'content-type': 'application/json' };
 
-async function ask(verb: string, path: string, body?: object | string) {
-  const sent = typeof body === 'string' ? body : body && JSON.stringify(body);
-  const headers = typeof body === 'string' ? { 'content-type': 'application/xml' } : JSON_ONLY;
-  const response = await fetch(base + path, { method: verb, headers, ...(sent && { body: sent }) });
+async function request(method: string, path: string, body?: object | string) {
+  const payload = typeof body === 'string' ? body : body && JSON.stringify(body);
+  const headers = typeof body === 'string' ? { 'content-type': 'application/xml' } : JSON_HEADERS;
+  const response = await fetch(baseUrl + path, {
+    method,
+    headers,
+    ...(payload && { body: payload }),
+  });
   return { status: response.status, text: await response.text() };
 }
 
-const instancesOf = async (service: string) => (await roll.instances(service)).instances;
+const listInstances = async (service: string) => (await client.instances(service)).instances;
 
-async function listed(path = '/apps/') {
-  const { applications } = JSON.parse((await ask('GET', path)).text);
+async function fetchRegistry(path = '/apps/') {
+  const { applications } = JSON.parse((await request('GET', path)).text);
   return applications;
 }
 
 /** A registration as current Java clients send it, including null fields. */
-const SPRING = {
+const SPRING_REGISTRATION = {
   instance: {
     instanceId: 'h1:orders:8080',
     hostName: 'h1.example.org',
@@ -63,8 +67,11 @@ const SPRING = {
 };
 
 test('a Eureka registration appears in the catalog and is returned by /apps as it was sent', async () => {
-  expect(await ask('POST', '/apps/ORDERS', SPRING)).toEqual({ status: 204, text: '' });
-  const [instance] = await instancesOf('orders');
+  expect(await request('POST', '/apps/ORDERS', SPRING_REGISTRATION)).toEqual({
+    status: 204,
+    text: '',
+  });
+  const [instance] = await listInstances('orders');
   expect(instance).toMatchObject({
     id: 'h1:orders:8080',
     address: 'h1.example.org',
@@ -72,7 +79,7 @@ test('a Eureka registration appears in the catalog and is returned by /apps as i
     zone: 'z1',
     state: 'UP',
   });
-  const { application, apps__hashcode: hash } = await listed();
+  const { application, apps__hashcode: hash } = await fetchRegistry();
   expect(hash).toBe('UP_1_');
   expect(application).toMatchObject([
     {
@@ -98,38 +105,38 @@ test('a Eureka registration appears in the catalog and is returned by /apps as i
 
 describe('Eureka heartbeats', () => {
   test('a heartbeat is accepted with the app name in any case, and with or without URL-encoded separators', async () => {
-    await ask('POST', '/apps/orders-mn', SPRING);
+    await request('POST', '/apps/orders-mn', SPRING_REGISTRATION);
     for (const path of ['orders-mn/h1%3Aorders%3A8080', 'ORDERS-MN/h1:orders:8080?status=UP'])
-      expect((await ask('PUT', `/apps/${path}`)).status).toBe(200);
+      expect((await request('PUT', `/apps/${path}`)).status).toBe(200);
   });
 
   test('a heartbeat for an unknown instance returns 404 without a body', async () => {
-    expect(await ask('PUT', '/apps/ORDERS/nobody')).toEqual({ status: 404, text: '' });
+    expect(await request('PUT', '/apps/ORDERS/nobody')).toEqual({ status: 404, text: '' });
   });
 
   test('a heartbeat with a newer lastDirtyTimestamp returns 404, so that the client registers again', async () => {
-    await ask('POST', '/apps/ORDERS', SPRING);
+    await request('POST', '/apps/ORDERS', SPRING_REGISTRATION);
     const path = '/apps/ORDERS/h1:orders:8080?lastDirtyTimestamp=';
-    expect((await ask('PUT', `${path}1700000000000`)).status).toBe(200);
-    expect((await ask('PUT', `${path}1700000000001`)).status).toBe(404);
+    expect((await request('PUT', `${path}1700000000000`)).status).toBe(200);
+    expect((await request('PUT', `${path}1700000000001`)).status).toBe(404);
   });
 });
 
 /** The fewest fields that a client sends in a registration. */
-const LEAST = { instanceId: 'i', hostName: '10.0.0.1', port: 80 };
+const MINIMAL_INSTANCE = { instanceId: 'i', hostName: '10.0.0.1', port: 80 };
 
 describe('unusual Eureka registrations', () => {
-  const taken = async (said: object) => {
-    const instance = { ...LEAST, ...said };
-    expect(await ask('POST', '/apps/ODD', { instance })).toEqual({ status: 204, text: '' });
-    const [known] = await instancesOf('odd');
-    return known!;
+  const expectAccepted = async (fields: object) => {
+    const instance = { ...MINIMAL_INSTANCE, ...fields };
+    expect(await request('POST', '/apps/ODD', { instance })).toEqual({ status: 204, text: '' });
+    const [registered] = await listInstances('odd');
+    return registered!;
   };
 
   test.each([900, 1, 0.0004, -5, 12.3456, null])(
     'accepts a registration with a lease of %s seconds',
     async (durationInSecs) => {
-      await taken({ leaseInfo: { durationInSecs } });
+      await expectAccepted({ leaseInfo: { durationInSecs } });
     },
   );
 
@@ -138,18 +145,21 @@ describe('unusual Eureka registrations', () => {
     [{ renewalIntervalInSecs: 5 }, 90_000],
     [{ renewalIntervalInSecs: 5, durationInSecs: 40 }, 40_000],
     [{ durationInSecs: 900 }, 600_000],
-  ])('a registration with leaseInfo %j gets a session timeout of %i ms', async (leaseInfo, timeoutMs) => {
-    await taken({ leaseInfo });
-    const { node } = await harness.call(services.Tree.Get, { path: '/services/odd/i' });
-    const { sessions } = await harness.call(services.Sessions.List, {});
-    const owner = sessions.find(({ session }) => session === node!.stat!.owner);
-    expect(owner).toMatchObject({ timeoutMs });
-  });
+  ])(
+    'a registration with leaseInfo %j gets a session timeout of %i ms',
+    async (leaseInfo, timeoutMs) => {
+      await expectAccepted({ leaseInfo });
+      const { node } = await harness.call(services.Tree.Get, { path: '/services/odd/i' });
+      const { sessions } = await harness.call(services.Sessions.List, {});
+      const owner = sessions.find(({ session }) => session === node!.stat!.owner);
+      expect(owner).toMatchObject({ timeoutMs });
+    },
+  );
 
   test.each(['', '1.5', 'heavy', '9999999999'])(
     'accepts a registration with the invalid weight "%s" and gives it the default weight',
     async (weight) =>
-      expect(await taken({ metadata: { weight } })).toMatchObject({
+      expect(await expectAccepted({ metadata: { weight } })).toMatchObject({
         weight: 100,
         tags: { weight },
       }),
@@ -158,82 +168,90 @@ describe('unusual Eureka registrations', () => {
   test('accepts a registration with deeply nested arrays in its metadata, and drops them', async () => {
     let deep: unknown[] = [];
     for (let i = 0; i < 2_000; i++) deep = [deep];
-    const { tags } = await taken({ metadata: { deep, is: true, nothing: null } });
+    const { tags } = await expectAccepted({ metadata: { deep, is: true, nothing: null } });
     expect(tags).toMatchObject({ is: 'true' });
     expect(tags).not.toHaveProperty('deep');
   });
 
   test('accepts a registration with the fields of a JavaScript client and a lowercase status', async () => {
     const dataCenterInfo = { name: 'MyOwn' };
-    const known = await taken({ app: 'odd', vipAddress: 'odd', status: 'down', dataCenterInfo });
-    expect(known.state).toBe('DOWN');
+    const registered = await expectAccepted({
+      app: 'odd',
+      vipAddress: 'odd',
+      status: 'down',
+      dataCenterInfo,
+    });
+    expect(registered.state).toBe('DOWN');
   });
 });
 
 test('the drain wait covers the documented Eureka polling interval, even with several clients at one address', async () => {
-  const leaving = await roll.register('drains', { port: 1, address: '10.0.0.1' });
-  await listed();
-  await leaving.setState('DRAINING');
-  expect(leaving.drainWaitMs).toBe(17_000);
-  await leaving.close();
+  const registration = await client.register('drains', { port: 1, address: '10.0.0.1' });
+  await fetchRegistry();
+  await registration.setState('DRAINING');
+  expect(registration.drainWaitMs).toBe(17_000);
+  await registration.close();
 });
 
 test("a status set through the Eureka API is returned, but does not undo an operator's drain", async () => {
-  await ask('POST', '/apps/STATES', SPRING);
+  await request('POST', '/apps/STATES', SPRING_REGISTRATION);
   const path = '/apps/STATES/h1:orders:8080';
-  const status = async () => JSON.parse((await ask('GET', path)).text).instance.status;
-  expect((await ask('PUT', `${path}/status?value=OUT_OF_SERVICE`)).status).toBe(200);
+  const status = async () => JSON.parse((await request('GET', path)).text).instance.status;
+  expect((await request('PUT', `${path}/status?value=OUT_OF_SERVICE`)).status).toBe(200);
   expect(await status()).toBe('OUT_OF_SERVICE');
-  await ask('PUT', `${path}/status?value=UP`);
+  await request('PUT', `${path}/status?value=UP`);
   expect(await status()).toBe('UP');
-  await roll.admin.drain('states', 'h1:orders:8080', { reason: 'deploy' });
-  await ask('PUT', `${path}/status?value=UP`);
+  await client.admin.drain('states', 'h1:orders:8080', { reason: 'deploy' });
+  await request('PUT', `${path}/status?value=UP`);
   expect(await status()).toBe('OUT_OF_SERVICE');
 });
 
 test('DELETE deregisters a Eureka instance, and a second DELETE returns 404', async () => {
-  await ask('POST', '/apps/LEAVES', SPRING);
-  expect((await ask('DELETE', '/apps/LEAVES/h1:orders:8080')).status).toBe(200);
-  expect(await instancesOf('leaves')).toEqual([]);
-  expect((await ask('DELETE', '/apps/LEAVES/h1:orders:8080')).status).toBe(404);
+  await request('POST', '/apps/LEAVES', SPRING_REGISTRATION);
+  expect((await request('DELETE', '/apps/LEAVES/h1:orders:8080')).status).toBe(200);
+  expect(await listInstances('leaves')).toEqual([]);
+  expect((await request('DELETE', '/apps/LEAVES/h1:orders:8080')).status).toBe(404);
 });
 
 test('/apps/delta returns the full registry, with a new versions__delta after each change', async () => {
-  const first = await listed('/apps/delta');
-  await roll.register('marks', { port: 1, address: '10.0.0.1' }, { id: 'a' });
-  const next = await listed('/apps/delta');
+  const first = await fetchRegistry('/apps/delta');
+  await client.register('marks', { port: 1, address: '10.0.0.1' }, { id: 'a' });
+  const next = await fetchRegistry('/apps/delta');
   expect(next.versions__delta).not.toBe(first.versions__delta);
   expect(next.application).toHaveLength(first.application.length + 1);
-  expect(next).toEqual(await listed());
+  expect(next).toEqual(await fetchRegistry());
 });
 
 test('when two instances replace two others, the delta gives the client a count mismatch that forces a full fetch', async () => {
-  interface Told {
+  interface DeltaInstance {
     readonly app: string;
     readonly instanceId: string;
   }
-  const names = async () => {
-    const { application, apps__hashcode: hash } = await listed('/apps/delta');
-    const all: Told[] = application.flatMap(({ instance }: { instance: Told[] }) => instance);
+  const fetchDelta = async () => {
+    const { application, apps__hashcode: hash } = await fetchRegistry('/apps/delta');
+    const all: DeltaInstance[] = application.flatMap(
+      ({ instance }: { instance: DeltaInstance[] }) => instance,
+    );
     return { hash, all: all.map(({ app, instanceId }) => `${app}/${instanceId}`) };
   };
-  const join = (id: string) => roll.register('swap', { port: 1, address: '10.0.0.1' }, { id });
-  const before = [await join('a'), await join('b')];
-  const known = await names();
-  for (const one of before) await one.close();
-  for (const id of ['c', 'd']) await join(id);
-  const told = await names();
-  expect(told.hash).toBe(known.hash);
+  const register = (id: string) =>
+    client.register('swap', { port: 1, address: '10.0.0.1' }, { id });
+  const oldRegistrations = [await register('a'), await register('b')];
+  const firstDelta = await fetchDelta();
+  for (const registration of oldRegistrations) await registration.close();
+  for (const id of ['c', 'd']) await register(id);
+  const secondDelta = await fetchDelta();
+  expect(secondDelta.hash).toBe(firstDelta.hash);
   // A Eureka client merges the delta into its local copy. Its count then differs from the hash
   // code, so it fetches the full registry.
-  const merged = new Set([...known.all, ...told.all]);
-  expect(merged.size).toBe(told.all.length + before.length);
+  const merged = new Set([...firstDelta.all, ...secondDelta.all]);
+  expect(merged.size).toBe(secondDelta.all.length + oldRegistrations.length);
 });
 
 test('without an Accept header for JSON, /apps returns well-formed XML regardless of instance tags', async () => {
   const tags = { 'a b': '1', '1x': '2', 'k<': '3', fine: '<&\u0001>' };
-  await roll.register('odd', { port: 1, address: '10.0.0.1', tags }, { id: 'a' });
-  const response = await fetch(`${base}/apps`);
+  await client.register('odd', { port: 1, address: '10.0.0.1', tags }, { id: 'a' });
+  const response = await fetch(`${baseUrl}/apps`);
   expect(response.headers.get('content-type')).toBe('application/xml');
   const text = await response.text();
   const parser = new SaxesParser();
@@ -249,13 +267,15 @@ test('accepts a Eureka registration in XML, and rejects a malformed body with 40
   const xml = `<instance><instanceId>x1</instanceId><hostName>h2</hostName><ipAddr>10.0.0.8</ipAddr>
     <port enabled="true">9090</port><securePort enabled="false">443</securePort><status>UP</status>
     <dataCenterInfo class="x"><name>MyOwn</name></dataCenterInfo><metadata><a>b</a></metadata></instance>`;
-  expect(await ask('POST', '/apps/FARGO', xml)).toEqual({ status: 204, text: '' });
-  expect(await instancesOf('fargo')).toMatchObject([{ id: 'x1', address: '10.0.0.8', port: 9090 }]);
-  expect((await listed('/apps')).application).toContainEqual(
+  expect(await request('POST', '/apps/FARGO', xml)).toEqual({ status: 204, text: '' });
+  expect(await listInstances('fargo')).toMatchObject([
+    { id: 'x1', address: '10.0.0.8', port: 9090 },
+  ]);
+  expect((await fetchRegistry('/apps')).application).toContainEqual(
     expect.objectContaining({
       instance: [expect.objectContaining({ metadata: { a: 'b' } })],
     }),
   );
-  for (const wrong of ['<instance>', 'hello', '{"instance": 1}', '<a/>'])
-    expect((await ask('POST', '/apps/FARGO', wrong)).status).toBe(400);
+  for (const invalidBody of ['<instance>', 'hello', '{"instance": 1}', '<a/>'])
+    expect((await request('POST', '/apps/FARGO', invalidBody)).status).toBe(400);
 });

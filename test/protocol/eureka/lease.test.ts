@@ -9,10 +9,10 @@ test('a Eureka lease expires after its duration unless it is renewed', async () 
   const time = new FastForwardClock();
   const harness = await Harness.start({ extraListeners: [startEurekaServer], time });
   onTestFinished(() => harness.stop());
-  const app = `http://${harness.member.protocolServers[1]!.address}/eureka/apps/WEB`;
-  const renew = async (id: string) => (await fetch(`${app}/${id}`, { method: 'PUT' })).status;
-  const listed = async () => {
-    const response = await fetch(app, { headers });
+  const appUrl = `http://${harness.member.protocolServers[1]!.address}/eureka/apps/WEB`;
+  const renew = async (id: string) => (await fetch(`${appUrl}/${id}`, { method: 'PUT' })).status;
+  const listInstanceIds = async () => {
+    const response = await fetch(appUrl, { headers });
     if (response.status === 404) return [];
     const body = (await response.json()) as { application: { instance: { instanceId: string }[] } };
     return body.application.instance.map(({ instanceId }) => instanceId).sort();
@@ -26,17 +26,17 @@ test('a Eureka lease expires after its duration unless it is renewed', async () 
       port: { $: 8080, '@enabled': 'true' },
       leaseInfo: { durationInSecs: 40 },
     };
-    await fetch(app, { method: 'POST', headers, body: JSON.stringify({ instance }) });
+    await fetch(appUrl, { method: 'POST', headers, body: JSON.stringify({ instance }) });
   }
 
   await time.advance(25_000);
-  expect(await listed()).toEqual(['abandoned', 'renewed']);
+  expect(await listInstanceIds()).toEqual(['abandoned', 'renewed']);
   expect(await renew('renewed')).toBe(200);
 
   await time.advance(17_000);
-  expect(await listed()).toEqual(['renewed']);
+  expect(await listInstanceIds()).toEqual(['renewed']);
   expect(await renew('abandoned')).toBe(404);
 
   await time.advance(25_000);
-  expect(await listed()).toEqual([]);
+  expect(await listInstanceIds()).toEqual([]);
 });

@@ -39,9 +39,9 @@ test("a forwarded request returns the target member's errors, and INVALID_ARGUME
   });
   const namespace = 'shop';
   await client.admin.createNamespace(namespace);
-  const inShop = cluster.connect({ namespace, timeoutMs: WAIT_TIMEOUT_MS });
-  expect(await inShop.status({ member: 'r2' })).toMatchObject({ name: 'r2', connections: 0 });
-  await expect(inShop.admin.diagnosis.callers({ member: 'r2' })).rejects.toMatchObject({
+  const shopClient = cluster.connect({ namespace, timeoutMs: WAIT_TIMEOUT_MS });
+  expect(await shopClient.status({ member: 'r2' })).toMatchObject({ name: 'r2', connections: 0 });
+  await expect(shopClient.admin.diagnosis.callers({ member: 'r2' })).rejects.toMatchObject({
     code: 'DENIED',
   });
 });
@@ -50,19 +50,24 @@ test.each([
   ['ChangeMember', Buffer.alloc(0), ['Status', 'Callers']],
   ['constructor', Buffer.alloc(0), ['Status', 'Callers']],
   ['Callers', Buffer.from('nonsense'), ['Callers']],
-])('forwarding %s with the request %j is rejected with INVALID_ARGUMENT and has no effect', async (method, request, mentions) => {
-  const raw = new GrpcClient(cluster.members[0]!.endpoint, credentials.createInsecure());
-  const { path, requestSerialize, responseDeserialize } = services.Cluster.ForwardToMember;
-  const answer = await new Promise<ForwardToMemberResponse>((resolve, reject) =>
-    raw.makeUnaryRequest(
-      path,
-      requestSerialize,
-      responseDeserialize,
-      { member: 'r2', method, request },
-      (error, response) => (response ? resolve(response) : reject(error)),
-    ),
-  ).finally(() => raw.close());
-  expect(answer.error).toEqual(errorWith('INVALID_ARGUMENT', ...mentions));
-  // Only the error for an unsupported method lists the supported ones.
-  expect(answer.error!.message.includes('Status')).toBe(mentions.includes('Status'));
-});
+])(
+  'forwarding %s with the request %j is rejected with INVALID_ARGUMENT and has no effect',
+  async (method, request, expectedMentions) => {
+    const grpcClient = new GrpcClient(cluster.members[0]!.endpoint, credentials.createInsecure());
+    const { path, requestSerialize, responseDeserialize } = services.Cluster.ForwardToMember;
+    const forwardResponse = await new Promise<ForwardToMemberResponse>((resolve, reject) =>
+      grpcClient.makeUnaryRequest(
+        path,
+        requestSerialize,
+        responseDeserialize,
+        { member: 'r2', method, request },
+        (error, response) => (response ? resolve(response) : reject(error)),
+      ),
+    ).finally(() => grpcClient.close());
+    expect(forwardResponse.error).toEqual(errorWith('INVALID_ARGUMENT', ...expectedMentions));
+    // Only the error for an unsupported method lists the supported ones.
+    expect(forwardResponse.error!.message.includes('Status')).toBe(
+      expectedMentions.includes('Status'),
+    );
+  },
+);

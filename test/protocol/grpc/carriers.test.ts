@@ -9,7 +9,7 @@ import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
 import { type CallFailure, Harness } from '../../support/protocols/grpc/harness.js';
 
 const { Tree, Catalog } = services;
-const elsewhere = `${2 ** 40}.0`;
+const foreignPageToken = `${2 ** 40}.0`;
 
 let harness: Harness;
 beforeAll(async () => {
@@ -20,11 +20,11 @@ beforeAll(async () => {
 });
 afterAll(() => harness.stop());
 
-type Name = Exclude<NonNullable<StreamOperation['operation']>, 'unwatch' | 'skip'>;
+type OperationName = Exclude<NonNullable<StreamOperation['operation']>, 'unwatch' | 'skip'>;
 type Case = readonly [
   what: string,
   method: Pick<Method<never, never>, 'path'>,
-  name: Name & keyof OperationResponse,
+  name: OperationName & keyof OperationResponse,
   message: object,
 ];
 
@@ -42,29 +42,39 @@ const cases: readonly Case[] = [
   ['a failed guard', Tree.Transact, 'transact', { guards: [{ path: '/a', exists: false }] }],
   ['services', Catalog.Services, 'services', {}],
   ['instances', Catalog.Instances, 'instances', { service: 'web' }],
-  ['a filter that matches no instance', Catalog.Instances, 'instances', { service: 'web', filter: { zone: 'x' } }],
+  [
+    'a filter that matches no instance',
+    Catalog.Instances,
+    'instances',
+    { service: 'web', filter: { zone: 'x' } },
+  ],
   [
     'a page token from another cluster',
     Catalog.Instances,
     'instances',
-    { service: 'web', after: elsewhere },
+    { service: 'web', after: foreignPageToken },
   ],
 ];
 
-it.each(cases)('a unary call and a session stream return the same response for %s', async (_, method, name, message) => {
-  const unary = await harness.call(method as Method<object, object>, message).then(plain, errorOf);
-  const talk = harness.stream();
-  talk.send({ operations: [{ id: 1, [name]: message } as Outgoing<StreamOperation>] });
-  const response = await talk.response(1);
-  talk.cancel();
-  expect(plain(response.error ?? (response[name] as object))).toEqual(unary);
-});
+it.each(cases)(
+  'a unary call and a session stream return the same response for %s',
+  async (_, method, name, message) => {
+    const unaryResponse = await harness
+      .call(method as Method<object, object>, message)
+      .then(toPlainObject, toPlainError);
+    const stream = harness.stream();
+    stream.send({ operations: [{ id: 1, [name]: message } as Outgoing<StreamOperation>] });
+    const response = await stream.response(1);
+    stream.cancel();
+    expect(toPlainObject(response.error ?? (response[name] as object))).toEqual(unaryResponse);
+  },
+);
 
-const errorOf = ({ detail }: CallFailure): unknown => plain(detail!);
+const toPlainError = ({ detail }: CallFailure): unknown => toPlainObject(detail!);
 
 /** Converts a message to a plain object with every field, including those with default values. */
-function plain(message: object): unknown {
-  const shown = (message as { toJSON(): Record<string, unknown> }).toJSON();
+function toPlainObject(message: object): unknown {
+  const fields = (message as { toJSON(): Record<string, unknown> }).toJSON();
   // Ignore the revision, because the two reads happen at different times.
-  return { ...shown, revision: 0 };
+  return { ...fields, revision: 0 };
 }

@@ -26,7 +26,7 @@ function register(service: string, id: string, weight = 100) {
   return http.harness.call(Catalog.Register, message);
 }
 
-function split(service: string, weight: number | undefined) {
+function setSplitWeight(service: string, weight: number | undefined) {
   const fields =
     weight === undefined ? {} : toSplitFields({ tag: 'version', value: '8', weight, seed: 'x' });
   return http.harness.call(Catalog.SetService, { service, settings: { fields } });
@@ -35,9 +35,13 @@ function split(service: string, weight: number | undefined) {
 const deregister = (service: string, id: string) =>
   http.harness.call(Catalog.Deregister, { service, id });
 
-async function create(service: string, ids: readonly string[], percent?: number): Promise<void> {
+async function createService(
+  service: string,
+  ids: readonly string[],
+  percent?: number,
+): Promise<void> {
   await Promise.all(ids.map((id) => register(service, id)));
-  if (percent !== undefined) await split(service, percent);
+  if (percent !== undefined) await setSplitWeight(service, percent);
 }
 
 interface Weighted {
@@ -45,10 +49,10 @@ interface Weighted {
   readonly weight: number;
 }
 
-const weightsOf = (instances: readonly Weighted[]) =>
+const weightsById = (instances: readonly Weighted[]) =>
   Object.fromEntries(instances.map(({ id, weight }) => [id, weight]));
 
-const changeText = (type: string, { id, weight }: Weighted, reason: string) =>
+const formatChange = (type: string, { id, weight }: Weighted, reason: string) =>
   `${type} ${id} ${reason || weight}`;
 
 interface Subscriber {
@@ -60,7 +64,7 @@ interface Subscriber {
 
 type Request = Outgoing<SubscribeRequest> & { readonly service: string };
 
-async function overGrpc(request: Request): Promise<Subscriber> {
+async function subscribeOverGrpc(request: Request): Promise<Subscriber> {
   const stream = http.harness.openServerStream(Catalog.Subscribe, request);
   onTestFinished(() => stream.cancel());
   let afterRevision = 0;
@@ -68,45 +72,48 @@ async function overGrpc(request: Request): Promise<Subscriber> {
     next: async () => {
       const { snapshot, changes } = await stream.next((it) => !!(it.snapshot ?? it.changes));
       afterRevision = (snapshot ?? changes)!.revision;
-      if (snapshot) return { resync: snapshot.resync, weights: weightsOf(snapshot.instances) };
-      const nameOf = (type: number) => Object.entries(ChangeType).find(([, n]) => n === type)![0];
-      return changes!.changes.map((it) => changeText(nameOf(it.type), it.instance!, it.reason));
+      if (snapshot) return { resync: snapshot.resync, weights: weightsById(snapshot.instances) };
+      const changeTypeName = (type: number) =>
+        Object.entries(ChangeType).find(([, n]) => n === type)![0];
+      return changes!.changes.map((it) =>
+        formatChange(changeTypeName(it.type), it.instance!, it.reason),
+      );
     },
-    resume: () => overGrpc({ ...request, afterRevision }),
+    resume: () => subscribeOverGrpc({ ...request, afterRevision }),
   };
 }
 
-async function overSse(request: Request, headers = {}): Promise<Subscriber> {
+async function subscribeOverSse(request: Request, headers = {}): Promise<Subscriber> {
   const version = request.filter?.tags?.version;
   const query = version === undefined ? '' : `?tag=version=${version}`;
   const events = await http.openEventStream(`/services/${request.service}${query}`, headers);
   onTestFinished(() => events.close());
   const next = async (): Promise<unknown> => {
     const { event, data } = (await events.next())!;
-    if (event === 'snapshot') return { resync: data.resync, weights: weightsOf(data.instances) };
+    if (event === 'snapshot') return { resync: data.resync, weights: weightsById(data.instances) };
     if (event !== 'changes') return next();
     const changes: { type: string; instance: Weighted; reason: string }[] = data.changes;
-    return changes.map(({ type, instance, reason }) => changeText(type, instance, reason));
+    return changes.map(({ type, instance, reason }) => formatChange(type, instance, reason));
   };
-  return { next, resume: () => overSse(request, { 'last-event-id': events.lastId }) };
+  return { next, resume: () => subscribeOverSse(request, { 'last-event-id': events.lastId }) };
 }
 
 describe.each([
-  ['grpc', overGrpc],
-  ['sse', overSse],
+  ['grpc', subscribeOverGrpc],
+  ['sse', subscribeOverSse],
 ])('a %s subscriber', (protocol, subscribe) => {
   test('a subscriber receives the weight changes of a traffic split from its start through a rollback to its removal', async () => {
     const service = `${protocol}-rollout`;
-    await create(service, ['old', 'new']);
+    await createService(service, ['old', 'new']);
     const stream = await subscribe({ service });
     expect(await stream.next()).toEqual({ resync: false, weights: { old: 100, new: 100 } });
-    await split(service, 0);
+    await setSplitWeight(service, 0);
     expect(await stream.next()).toEqual(['LEAVE new filtered']);
-    await split(service, 20);
+    await setSplitWeight(service, 20);
     expect(await stream.next()).toEqual(['CHANGE old 65535', 'JOIN new 16384']);
-    await split(service, 0);
+    await setSplitWeight(service, 0);
     expect(await stream.next()).toEqual(['LEAVE new filtered', 'CHANGE old 100']);
-    await split(service, undefined);
+    await setSplitWeight(service, undefined);
     expect(await stream.next()).toEqual(['JOIN new 100']);
     await deregister(service, 'new');
     expect(await stream.next()).toEqual(['LEAVE new deregistered']);
@@ -114,7 +121,7 @@ describe.each([
 
   test('a subscriber receives the 0 % version of a split only while the other version has no instance', async () => {
     const service = `${protocol}-fallback`;
-    await create(service, ['old', 'new'], 0);
+    await createService(service, ['old', 'new'], 0);
     const stream = await subscribe({ service });
     expect(await stream.next()).toEqual({ resync: false, weights: { old: 100 } });
     await deregister(service, 'old');
@@ -125,16 +132,16 @@ describe.each([
 
   test('a subscriber receives the 0 % version of a split if its filter selects that version', async () => {
     const service = `${protocol}-filter`;
-    await create(service, ['old', 'new'], 0);
+    await createService(service, ['old', 'new'], 0);
     const stream = await subscribe({ service, filter: { tags: { version: '8' } } });
     expect(await stream.next()).toEqual({ resync: false, weights: { new: 100 } });
-    await create(service, ['old2', 'new2']);
+    await createService(service, ['old2', 'new2']);
     expect(await stream.next()).toEqual(['JOIN new2 100']);
   });
 
   test('a subscriber receives only a JOIN, without reweighting, while the traffic shares stay within the tolerance', async () => {
     const service = `${protocol}-join`;
-    await create(service, ['new', ...Array.from({ length: 60 }, (_, i) => `old${i}`)], 50);
+    await createService(service, ['new', ...Array.from({ length: 60 }, (_, i) => `old${i}`)], 50);
     const stream = await subscribe({ service });
     expect(await stream.next()).toMatchObject({ weights: { new: 65_535, old0: 1_092 } });
     await register(service, 'old');
@@ -154,7 +161,7 @@ describe.each([
 
   test('a subscriber receives weight 0 for an instance restored from a backup once half of the instances have registered', async () => {
     const service = `${protocol}-restored`;
-    await split(service, undefined);
+    await setSplitWeight(service, undefined);
     const { path, data } = instanceNode({ service, id: 'a' });
     await http.harness.call(Tree.Create, { path, data: Buffer.from(markAsSuspect(data)!) });
     const stream = await subscribe({ service });
@@ -171,10 +178,10 @@ describe.each([
     'a subscriber that resumes after the split weight changed from %s to %s receives a resync snapshot',
     async (from, to, weights) => {
       const service = `${protocol}-resume-${from}`;
-      await create(service, ['old', 'new'], from);
+      await createService(service, ['old', 'new'], from);
       const first = await subscribe({ service });
       await first.next();
-      await split(service, to);
+      await setSplitWeight(service, to);
       expect(await (await first.resume()).next()).toEqual({ resync: true, weights });
     },
   );
@@ -183,14 +190,14 @@ describe.each([
 describe('Subscribe', () => {
   test('Subscribe sends a resync snapshot when the last positive weight becomes 0', async () => {
     await register('to-zero', 'a');
-    const stream = await overGrpc({ service: 'to-zero' });
+    const stream = await subscribeOverGrpc({ service: 'to-zero' });
     await stream.next();
     await register('to-zero', 'a', 0);
     expect(await stream.next()).toEqual({ resync: true, weights: { a: 1 } });
   });
 
   test('Subscribe sends settings and bookmarks while a traffic split is active', async () => {
-    await create('marks', ['old', 'new'], 5);
+    await createService('marks', ['old', 'new'], 5);
     const stream = http.harness.openServerStream(Catalog.Subscribe, { service: 'marks' });
     onTestFinished(() => stream.cancel());
     const { settings } = await stream.next(({ kind }) => kind === 'settings');
@@ -200,8 +207,8 @@ describe('Subscribe', () => {
   });
 
   test('Subscribe with applies_splits sends both versions of a split with their registered weights', async () => {
-    await create('own-rule', ['old', 'new'], 0);
-    const stream = await overGrpc({ service: 'own-rule', appliesSplits: true });
+    await createService('own-rule', ['old', 'new'], 0);
+    const stream = await subscribeOverGrpc({ service: 'own-rule', appliesSplits: true });
     expect(await stream.next()).toEqual({ resync: false, weights: { old: 100, new: 100 } });
     await register('own-rule', 'new2', 0);
     expect(await stream.next()).toEqual(['JOIN new2 0']);
@@ -209,7 +216,7 @@ describe('Subscribe', () => {
 });
 
 describe('Instances', () => {
-  async function pagesOf(request: Request): Promise<Record<string, number>> {
+  async function readAllPages(request: Request): Promise<Record<string, number>> {
     const instances: Weighted[] = [];
     let after = '';
     do {
@@ -217,32 +224,34 @@ describe('Instances', () => {
       instances.push(...page.instances);
       after = page.nextAfter;
     } while (after !== '');
-    return weightsOf(instances);
+    return weightsById(instances);
   }
 
   test('Instances computes effective weights across all pages and reflects later changes', async () => {
     const service = 'paged';
-    await create(service, ['old', 'new']);
-    expect(await pagesOf({ service })).toEqual({ old: 100, new: 100 });
-    await split(service, 20);
-    expect(await pagesOf({ service })).toEqual({ old: 65_535, new: 16_384 });
+    await createService(service, ['old', 'new']);
+    expect(await readAllPages({ service })).toEqual({ old: 100, new: 100 });
+    await setSplitWeight(service, 20);
+    expect(await readAllPages({ service })).toEqual({ old: 65_535, new: 16_384 });
     await register(service, 'new2');
-    expect(await pagesOf({ service })).toEqual({ old: 65_535, new: 8_192, new2: 8_192 });
-    await split(service, 0);
-    expect(await pagesOf({ service })).toEqual({ old: 100 });
+    expect(await readAllPages({ service })).toEqual({ old: 65_535, new: 8_192, new2: 8_192 });
+    await setSplitWeight(service, 0);
+    expect(await readAllPages({ service })).toEqual({ old: 100 });
     await deregister(service, 'old');
-    expect(await pagesOf({ service })).toEqual({ new: 100, new2: 100 });
+    expect(await readAllPages({ service })).toEqual({ new: 100, new2: 100 });
   });
 
   test('Instances returns the 0 % version of a split for a filter that selects it, or with applies_splits', async () => {
     const service = 'idle';
-    await create(service, ['old', 'new'], 0);
-    expect(await pagesOf({ service, filter: { tags: { version: '8' } } })).toEqual({ new: 100 });
-    expect(await pagesOf({ service, appliesSplits: true })).toEqual({ old: 100, new: 100 });
+    await createService(service, ['old', 'new'], 0);
+    expect(await readAllPages({ service, filter: { tags: { version: '8' } } })).toEqual({
+      new: 100,
+    });
+    expect(await readAllPages({ service, appliesSplits: true })).toEqual({ old: 100, new: 100 });
   });
 
   test('Instances returns positive weights if all registered weights are 0', async () => {
     await register('all-zero', 'a', 0);
-    expect(await pagesOf({ service: 'all-zero' })).toEqual({ a: 1 });
+    expect(await readAllPages({ service: 'all-zero' })).toEqual({ a: 1 });
   });
 });

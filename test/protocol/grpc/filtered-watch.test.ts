@@ -28,34 +28,34 @@ function deregister(service: string, id: string) {
 it('a filtered watch omits instances until they match; an unfiltered watch with the same ID returns all', async () => {
   const service = 'w1';
   for (const [id, zone] of ['aa', 'bb', 'cb']) await register(service, id!, zone!);
-  const talk = harness.stream();
+  const stream = harness.stream();
   const watch = { path: `/services/${service}`, scope: 1, snapshot: true };
-  const told: string[] = [];
-  const hear = ({ watch: heard }: StreamItem) => {
-    const { snapshot, events } = heard?.response ?? {};
+  const receivedIds: string[] = [];
+  const recordItem = ({ watch: watchItem }: StreamItem) => {
+    const { snapshot, events } = watchItem?.response ?? {};
     for (const { node } of [...(snapshot?.nodes ?? []), ...(events?.events ?? [])])
-      told.push(node!.path.slice(-1));
-    return told.includes('z');
+      receivedIds.push(node!.path.slice(-1));
+    return receivedIds.includes('z');
   };
-  talk.send({ operations: [{ id: 1, watch, watchFilter: { zone: 'a' } }] });
-  await talk.items.next((item) => item.watch !== undefined && (hear(item) || true));
+  stream.send({ operations: [{ id: 1, watch, watchFilter: { zone: 'a' } }] });
+  await stream.items.next((item) => item.watch !== undefined && (recordItem(item) || true));
   await register(service, 'd', 'b');
   await deregister(service, 'd');
   await register(service, 'b', 'a');
   await register(service, 'z', 'a');
-  await talk.items.next(hear);
-  expect(told.splice(0)).toEqual(['a', 'b', 'z']);
-  talk.send({ operations: [{ id: 1, watch }] });
-  await talk.items.next(hear);
-  expect(told).toEqual(['a', 'b', 'c', 'z']);
-  talk.end();
+  await stream.items.next(recordItem);
+  expect(receivedIds.splice(0)).toEqual(['a', 'b', 'z']);
+  stream.send({ operations: [{ id: 1, watch }] });
+  await stream.items.next(recordItem);
+  expect(receivedIds).toEqual(['a', 'b', 'c', 'z']);
+  stream.end();
 });
 
 it('rejects a watch filter with an unknown state with INVALID_ARGUMENT', async () => {
-  const talk = harness.stream();
-  talk.send({ operations: [{ id: 1, watch: { path: '/' }, watchFilter: { states: [9] } }] });
-  expect((await talk.response(1)).error).toMatchObject({ code: 'INVALID_ARGUMENT' });
-  talk.end();
+  const stream = harness.stream();
+  stream.send({ operations: [{ id: 1, watch: { path: '/' }, watchFilter: { states: [9] } }] });
+  expect((await stream.response(1)).error).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  stream.end();
 });
 
 it('a filtered SDK view stays up to date as instances start and stop matching', async () => {
@@ -64,15 +64,15 @@ it('a filtered SDK view stays up to date as instances start and stop matching', 
   await register(service, 'b', 'b');
   const client = connect(harness.address);
   const view = client.discover(service, { filter: { zone: 'a' } });
-  const isShown = (ids: string) => () => view.instances.map(({ id }) => id).join('') === ids;
+  const hasInstances = (ids: string) => () => view.instances.map(({ id }) => id).join('') === ids;
   await view.ready();
-  await eventually(isShown('a'));
+  await eventually(hasInstances('a'));
   await register(service, 'b', 'a');
-  await eventually(isShown('ab'));
+  await eventually(hasInstances('ab'));
   await register(service, 'a', 'b');
-  await eventually(isShown('b'));
+  await eventually(hasInstances('b'));
   await deregister(service, 'a');
   await deregister(service, 'b');
-  await eventually(isShown(''));
+  await eventually(hasInstances(''));
   await client.close();
 });

@@ -15,13 +15,13 @@ afterAll(() => harness.stop());
 
 const { Tree, Catalog } = services;
 
-async function changes(roll: MessageQueue<SubscribeResponse>) {
-  const message = await roll.next((each) => each.changes !== undefined);
+async function nextChanges(subscription: MessageQueue<SubscribeResponse>) {
+  const message = await subscription.next((item) => item.changes !== undefined);
   return message.changes!.changes.map(({ type, instance, reason }) => [type, instance!.id, reason]);
 }
 
-const shown = (roll: MessageQueue<SubscribeResponse>) =>
-  roll.next((each) => each.snapshot !== undefined);
+const nextSnapshot = (subscription: MessageQueue<SubscribeResponse>) =>
+  subscription.next((item) => item.snapshot !== undefined);
 
 const { JOIN, CHANGE, LEAVE } = ChangeType;
 
@@ -30,13 +30,13 @@ describe('Tree.Watch', () => {
     await harness.call(Tree.Create, { path: '/w' });
     await harness.call(Tree.Create, { path: '/w/a' });
     const watch = harness.openServerStream(Tree.Watch, { path: '/w', scope: 1, snapshot: true });
-    const { snapshot } = await watch.next((each) => each.snapshot !== undefined);
+    const { snapshot } = await watch.next((item) => item.snapshot !== undefined);
     expect(snapshot).toMatchObject({ complete: true, resync: false });
     expect(snapshot!.nodes.map(({ node }) => node!.path)).toEqual(['/w/a']);
     await harness.call(Tree.Set, { path: '/w/a', data: Buffer.from('1') });
     await harness.call(Tree.Delete, { path: '/w/a' });
-    const first = await watch.next((each) => each.events !== undefined);
-    const second = await watch.next((each) => each.events !== undefined);
+    const first = await watch.next((item) => item.events !== undefined);
+    const second = await watch.next((item) => item.events !== undefined);
     expect([first, second].map(({ events }) => events!.events[0]!.type)).toEqual([1, 2]);
     watch.cancel();
   });
@@ -45,53 +45,53 @@ describe('Tree.Watch', () => {
     const { revision } = await harness.call(Tree.Create, { path: '/r' });
     await harness.call(Tree.Set, { path: '/r' });
     const watch = harness.openServerStream(Tree.Watch, { path: '/r', afterRevision: revision });
-    const { events } = await watch.next((each) => each.events !== undefined);
+    const { events } = await watch.next((item) => item.events !== undefined);
     expect(events!.events.map(({ type }) => type)).toEqual([1]);
     watch.cancel();
   });
 
   it('Tree.Watch delivers every missed event, in order, to a client that paused reading', async () => {
     await harness.call(Tree.Create, { path: '/slow' });
-    const slow = harness.openServerStream(Tree.Watch, { path: '/slow', snapshot: true });
-    await slow.next((each) => each.snapshot !== undefined);
-    slow.pause();
+    const slowWatch = harness.openServerStream(Tree.Watch, { path: '/slow', snapshot: true });
+    await slowWatch.next((item) => item.snapshot !== undefined);
+    slowWatch.pause();
     const data = Buffer.alloc(20_000, 1);
     for (let i = 0; i < 100; i++) await harness.call(Tree.Set, { path: '/slow', data });
-    slow.resume();
+    slowWatch.resume();
     for (let version = 1; version <= 100; version++) {
-      const { events } = await slow.next((each) => each.events !== undefined);
+      const { events } = await slowWatch.next((item) => item.events !== undefined);
       expect(events!.events.map(({ node }) => node!.stat!.version)).toEqual([version]);
     }
-    slow.cancel();
+    slowWatch.cancel();
   });
 
   it('Tree.Watch rejects an invalid path or scope with INVALID_ARGUMENT', async () => {
-    const bad = await harness.openServerStream(Tree.Watch, { path: 'x' }).end();
-    expect(bad?.code).toBe(status.INVALID_ARGUMENT);
-    const scope = await harness.openServerStream(Tree.Watch, { path: '/', scope: 9 }).end();
-    expect(scope?.detail?.code).toBe('INVALID_ARGUMENT');
+    const badPathError = await harness.openServerStream(Tree.Watch, { path: 'x' }).end();
+    expect(badPathError?.code).toBe(status.INVALID_ARGUMENT);
+    const badScopeError = await harness.openServerStream(Tree.Watch, { path: '/', scope: 9 }).end();
+    expect(badScopeError?.detail?.code).toBe('INVALID_ARGUMENT');
   });
 });
 
 describe('Catalog.Subscribe', () => {
   it('Subscribe sends a snapshot, then JOIN and LEAVE changes with the reason for leaving', async () => {
-    const roll = harness.openServerStream(Catalog.Subscribe, { service: 'c1' });
-    expect((await shown(roll)).snapshot?.instances).toEqual([]);
-    const hold = harness.openServerStream(Catalog.RegisterStream, {
+    const subscription = harness.openServerStream(Catalog.Subscribe, { service: 'c1' });
+    expect((await nextSnapshot(subscription)).snapshot?.instances).toEqual([]);
+    const registrationStream = harness.openServerStream(Catalog.RegisterStream, {
       service: 'c1',
       id: 'h',
       port: 1,
       graceMs: 250,
     });
-    await hold.next();
-    expect(await changes(roll)).toEqual([[JOIN, 'h', '']]);
-    hold.cancel();
-    expect(await changes(roll)).toEqual([[LEAVE, 'h', 'closed']]);
+    await registrationStream.next();
+    expect(await nextChanges(subscription)).toEqual([[JOIN, 'h', '']]);
+    registrationStream.cancel();
+    expect(await nextChanges(subscription)).toEqual([[LEAVE, 'h', 'closed']]);
     await harness.call(Catalog.Register, { service: 'c1', id: 's', port: 2, static: true });
-    expect(await changes(roll)).toEqual([[JOIN, 's', '']]);
+    expect(await nextChanges(subscription)).toEqual([[JOIN, 's', '']]);
     await harness.call(Catalog.Deregister, { service: 'c1', id: 's' });
-    expect(await changes(roll)).toEqual([[LEAVE, 's', 'deregistered']]);
-    roll.cancel();
+    expect(await nextChanges(subscription)).toEqual([[LEAVE, 's', 'deregistered']]);
+    subscription.cancel();
   });
 
   it('Subscribe resumes with exactly the changes that follow after_revision', async () => {
@@ -108,8 +108,8 @@ describe('Catalog.Subscribe', () => {
         service: 'resumed',
         afterRevision,
       });
-      const received: Awaited<ReturnType<typeof changes>> = [];
-      while (received.at(-1)?.[1] !== 'last') received.push(...(await changes(stream)));
+      const received: Awaited<ReturnType<typeof nextChanges>> = [];
+      while (received.at(-1)?.[1] !== 'last') received.push(...(await nextChanges(stream)));
       expect(received).toEqual(expected.map((id) => [JOIN, id, '']));
       stream.cancel();
     }
@@ -117,8 +117,8 @@ describe('Catalog.Subscribe', () => {
 
   it('Subscribe sends JOIN and LEAVE when an instance starts and stops matching the filter', async () => {
     const filter = { tags: { color: 'red' } };
-    const roll = harness.openServerStream(Catalog.Subscribe, { service: 'c2', filter });
-    await shown(roll);
+    const subscription = harness.openServerStream(Catalog.Subscribe, { service: 'c2', filter });
+    await nextSnapshot(subscription);
     const register = (color: string) =>
       harness.call(Catalog.Register, {
         service: 'c2',
@@ -130,67 +130,67 @@ describe('Catalog.Subscribe', () => {
       });
     await register('blue');
     await register('red');
-    expect(await changes(roll)).toEqual([[JOIN, 'x', '']]);
+    expect(await nextChanges(subscription)).toEqual([[JOIN, 'x', '']]);
     await register('red');
-    expect(await changes(roll)).toEqual([[CHANGE, 'x', '']]);
+    expect(await nextChanges(subscription)).toEqual([[CHANGE, 'x', '']]);
     await register('green');
-    expect(await changes(roll)).toEqual([[LEAVE, 'x', 'filtered']]);
-    roll.cancel();
+    expect(await nextChanges(subscription)).toEqual([[LEAVE, 'x', 'filtered']]);
+    subscription.cancel();
   });
 
   it("Subscribe sends LEAVE when an instance's node is overwritten with data that is not an instance", async () => {
-    const roll = harness.openServerStream(Catalog.Subscribe, { service: 'c3' });
-    await shown(roll);
+    const subscription = harness.openServerStream(Catalog.Subscribe, { service: 'c3' });
+    await nextSnapshot(subscription);
     await harness.call(Catalog.Register, { service: 'c3', id: 'x', port: 1, static: true });
-    await changes(roll);
+    await nextChanges(subscription);
     await harness.call(Tree.Set, { path: '/services/c3/x', data: Buffer.from('not json') });
-    expect(await changes(roll)).toEqual([[LEAVE, 'x', 'deregistered']]);
-    roll.cancel();
+    expect(await nextChanges(subscription)).toEqual([[LEAVE, 'x', 'deregistered']]);
+    subscription.cancel();
   });
 });
 
 describe('Catalog.RegisterStream', () => {
   it("RegisterStream registers the caller's address for as long as the call is open", async () => {
-    const hold = harness.openServerStream(Catalog.RegisterStream, {
+    const registrationStream = harness.openServerStream(Catalog.RegisterStream, {
       service: 'h1',
       port: 9090,
       graceMs: 250,
     });
-    const first = await hold.next();
+    const first = await registrationStream.next();
     expect(first).toMatchObject({
       status: RegistrationStatus.REGISTERED,
       instance: { id: '127.0.0.1-9090', address: '127.0.0.1', port: 9090 },
     });
     const listed = await harness.call(Catalog.Instances, { service: 'h1' });
     expect(listed.instances[0]?.incarnation).toBe(first.instance!.incarnation);
-    hold.cancel();
-    const isGone = async () =>
+    registrationStream.cancel();
+    const isDeregistered = async () =>
       (await harness.call(Catalog.Instances, { service: 'h1' })).instances.length === 0;
-    while (!(await isGone()));
+    while (!(await isDeregistered()));
   });
 
   it('a stream-bound registration stays registered far beyond its grace period while the call is open', async () => {
-    const hold = harness.openServerStream(Catalog.RegisterStream, {
+    const registrationStream = harness.openServerStream(Catalog.RegisterStream, {
       service: 'h2',
       port: 1,
       sessionTimeoutMs: 2_000,
       graceMs: 250,
     });
-    await hold.next();
+    await registrationStream.next();
     await harness.time.advance(3_500);
     const { instances } = await harness.call(Catalog.Instances, { service: 'h2' });
     expect(instances).toHaveLength(1);
-    hold.cancel();
+    registrationStream.cancel();
   });
 
   it('RegisterStream reports REPLACED and ends when another registration takes over the ID', async () => {
     const request = { service: 'h3', id: 'same', address: '10.0.0.1', port: 1 };
     const first = harness.openServerStream(Catalog.RegisterStream, request);
     await first.next();
-    const refused = await harness
+    const conflict = await harness
       .openServerStream(Catalog.RegisterStream, { ...request, port: 2 })
       .end();
-    expect(refused?.detail?.code).toBe('ID_IN_USE');
+    expect(conflict?.detail?.code).toBe('ID_IN_USE');
     const second = harness.openServerStream(Catalog.RegisterStream, {
       ...request,
       port: 2,
@@ -198,29 +198,31 @@ describe('Catalog.RegisterStream', () => {
     });
     expect((await second.next()).status).toBe(RegistrationStatus.REGISTERED);
     expect(
-      (await first.next((each) => each.status === RegistrationStatus.REPLACED)).instance?.port,
+      (await first.next((item) => item.status === RegistrationStatus.REPLACED)).instance?.port,
     ).toBe(2);
     expect((await first.end())?.detail?.code).toBe('REPLACED');
     second.cancel();
   });
 
   it('RegisterStream ends with DEREGISTERED when another client deregisters the instance', async () => {
-    const hold = harness.openServerStream(Catalog.RegisterStream, {
+    const registrationStream = harness.openServerStream(Catalog.RegisterStream, {
       service: 'h4',
       id: 'x',
       port: 1,
     });
-    await hold.next();
+    await registrationStream.next();
     await harness.call(Catalog.Deregister, { service: 'h4', id: 'x' });
-    expect((await hold.end())?.detail?.code).toBe('DEREGISTERED');
+    expect((await registrationStream.end())?.detail?.code).toBe('DEREGISTERED');
   });
 
   it('RegisterStream rejects a missing port or a too short session timeout with INVALID_ARGUMENT', async () => {
-    const noPort = await harness.openServerStream(Catalog.RegisterStream, { service: 'h6' }).end();
-    expect(noPort?.detail?.code).toBe('INVALID_ARGUMENT');
-    const terms = { service: 'h6', port: 1, sessionTimeoutMs: 1 };
-    const brief = await harness.openServerStream(Catalog.RegisterStream, terms).end();
-    expect(brief?.detail?.code).toBe('INVALID_ARGUMENT');
+    const missingPortError = await harness
+      .openServerStream(Catalog.RegisterStream, { service: 'h6' })
+      .end();
+    expect(missingPortError?.detail?.code).toBe('INVALID_ARGUMENT');
+    const request = { service: 'h6', port: 1, sessionTimeoutMs: 1 };
+    const shortTimeoutError = await harness.openServerStream(Catalog.RegisterStream, request).end();
+    expect(shortTimeoutError?.detail?.code).toBe('INVALID_ARGUMENT');
     await eventually(() => harness.member.service.status().hasQuorum);
   });
 });

@@ -20,13 +20,13 @@ afterAll(async () => {
   await harness.stop();
 });
 
-function framed(body: Uint8Array): Buffer {
-  const head = Buffer.alloc(5);
-  head.writeUInt32BE(body.length, 1);
-  return Buffer.concat([head, body]);
+function toGrpcFrame(body: Uint8Array): Buffer {
+  const header = Buffer.alloc(5);
+  header.writeUInt32BE(body.length, 1);
+  return Buffer.concat([header, body]);
 }
 
-function begin(path: string, headers: object = {}) {
+function startCall(path: string, headers: object = {}) {
   const call = session.request({
     ':path': path,
     ':method': 'POST',
@@ -40,15 +40,18 @@ function begin(path: string, headers: object = {}) {
 }
 
 const CALLS = [
-  ['/rollcall.v1.Tree/Watch', framed(codec('WatchRequest').encode({ path: '/' }))],
-  ['/rollcall.v1.Catalog/Subscribe', framed(codec('SubscribeRequest').encode({ service: 's' }))],
+  ['/rollcall.v1.Tree/Watch', toGrpcFrame(codec('WatchRequest').encode({ path: '/' }))],
+  [
+    '/rollcall.v1.Catalog/Subscribe',
+    toGrpcFrame(codec('SubscribeRequest').encode({ service: 's' })),
+  ],
   [
     '/rollcall.v1.Catalog/RegisterStream',
-    framed(codec('RegisterStreamRequest').encode({ service: 's', id: 'a', port: 1 })),
+    toGrpcFrame(codec('RegisterStreamRequest').encode({ service: 's', id: 'a', port: 1 })),
   ],
 ] as const;
 
-const standing = () => {
+const resourceCounts = () => {
   const { watches, sessions } = harness.member.service.status();
   return { watches, sessions };
 };
@@ -57,31 +60,39 @@ const standing = () => {
  * Waits for earlier calls by sending a barrier write on the same connection, which is applied after
  * anything that they started.
  */
-async function settled(): Promise<void> {
-  const write = begin('/rollcall.v1.Tree/Create');
-  write.end(framed(codec('CreateRequest').encode({ path: '/barrier-', sequential: true })));
+async function waitForEarlierCalls(): Promise<void> {
+  const write = startCall('/rollcall.v1.Tree/Create');
+  write.end(toGrpcFrame(codec('CreateRequest').encode({ path: '/barrier-', sequential: true })));
   const [trailers] = await once(write, 'trailers');
   expect(trailers).toMatchObject({ 'grpc-status': '0' });
   await harness.time.advance(200);
 }
 
-test.each(CALLS)('%s leaves no watch or session behind if its deadline passes before the request is complete', async (path, body) => {
-  const call = begin(path, { 'grpc-timeout': '20m' });
-  call.write(body);
-  await once(call, 'end');
-  call.end();
-  await settled();
-  expect(standing()).toEqual({ watches: 0, sessions: 0 });
-});
+test.each(CALLS)(
+  '%s leaves no watch or session behind if its deadline passes before the request is complete',
+  async (path, body) => {
+    const call = startCall(path, { 'grpc-timeout': '20m' });
+    call.write(body);
+    await once(call, 'end');
+    call.end();
+    await waitForEarlierCalls();
+    expect(resourceCounts()).toEqual({ watches: 0, sessions: 0 });
+  },
+);
 
-test.each(CALLS)('%s leaves no watch or session behind if the stream is reset right after the request', async (path, body) => {
-  // Stay below the threshold for a mass disconnect, which would keep the sessions alive for longer.
-  for (let i = 0; i < 10; i++) {
-    const call = begin(path);
-    call.end(body);
-    if (i % 2 === 0) call.close(constants.NGHTTP2_CANCEL);
-    else setImmediate(() => call.close(constants.NGHTTP2_CANCEL));
-  }
-  await settled();
-  await harness.advanceUntil(() => standing().watches === 0 && standing().sessions === 0);
-});
+test.each(CALLS)(
+  '%s leaves no watch or session behind if the stream is reset right after the request',
+  async (path, body) => {
+    // Stay below the threshold for a mass disconnect, which would keep the sessions alive for longer.
+    for (let i = 0; i < 10; i++) {
+      const call = startCall(path);
+      call.end(body);
+      if (i % 2 === 0) call.close(constants.NGHTTP2_CANCEL);
+      else setImmediate(() => call.close(constants.NGHTTP2_CANCEL));
+    }
+    await waitForEarlierCalls();
+    await harness.advanceUntil(
+      () => resourceCounts().watches === 0 && resourceCounts().sessions === 0,
+    );
+  },
+);

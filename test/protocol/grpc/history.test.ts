@@ -7,35 +7,35 @@ import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
 import { Harness, MessageQueue } from '../../support/protocols/grpc/harness.js';
 
 const { Tree, Catalog, Sessions, Cluster } = services;
-const OTHER = `${'d'.repeat(32)}.1`;
+const OTHER_EPOCH = `${'d'.repeat(32)}.1`;
 
 let harness: Harness;
-let own: string;
+let ownEpoch: string;
 
 beforeAll(async () => {
   harness = await Harness.start();
-  own = formatEpochToken(harness.member.service.status().history);
+  ownEpoch = formatEpochToken(harness.member.service.status().history);
   await harness.call(Tree.Create, { path: '/a', data: Buffer.from('kept') });
 });
 afterAll(() => harness.stop());
 
-function meantFor(history: string | undefined): Metadata {
+function epochMetadata(epoch: string | undefined): Metadata {
   const metadata = new Metadata();
-  if (history !== undefined) metadata.set(HISTORY_HEADER, history);
+  if (epoch !== undefined) metadata.set(HISTORY_HEADER, epoch);
   return metadata;
 }
 
-interface Told {
+interface CallResult {
   readonly headers: readonly unknown[];
   readonly trailers: readonly unknown[];
   readonly error: ServiceError | null;
 }
 
-function ask<Req, Res>(
+function callUnary<Req, Res>(
   { path, requestSerialize, responseDeserialize }: Method<Req, Res>,
   message: Outgoing<Req>,
-  history?: string,
-): Promise<Told> {
+  epoch?: string,
+): Promise<CallResult> {
   return new Promise((resolve) => {
     let headers: readonly unknown[] = [];
     let error: ServiceError | null = null;
@@ -44,7 +44,7 @@ function ask<Req, Res>(
       requestSerialize,
       responseDeserialize,
       message as Buffer | Outgoing<Req>,
-      meantFor(history),
+      epochMetadata(epoch),
       (failure) => {
         error = failure;
       },
@@ -59,10 +59,10 @@ function ask<Req, Res>(
   });
 }
 
-function follow<Req, Res>(
+function openServerStream<Req, Res>(
   { path, requestSerialize, responseDeserialize }: Method<Req, Res>,
   message: Outgoing<Req>,
-  history?: string,
+  epoch?: string,
 ): MessageQueue<Res> {
   const { client } = harness;
   const call = client.makeServerStreamRequest(
@@ -70,55 +70,55 @@ function follow<Req, Res>(
     requestSerialize,
     responseDeserialize,
     message as Buffer | Outgoing<Req>,
-    meantFor(history),
+    epochMetadata(epoch),
   );
   return new MessageQueue(call as never);
 }
 
-function converse(history?: string) {
+function openSessionStream(epoch?: string) {
   const { path, requestSerialize, responseDeserialize } = Sessions.Stream;
   const { client } = harness;
-  const meant = meantFor(history);
-  const call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, meant);
+  const metadata = epochMetadata(epoch);
+  const call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
   return { call, frames: new MessageQueue<StreamResponse>(call as never) };
 }
 
 describe('every response names the cluster epoch', () => {
   it('a unary response carries the cluster epoch in its headers, or in its trailers on an error', async () => {
-    const answers = [
-      await ask(Tree.Get, { path: '/a' }),
-      await ask(Tree.Set, { path: '/a' }),
-      await ask(Cluster.Status, {}),
-      await ask(Sessions.List, {}),
+    const results = [
+      await callUnary(Tree.Get, { path: '/a' }),
+      await callUnary(Tree.Set, { path: '/a' }),
+      await callUnary(Cluster.Status, {}),
+      await callUnary(Sessions.List, {}),
     ];
-    for (const { headers, error } of answers) expect([headers, error]).toEqual([[own], null]);
-    const refused = [
-      await ask(Tree.Set, { path: '/nothing' }),
-      await ask(Tree.Get, { path: 'no path' }),
-      await ask(Sessions.Get, { session: 1 }),
+    for (const { headers, error } of results) expect([headers, error]).toEqual([[ownEpoch], null]);
+    const failures = [
+      await callUnary(Tree.Set, { path: '/nothing' }),
+      await callUnary(Tree.Get, { path: 'no path' }),
+      await callUnary(Sessions.Get, { session: 1 }),
     ];
-    for (const { headers, trailers, error } of refused) {
-      expect([headers, trailers]).toEqual([[], [own]]);
+    for (const { headers, trailers, error } of failures) {
+      expect([headers, trailers]).toEqual([[], [ownEpoch]]);
       expect(error).not.toBeNull();
     }
   });
 
   it('only the first message of each stream carries the cluster epoch', async () => {
-    const watch = follow(Tree.Watch, { path: '/a', snapshot: true });
-    const roll = follow(Catalog.Subscribe, { service: 'told' });
-    const first = [await watch.next(), await roll.next()];
-    const hold = follow(Catalog.RegisterStream, { service: 'told', port: 80 });
-    first.push((await hold.next()) as never);
-    expect(first.map(({ clusterEpoch }) => clusterEpoch)).toEqual([own, own, own]);
+    const watch = openServerStream(Tree.Watch, { path: '/a', snapshot: true });
+    const subscription = openServerStream(Catalog.Subscribe, { service: 'told' });
+    const first = [await watch.next(), await subscription.next()];
+    const registration = openServerStream(Catalog.RegisterStream, { service: 'told', port: 80 });
+    first.push((await registration.next()) as never);
+    expect(first.map(({ clusterEpoch }) => clusterEpoch)).toEqual([ownEpoch, ownEpoch, ownEpoch]);
     await harness.call(Tree.Set, { path: '/a' });
     expect((await watch.next(({ events }) => events !== undefined)).clusterEpoch).toBe('');
-    expect((await roll.next(({ changes }) => changes !== undefined)).clusterEpoch).toBe('');
-    const { call, frames } = converse();
+    expect((await subscription.next(({ changes }) => changes !== undefined)).clusterEpoch).toBe('');
+    const { call, frames } = openSessionStream();
     for (const id of [1, 2]) {
       call.write({ operations: [{ id, get: { path: '/a' } }] });
-      expect((await frames.next()).clusterEpoch).toBe(id === 1 ? own : '');
+      expect((await frames.next()).clusterEpoch).toBe(id === 1 ? ownEpoch : '');
     }
-    for (const each of [watch, roll, hold, frames]) each.cancel();
+    for (const stream of [watch, subscription, registration, frames]) stream.cancel();
   });
 });
 
@@ -126,38 +126,48 @@ describe('a request addressed to another cluster epoch', () => {
   it('reads and writes addressed to another cluster epoch are rejected', async () => {
     const { revision } = await harness.call(Tree.Get, { path: '/a' });
     const calls = [
-      await ask(Tree.Get, { path: '/a', consistency: 1, minRevision: 1 }, OTHER),
-      await ask(Tree.List, { path: '/', after: 'a' }, OTHER),
-      await ask(Tree.Set, { path: '/a' }, OTHER),
-      await ask(Sessions.Revoke, { session: 3 }, OTHER),
+      await callUnary(Tree.Get, { path: '/a', consistency: 1, minRevision: 1 }, OTHER_EPOCH),
+      await callUnary(Tree.List, { path: '/', after: 'a' }, OTHER_EPOCH),
+      await callUnary(Tree.Set, { path: '/a' }, OTHER_EPOCH),
+      await callUnary(Sessions.Revoke, { session: 3 }, OTHER_EPOCH),
     ];
     for (const { error, trailers } of calls) {
-      expect(error?.details).toContain(own);
-      expect(trailers).toEqual([own]);
+      expect(error?.details).toContain(ownEpoch);
+      expect(trailers).toEqual([ownEpoch]);
     }
     expect((await harness.call(Tree.Get, { path: '/a' })).node!.stat!.modifyRevision).toBeLessThan(
       revision + 1,
     );
-    expect((await ask(Tree.Get, { path: '/a' }, own)).error).toBeNull();
+    expect((await callUnary(Tree.Get, { path: '/a' }, ownEpoch)).error).toBeNull();
   });
 
   it('a watch or subscription from another cluster epoch restarts with a resync snapshot, at any revision', async () => {
     for (const afterRevision of [1, 2 ** 40]) {
-      const watch = follow(Tree.Watch, { path: '/a', afterRevision }, OTHER);
-      const roll = follow(Catalog.Subscribe, { service: 'told', afterRevision }, OTHER);
-      const anew = { resync: true, epochChanged: true };
-      expect(await watch.next()).toMatchObject({ clusterEpoch: own, snapshot: anew });
-      expect(await roll.next()).toMatchObject({ clusterEpoch: own, snapshot: anew });
+      const watch = openServerStream(Tree.Watch, { path: '/a', afterRevision }, OTHER_EPOCH);
+      const subscription = openServerStream(
+        Catalog.Subscribe,
+        { service: 'told', afterRevision },
+        OTHER_EPOCH,
+      );
+      const resyncSnapshot = { resync: true, epochChanged: true };
+      expect(await watch.next()).toMatchObject({
+        clusterEpoch: ownEpoch,
+        snapshot: resyncSnapshot,
+      });
+      expect(await subscription.next()).toMatchObject({
+        clusterEpoch: ownEpoch,
+        snapshot: resyncSnapshot,
+      });
       watch.cancel();
-      roll.cancel();
+      subscription.cancel();
     }
-    const same = follow(Tree.Watch, { path: '/a', afterRevision: 1 }, own);
-    expect((await same.next()).snapshot?.epochChanged).not.toBe(true);
-    same.cancel();
+    const sameEpochWatch = openServerStream(Tree.Watch, { path: '/a', afterRevision: 1 }, ownEpoch);
+    expect((await sameEpochWatch.next()).snapshot?.epochChanged).not.toBe(true);
+    sameEpochWatch.cancel();
   });
 
   it('a session stream for another cluster epoch ends with WRONG_CLUSTER before any operation runs', async () => {
-    const { call, frames } = converse(OTHER);
+    const { call, frames } = openSessionStream(OTHER_EPOCH);
     call.write({ operations: [{ id: 1, create: { path: '/not-here' } }] });
     expect((await frames.end())?.detail?.code).toBe('WRONG_CLUSTER');
     expect((await harness.call(Tree.Get, { path: '/not-here' })).node).toBeUndefined();

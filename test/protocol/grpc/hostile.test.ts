@@ -20,13 +20,13 @@ describe('HTTP/2 requests that are not valid gRPC', () => {
   let session: ClientHttp2Session;
   afterEach(() => session.destroy());
 
-  function request(headers: Record<string, string> = {}) {
+  function connectAndCall(headers: Record<string, string> = {}) {
     session = connectHttp2(`http://${harness.address}`);
     session.on('error', () => {});
-    return ask(headers);
+    return openCall(headers);
   }
 
-  function ask(headers: Record<string, string> = {}) {
+  function openCall(headers: Record<string, string> = {}) {
     const call = session.request({
       ':method': 'POST',
       ':path': '/rollcall.v1.Tree/Get',
@@ -38,35 +38,40 @@ describe('HTTP/2 requests that are not valid gRPC', () => {
     return call;
   }
 
-  async function statusOf(call: ReturnType<typeof request>): Promise<number> {
+  async function readGrpcStatus(call: ReturnType<typeof connectAndCall>): Promise<number> {
     const [headers] = await once(call, 'response');
-    const early = (headers as Record<string, string>)['grpc-status'];
-    if (early !== undefined) return Number(early);
+    const headerStatus = (headers as Record<string, string>)['grpc-status'];
+    if (headerStatus !== undefined) return Number(headerStatus);
     call.resume();
     const [trailers] = await once(call, 'trailers');
     return Number((trailers as Record<string, string>)['grpc-status']);
   }
 
   it('a gRPC request with a wrong content type, unknown path or malformed deadline is rejected', async () => {
-    const [headers] = await once(request({ 'content-type': 'text/plain' }).end(), 'response');
+    const [headers] = await once(
+      connectAndCall({ 'content-type': 'text/plain' }).end(),
+      'response',
+    );
     expect((headers as Record<string, unknown>)[':status']).toBe(415);
     session.destroy();
-    const unknown = request({ ':path': '/rollcall.v1.Tree/__proto__' });
-    expect(await statusOf(unknown.end())).toBe(status.UNIMPLEMENTED);
+    const unknown = connectAndCall({ ':path': '/rollcall.v1.Tree/__proto__' });
+    expect(await readGrpcStatus(unknown.end())).toBe(status.UNIMPLEMENTED);
     session.destroy();
-    expect(await statusOf(request({ 'grpc-timeout': 'soon' }).end())).toBe(status.INTERNAL);
+    expect(await readGrpcStatus(connectAndCall({ 'grpc-timeout': 'soon' }).end())).toBe(
+      status.INTERNAL,
+    );
   });
 
   it('a gRPC message that declares a length above the limit fails with RESOURCE_EXHAUSTED', async () => {
-    const call = request();
+    const call = connectAndCall();
     call.write(Buffer.from([0, 0xff, 0xff, 0xff, 0xff]));
-    expect(await statusOf(call)).toBe(status.RESOURCE_EXHAUSTED);
+    expect(await readGrpcStatus(call)).toBe(status.RESOURCE_EXHAUSTED);
   });
 
   it('a member survives 3,000 rapidly opened and reset HTTP/2 streams and retains nothing for them', async () => {
-    const first = request();
+    const first = connectAndCall();
     first.close();
-    for (let i = 0; i < 3_000; i++) ask().close();
+    for (let i = 0; i < 3_000; i++) openCall().close();
     expect(harness.member.service.status().watches).toBe(0);
   });
 });

@@ -12,7 +12,7 @@ import { errorWith } from '../../support/errors.js';
 import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
-const AT = { address: '10.0.0.1', port: 80 };
+const ENDPOINT = { address: '10.0.0.1', port: 80 };
 
 test('enforce mode can be enabled only by a client that would still be an admin afterwards', async () => {
   const cluster = await startTestCluster({ members: 1 });
@@ -47,11 +47,11 @@ test("a rule change that would deregister many of a service's instances needs ex
   const { access } = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS }).admin;
   const token = await access.createToken('ann', { roles: ['admin'] });
   const ann = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
-  await cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS }).register('db', AT, { id: 'a' });
-  const server = await access.createToken('web', { roles: ['service'] });
+  await cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS }).register('db', ENDPOINT, { id: 'a' });
+  const serverToken = await access.createToken('web', { roles: ['service'] });
   await cluster
-    .connect({ token: server, timeoutMs: WAIT_TIMEOUT_MS })
-    .register('web', AT, { id: 'a' });
+    .connect({ token: serverToken, timeoutMs: WAIT_TIMEOUT_MS })
+    .register('web', ENDPOINT, { id: 'a' });
   const rules = ann.admin.access;
   await expect(rules.setMode('enforce')).rejects.toMatchObject({
     code: 'CONFIRMATION_REQUIRED',
@@ -59,10 +59,10 @@ test("a rule change that would deregister many of a service's instances needs ex
   });
   expect((await ann.instances('db')).instances).toHaveLength(1);
   await rules.setMode('enforce', { allowDeregistrations: true });
-  const web = errorWith('CONFIRMATION_REQUIRED', 'web');
-  await expect(rules.setRoles('token:web', ['caller'])).rejects.toThrow(web);
-  await expect(rules.createToken('web', { roles: ['caller'] })).rejects.toThrow(web);
-  await expect(rules.remove('token', 'web')).rejects.toThrow(web);
+  const confirmationError = errorWith('CONFIRMATION_REQUIRED', 'web');
+  await expect(rules.setRoles('token:web', ['caller'])).rejects.toThrow(confirmationError);
+  await expect(rules.createToken('web', { roles: ['caller'] })).rejects.toThrow(confirmationError);
+  await expect(rules.remove('token', 'web')).rejects.toThrow(confirmationError);
   expect((await ann.instances('web')).instances).toHaveLength(1);
   await rules.remove('token', 'web', { allowDeregistrations: true });
   await expect.poll(async () => (await ann.instances('web')).instances.length).toBe(0);

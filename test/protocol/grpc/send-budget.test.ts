@@ -13,99 +13,99 @@ import {
 import { StreamWriter } from '../../../src/protocols/grpc/stream-writer.js';
 import { getSendBudget } from '../../../src/protocols/grpc/wire/send-budget.js';
 
-class HeldCall extends EventEmitter {
+class BlockedCall extends EventEmitter {
   readonly connection: object;
   written = 0;
-  #untaken: (() => void)[] = [];
+  #pendingCallbacks: (() => void)[] = [];
 
   constructor(connection: object) {
     super();
     this.connection = connection;
   }
 
-  write({ length }: Buffer, taken: () => void): boolean {
+  write({ length }: Buffer, onFlushed: () => void): boolean {
     this.written += length;
-    this.#untaken.push(taken);
+    this.#pendingCallbacks.push(onFlushed);
     return false;
   }
 
-  take(): void {
-    for (const taken of this.#untaken.splice(0)) taken();
+  flush(): void {
+    for (const onFlushed of this.#pendingCallbacks.splice(0)) onFlushed();
   }
 
   end(): void {}
 }
 
-const PIECE = Buffer.alloc(ATTACHMENT_UNSENT_BYTES_MAX / 4);
+const CHUNK = Buffer.alloc(ATTACHMENT_UNSENT_BYTES_MAX / 4);
 
 /**
  * Creates a stream that writes until it hits backpressure, and resumes whenever buffer space
  * becomes available.
  */
-function writer(session: object) {
-  const call = new HeldCall(session);
+function createWriter(session: object) {
+  const call = new BlockedCall(session);
   const write = () => {
-    while (outlet.hasCapacity() && call.written < 8 * ATTACHMENT_UNSENT_BYTES_MAX)
-      outlet.write(PIECE);
+    while (streamWriter.hasCapacity() && call.written < 8 * ATTACHMENT_UNSENT_BYTES_MAX)
+      streamWriter.write(CHUNK);
   };
-  const outlet = new StreamWriter(call, write);
+  const streamWriter = new StreamWriter(call, write);
   return { call, write };
 }
 
-const total = (all: readonly { call: HeldCall }[]) =>
-  all.reduce((sum, { call }) => sum + call.written, 0);
+const totalWritten = (writers: readonly { call: BlockedCall }[]) =>
+  writers.reduce((sum, { call }) => sum + call.written, 0);
 
 test('the streams of one connection share its send buffer limit, and all resume once the client reads', () => {
   const session = {};
-  const all = Array.from({ length: 100 }, () => writer(session));
-  for (const { write } of all) write();
-  expect(total(all)).toBeLessThanOrEqual(CONNECTION_UNSENT_BYTES_MAX + PIECE.length);
-  const other = writer({});
+  const writers = Array.from({ length: 100 }, () => createWriter(session));
+  for (const { write } of writers) write();
+  expect(totalWritten(writers)).toBeLessThanOrEqual(CONNECTION_UNSENT_BYTES_MAX + CHUNK.length);
+  const other = createWriter({});
   other.write();
   expect(other.call.written).toBeGreaterThan(ATTACHMENT_UNSENT_BYTES_MAX);
-  for (let round = 0; round < 100; round++) for (const { call } of all) call.take();
-  expect(total(all)).toBe(100 * 8 * ATTACHMENT_UNSENT_BYTES_MAX);
+  for (let round = 0; round < 100; round++) for (const { call } of writers) call.flush();
+  expect(totalWritten(writers)).toBe(100 * 8 * ATTACHMENT_UNSENT_BYTES_MAX);
 });
 
 test("closing a stream releases its share of the send buffer to the connection's other streams", () => {
   const session = {};
-  const all = Array.from({ length: 40 }, () => writer(session));
-  for (const { write } of all) write();
-  const hungry = all.find(({ call }) => call.written === 0)!;
-  for (const { call } of all) if (call.written > 0) call.emit('close');
-  expect(hungry.call.written).toBeGreaterThan(0);
+  const writers = Array.from({ length: 40 }, () => createWriter(session));
+  for (const { write } of writers) write();
+  const starved = writers.find(({ call }) => call.written === 0)!;
+  for (const { call } of writers) if (call.written > 0) call.emit('close');
+  expect(starved.call.written).toBeGreaterThan(0);
 });
 
 test('many slow connections each get a small share of the send budget, and a reading client gets everything', () => {
-  const all = new SharedBudget(20 * ATTACHMENT_UNSENT_BYTES_MAX);
+  const budget = new SharedBudget(20 * ATTACHMENT_UNSENT_BYTES_MAX);
   const connect = () => {
     const connection = {};
-    getSendBudget(connection, all);
-    return writer(connection);
+    getSendBudget(connection, budget);
+    return createWriter(connection);
   };
-  const unread = Array.from({ length: 200 }, connect);
-  for (const { write } of unread) write();
+  const slowClients = Array.from({ length: 200 }, connect);
+  for (const { write } of slowClients) write();
   // A connection with an empty buffer may always write one chunk, even beyond the limit.
-  expect(all.used).toBeLessThanOrEqual(all.limit + unread.length * PIECE.length);
+  expect(budget.used).toBeLessThanOrEqual(budget.limit + slowClients.length * CHUNK.length);
   const { call, write } = connect();
   write();
-  for (let round = 0; round < 100; round++) call.take();
+  for (let round = 0; round < 100; round++) call.flush();
   expect(call.written).toBe(8 * ATTACHMENT_UNSENT_BYTES_MAX);
-  for (const each of unread) each.call.emit('close');
-  expect(all.used).toBe(0);
+  for (const slowClient of slowClients) slowClient.call.emit('close');
+  expect(budget.used).toBe(0);
 });
 
 test('the slow connections of one token use at most 80% of the send budget, leaving room for other clients', () => {
-  const all = new SharedBudget(20 * ATTACHMENT_UNSENT_BYTES_MAX);
-  const connect = (holder: string) => {
+  const budget = new SharedBudget(20 * ATTACHMENT_UNSENT_BYTES_MAX);
+  const connect = (quotaKey: string) => {
     const connection = {};
-    getSendBudget(connection, all).assignQuotaKey(holder);
-    return writer(connection);
+    getSendBudget(connection, budget).assignQuotaKey(quotaKey);
+    return createWriter(connection);
   };
   const greedy = Array.from({ length: 20 }, () => connect('token:greedy'));
   for (let round = 0; round < 20; round++) for (const { write } of greedy) write();
   // A connection with an empty buffer may always write one chunk, even beyond the limit.
-  expect(all.used).toBeLessThanOrEqual(0.8 * all.limit + greedy.length * PIECE.length);
+  expect(budget.used).toBeLessThanOrEqual(0.8 * budget.limit + greedy.length * CHUNK.length);
   const { call, write } = connect('token:ann');
   write();
   expect(call.written).toBeGreaterThan(ATTACHMENT_UNSENT_BYTES_MAX);

@@ -10,20 +10,20 @@ beforeAll(async () => {
 });
 afterAll(() => harness.stop());
 
-let secrets = 0;
-const newSecret = () => Buffer.alloc(16, ++secrets);
+let secretCount = 0;
+const newSecret = () => Buffer.alloc(16, ++secretCount);
 
-async function open(talk: SessionStream, graceMs = 0, secret = newSecret()) {
-  talk.send({ operations: [{ id: 1, open: { secret, timeoutMs: 60_000, graceMs } }] });
-  return (await talk.response(1)).open!;
+async function openSession(stream: SessionStream, graceMs = 0, secret = newSecret()) {
+  stream.send({ operations: [{ id: 1, open: { secret, timeoutMs: 60_000, graceMs } }] });
+  return (await stream.response(1)).open!;
 }
 
 describe('a session stream', () => {
   it('a session stream responds to a batch in the order of its operations', async () => {
-    const talk = harness.stream();
-    await open(talk);
+    const stream = harness.stream();
+    await openSession(stream);
     const set = (id: number, seq: number) => ({ id, seq, set: { path: '/s1' } });
-    talk.send({
+    stream.send({
       operations: [
         { id: 10, seq: 1, create: { path: '/s1' } },
         set(11, 2),
@@ -33,28 +33,28 @@ describe('a session stream', () => {
     });
     const responses = [];
     for (let i = 0; i < 4; i++) {
-      const item = await talk.items.next((each) => each.response !== undefined);
+      const item = await stream.items.next((message) => message.response !== undefined);
       responses.push(item.response!);
     }
     expect(responses.map(({ id }) => id)).toEqual([10, 11, 12, 13]);
     expect(responses[2]?.get?.node?.stat?.version).toBe(1);
-    talk.end();
-    await talk.items.end();
+    stream.end();
+    await stream.items.end();
   });
 
   it('a session stream delivers a watch event before any response that reflects it', async () => {
-    const talk = harness.stream();
-    await open(talk);
-    talk.send({ operations: [{ id: 2, watch: { path: '/s2', scope: 2 } }] });
-    await talk.response(2);
+    const stream = harness.stream();
+    await openSession(stream);
+    stream.send({ operations: [{ id: 2, watch: { path: '/s2', scope: 2 } }] });
+    await stream.response(2);
     const operations = [
       { id: 3, seq: 1, create: { path: '/s2', kind: 1, data: Buffer.from('x') } },
       { id: 4, get: { path: '/s2' } },
     ];
-    talk.send({ operations });
+    stream.send({ operations });
     const seen: string[] = [];
     while (!seen.includes('read')) {
-      const item = await talk.items.next();
+      const item = await stream.items.next();
       if (item.watch !== undefined) {
         expect(item.watch.id).toBe(2);
         const [event] = item.watch.response!.events!.events;
@@ -65,13 +65,13 @@ describe('a session stream', () => {
       if (item.response?.id === 4) seen.push('read');
     }
     expect(seen).toEqual(['event', 'read']);
-    talk.end();
+    stream.end();
   });
 
   it('a request resent on a new stream gets its original result, and the old stream gets MOVED', async () => {
     const secret = newSecret();
     const first = harness.stream();
-    const { session } = await open(first, 0, secret);
+    const { session } = await openSession(first, 0, secret);
     const create = { seq: 1, create: { path: '/s3-', sequential: true } };
     first.send({ operations: [{ id: 5, ...create }] });
     const created = (await first.response(5)).create!;
@@ -82,9 +82,9 @@ describe('a session stream', () => {
     second.send({ operations: [{ id: 7, ...create }] });
     expect((await second.response(7)).create).toEqual(created);
     first.send({ operations: [{ id: 8, seq: 2, set: { path: created.path } }] });
-    const late = (await first.response(8)).error!;
-    expect(late.code).toBe('MOVED');
-    expect(late.outcome).toBe(0);
+    const movedError = (await first.response(8)).error!;
+    expect(movedError.code).toBe('MOVED');
+    expect(movedError.outcome).toBe(0);
     const { node } = await harness.call(services.Tree.Get, { path: created.path });
     expect(node?.stat?.version).toBe(0);
     first.end();
@@ -92,9 +92,9 @@ describe('a session stream', () => {
   });
 
   it('an invalid operation gets an error and consumes its seq, and the session stream continues', async () => {
-    const talk = harness.stream();
-    await open(talk);
-    talk.send({
+    const stream = harness.stream();
+    await openSession(stream);
+    stream.send({
       operations: [
         { id: 21, seq: 1, create: { path: 'bad' } },
         { id: 22, seq: 2, create: { path: '/s4' } },
@@ -102,79 +102,79 @@ describe('a session stream', () => {
         { id: 24, get: { path: '/s4', consistency: 9 } },
       ],
     });
-    expect((await talk.response(23)).error?.code).toBe('INVALID_ARGUMENT');
-    expect((await talk.response(24)).error?.code).toBe('INVALID_ARGUMENT');
-    expect((await talk.response(21)).error?.code).toBe('INVALID_ARGUMENT');
-    expect((await talk.response(22)).create?.path).toBe('/s4');
-    talk.end();
+    expect((await stream.response(23)).error?.code).toBe('INVALID_ARGUMENT');
+    expect((await stream.response(24)).error?.code).toBe('INVALID_ARGUMENT');
+    expect((await stream.response(21)).error?.code).toBe('INVALID_ARGUMENT');
+    expect((await stream.response(22)).create?.path).toBe('/s4');
+    stream.end();
   });
 
   it('a session stream rejects an operation whose id is already in flight', async () => {
-    const talk = harness.stream();
-    await open(talk);
+    const stream = harness.stream();
+    await openSession(stream);
     const operation = { id: 30, get: { path: '/' } };
-    talk.send({ operations: [operation, operation] });
-    expect((await talk.response(30)).error?.code).toBe('PROTOCOL');
-    expect((await talk.response(30)).get).toBeDefined();
-    talk.end();
+    stream.send({ operations: [operation, operation] });
+    expect((await stream.response(30)).error?.code).toBe('PROTOCOL');
+    expect((await stream.response(30)).get).toBeDefined();
+    stream.end();
   });
 
   it('an undecodable frame ends its own session stream, but no other', async () => {
-    const good = harness.stream();
-    const bad = harness.stream();
-    bad.send(Buffer.from([0x0a, 0xff, 0xff]));
-    const end = await bad.items.end();
+    const healthyStream = harness.stream();
+    const brokenStream = harness.stream();
+    brokenStream.send(Buffer.from([0x0a, 0xff, 0xff]));
+    const end = await brokenStream.items.end();
     expect(end?.code).toBe(status.INVALID_ARGUMENT);
     expect(end?.detail?.code).toBe('PROTOCOL');
-    good.send({ operations: [{ id: 1, get: { path: '/' } }] });
-    expect((await good.response(1)).get).toBeDefined();
-    good.end();
+    healthyStream.send({ operations: [{ id: 1, get: { path: '/' } }] });
+    expect((await healthyStream.response(1)).get).toBeDefined();
+    healthyStream.end();
   });
 
   it('a session stream acknowledges a heartbeat (touch) with its number', async () => {
-    const talk = harness.stream();
-    await open(talk);
-    talk.send({ touch: 77 });
-    expect((await talk.items.next((item) => item.touched !== undefined)).touched).toBe(77);
-    talk.end();
+    const stream = harness.stream();
+    await openSession(stream);
+    stream.send({ touch: 77 });
+    expect((await stream.items.next((item) => item.touched !== undefined)).touched).toBe(77);
+    stream.end();
   });
 
   it('an instance registered on a session stream stays until the session is closed', async () => {
-    const talk = harness.stream();
-    await open(talk);
+    const stream = harness.stream();
+    await openSession(stream);
     const register = { service: 's5', id: 'i', port: 1, registeredAt: 5, tags: { a: 'b' } };
-    talk.send({ operations: [{ id: 40, seq: 1, register }] });
-    const { instance } = (await talk.response(40)).register!;
+    stream.send({ operations: [{ id: 40, seq: 1, register }] });
+    const { instance } = (await stream.response(40)).register!;
     expect(instance).toMatchObject({ id: 'i', registeredAt: 5, tags: { a: 'b' } });
     const { incarnation } = instance!;
     const update = { instance: { ...register, state: 3 }, incarnation };
-    talk.send({ operations: [{ id: 41, seq: 2, updateInstance: update }] });
-    await talk.response(41);
-    talk.send({ operations: [{ id: 42, instances: { service: 's5' } }] });
-    expect((await talk.response(42)).instances?.instances).toMatchObject([
+    stream.send({ operations: [{ id: 41, seq: 2, updateInstance: update }] });
+    await stream.response(41);
+    stream.send({ operations: [{ id: 42, instances: { service: 's5' } }] });
+    expect((await stream.response(42)).instances?.instances).toMatchObject([
       { state: 3, incarnation },
     ]);
-    talk.send({ operations: [{ id: 43, seq: 3, close: {} }] });
-    await talk.response(43);
-    talk.send({ operations: [{ id: 44, instances: { service: 's5' } }] });
-    expect((await talk.response(44)).instances?.instances).toEqual([]);
-    talk.end();
+    stream.send({ operations: [{ id: 43, seq: 3, close: {} }] });
+    await stream.response(43);
+    stream.send({ operations: [{ id: 44, instances: { service: 's5' } }] });
+    expect((await stream.response(44)).instances?.instances).toEqual([]);
+    stream.end();
   });
 
   it("a session's grace period starts only when the client closes its connection", async () => {
     const client = new Client(harness.address, credentials.createInsecure(), {
       'grpc.use_local_subchannel_pool': 1,
     });
-    const talk = harness.stream(client);
-    await open(talk, 250);
-    talk.send({ operations: [{ id: 50, seq: 1, create: { path: '/s6', kind: 1 } }] });
-    await talk.response(50);
+    const stream = harness.stream(client);
+    await openSession(stream, 250);
+    stream.send({ operations: [{ id: 50, seq: 1, create: { path: '/s6', kind: 1 } }] });
+    await stream.response(50);
     const exists = async () =>
       (await harness.call(services.Tree.Get, { path: '/s6' })).node !== undefined;
     await harness.time.advance(600);
     expect(await exists()).toBe(true);
     const closedAt = harness.time.nowMs();
-    talk.cancel();
+    stream.cancel();
     client.close();
     for (let advancedMs = 0; await exists(); advancedMs += 50) {
       expect(advancedMs).toBeLessThan(5_000);
@@ -184,19 +184,19 @@ describe('a session stream', () => {
   });
 
   it('a watch on a session stream delivers no events after unwatch', async () => {
-    const talk = harness.stream();
-    talk.send({ operations: [{ id: 60, watch: { path: '/s7', scope: 2 } }] });
-    await talk.response(60);
-    talk.send({ operations: [{ id: 61, unwatch: 60 }] });
-    await talk.response(61);
-    talk.send({ operations: [{ id: 62, create: { path: '/s7' } }] });
+    const stream = harness.stream();
+    stream.send({ operations: [{ id: 60, watch: { path: '/s7', scope: 2 } }] });
+    await stream.response(60);
+    stream.send({ operations: [{ id: 61, unwatch: 60 }] });
+    await stream.response(61);
+    stream.send({ operations: [{ id: 62, create: { path: '/s7' } }] });
     const seen: unknown[] = [];
-    await talk.items.next((item) => {
+    await stream.items.next((item) => {
       seen.push(item.watch);
       return item.response?.id === 62;
     });
     expect(seen.filter((watch) => watch !== undefined)).toEqual([]);
-    talk.end();
+    stream.end();
   });
 
   it('a large watch snapshot is sent in several parts, and only the last is marked complete', async () => {
@@ -205,12 +205,12 @@ describe('a session stream', () => {
     for (let i = 0; i < 8; i++) {
       await harness.call(services.Tree.Create, { path: `/big/${i}`, data });
     }
-    const talk = harness.stream();
-    talk.send({ operations: [{ id: 70, watch: { path: '/big', scope: 1, snapshot: true } }] });
+    const stream = harness.stream();
+    stream.send({ operations: [{ id: 70, watch: { path: '/big', scope: 1, snapshot: true } }] });
     let nodes = 0;
     let parts = 0;
     for (let isComplete = false; !isComplete; ) {
-      const item = await talk.items.next((each) => each.watch !== undefined);
+      const item = await stream.items.next((message) => message.watch !== undefined);
       const snapshot = item.watch!.response!.snapshot!;
       nodes += snapshot.nodes.length;
       parts++;
@@ -218,35 +218,35 @@ describe('a session stream', () => {
     }
     expect(nodes).toBe(8);
     expect(parts).toBeGreaterThan(2);
-    talk.end();
+    stream.end();
   });
 
   it('a member releases the watches of session streams that clients cancel', async () => {
     await eventually(() => harness.member.service.status().watches === 0);
-    const talks = Array.from({ length: 20 }, () => harness.stream());
-    for (const talk of talks) {
-      talk.send({ operations: [{ id: 1, watch: { path: '/', scope: 2, snapshot: true } }] });
+    const streams = Array.from({ length: 20 }, () => harness.stream());
+    for (const stream of streams) {
+      stream.send({ operations: [{ id: 1, watch: { path: '/', scope: 2, snapshot: true } }] });
     }
-    await Promise.all(talks.map((talk) => talk.response(1)));
+    await Promise.all(streams.map((stream) => stream.response(1)));
     expect(harness.member.service.status().watches).toBe(20);
-    for (const talk of talks) talk.cancel();
+    for (const stream of streams) stream.cancel();
     await eventually(() => harness.member.service.status().watches === 0);
   });
 
   it('a session stream processes a frame with 1,000 operations in order', async () => {
-    const talk = harness.stream();
-    await open(talk);
+    const stream = harness.stream();
+    await openSession(stream);
     const operations = Array.from({ length: 1000 }, (_, i) => ({
       id: 100 + i,
       seq: i + 1,
       create: { path: `/many-${i}` },
     }));
-    talk.send(codec('StreamRequest').encode({ operations }));
+    stream.send(codec('StreamRequest').encode({ operations }));
     for (let i = 0; i < 1000; i++) {
-      const item = await talk.items.next((each) => each.response !== undefined);
+      const item = await stream.items.next((message) => message.response !== undefined);
       expect(item.response!.id).toBe(100 + i);
       expect(item.response!.create?.path).toBe(`/many-${i}`);
     }
-    talk.end();
+    stream.end();
   });
 });

@@ -13,7 +13,7 @@ beforeAll(async () => {
 afterAll(() => harness.stop());
 
 const { Tree, Catalog, Cluster } = services;
-const failure = (call: Promise<unknown>): Promise<CallFailure> =>
+const expectFailure = (call: Promise<unknown>): Promise<CallFailure> =>
   call.then(
     () => {
       throw new Error('expected the call to fail, but it succeeded');
@@ -28,40 +28,40 @@ describe('the Tree service', () => {
     const set = await harness.call(Tree.Set, { path: '/t', data: Buffer.from('two'), version: 0 });
     expect(set.stat?.version).toBe(1);
     expect(set.revision).toBeGreaterThan(created.revision);
-    const got = await harness.call(Tree.Get, { path: '/t' });
-    expect(Buffer.from(got.node!.data).toString()).toBe('two');
-    expect(got.revision).toBeGreaterThanOrEqual(set.revision);
+    const fetched = await harness.call(Tree.Get, { path: '/t' });
+    expect(Buffer.from(fetched.node!.data).toString()).toBe('two');
+    expect(fetched.revision).toBeGreaterThanOrEqual(set.revision);
     await harness.call(Tree.Delete, { path: '/t' });
     expect((await harness.call(Tree.Get, { path: '/t' })).node).toBeUndefined();
   });
 
   it('a rejected Tree call reports the reason in both its gRPC status and its trailer', async () => {
-    const missing = await failure(harness.call(Tree.Set, { path: '/nowhere' }));
+    const missing = await expectFailure(harness.call(Tree.Set, { path: '/nowhere' }));
     expect(missing.code).toBe(status.NOT_FOUND);
     expect(missing.detail).toMatchObject({ code: 'NO_NODE', retryable: false, outcome: 0 });
-    const bad = await failure(harness.call(Tree.Create, { path: 'no-slash' }));
+    const bad = await expectFailure(harness.call(Tree.Create, { path: 'no-slash' }));
     expect(bad.code).toBe(status.INVALID_ARGUMENT);
     expect(bad.detail?.code).toBe('INVALID_ARGUMENT');
-    const kind = await failure(harness.call(Tree.Create, { path: '/k', kind: 77 }));
+    const kind = await expectFailure(harness.call(Tree.Create, { path: '/k', kind: 77 }));
     expect(kind.detail?.code).toBe('INVALID_ARGUMENT');
-    const ephemeral = await failure(harness.call(Tree.Create, { path: '/e', kind: 1 }));
+    const ephemeral = await expectFailure(harness.call(Tree.Create, { path: '/e', kind: 1 }));
     expect(ephemeral.detail?.code).toBe('NO_SESSION');
   });
 
   it('a failed Tree.Transact reports the position of the failing guard or operation and applies nothing', async () => {
-    const refused = await failure(
+    const rejection = await expectFailure(
       harness.call(Tree.Transact, {
         guards: [{ path: '/', exists: true }],
         operations: [{ create: { path: '/x1' } }, { set: { path: '/x2' } }],
       }),
     );
-    expect(refused.detail).toMatchObject({ code: 'NO_NODE', position: 1 });
-    const guarded = await failure(
+    expect(rejection.detail).toMatchObject({ code: 'NO_NODE', position: 1 });
+    const guardFailure = await expectFailure(
       harness.call(Tree.Transact, { guards: [{ path: '/', exists: false }] }),
     );
-    expect(guarded.detail).toMatchObject({ code: 'GUARD_FAILED', position: -1 });
+    expect(guardFailure.detail).toMatchObject({ code: 'GUARD_FAILED', position: -1 });
     expect((await harness.call(Tree.Get, { path: '/x1' })).node).toBeUndefined();
-    const empty = await failure(harness.call(Tree.Transact, { operations: [{}] }));
+    const empty = await expectFailure(harness.call(Tree.Transact, { operations: [{}] }));
     expect(empty.detail?.code).toBe('INVALID_ARGUMENT');
   });
 
@@ -76,31 +76,31 @@ describe('the Tree service', () => {
     const second = await harness.call(Tree.List, { path: '/pages', limit: 2, after: 'b' });
     expect(second.nodes.map(({ path }) => path)).toEqual(['/pages/c']);
     expect(second.nextAfter).toBe('');
-    const gone = await failure(harness.call(Tree.List, { path: '/nowhere' }));
-    expect(gone.detail?.code).toBe('NO_NODE');
+    const missingParent = await expectFailure(harness.call(Tree.List, { path: '/nowhere' }));
+    expect(missingParent.detail?.code).toBe('NO_NODE');
   });
 
   it('a very long non-ASCII path is rejected, and echoing it in the error does not harm the member', async () => {
     const path = `/${'\u{1F600}'.repeat(800)}`;
-    const refused = await failure(harness.call(Tree.Create, { path: `/a${path}` }));
-    expect(refused.detail?.code).toBe('INVALID_ARGUMENT');
+    const rejection = await expectFailure(harness.call(Tree.Create, { path: `/a${path}` }));
+    expect(rejection.detail?.code).toBe('INVALID_ARGUMENT');
     expect((await harness.call(Cluster.Status, {})).hasQuorum).toBe(true);
   });
 
   it('an undecodable unary request fails with INVALID_ARGUMENT', async () => {
     const garbage = Buffer.from([0x0a, 0xff, 0xff, 0xff]);
-    const refused = await failure(harness.call(Tree.Set, garbage));
-    expect(refused.code).toBe(status.INVALID_ARGUMENT);
-    expect(refused.detail?.code).toBe('PROTOCOL');
+    const rejection = await expectFailure(harness.call(Tree.Set, garbage));
+    expect(rejection.code).toBe(status.INVALID_ARGUMENT);
+    expect(rejection.detail?.code).toBe('PROTOCOL');
   });
 
   it('a unary request above the node data limit or the message size limit is rejected', async () => {
     const data = Buffer.alloc(1024 * 1024 + 1);
-    const large = await failure(harness.call(Tree.Create, { path: '/large', data }));
+    const large = await expectFailure(harness.call(Tree.Create, { path: '/large', data }));
     expect(large.detail?.code).toBe('TOO_LARGE');
     const huge = Buffer.alloc(4 * 1024 * 1024);
-    const refused = await failure(harness.call(Tree.Create, { path: '/huge', data: huge }));
-    expect(refused.code).toBe(status.RESOURCE_EXHAUSTED);
+    const rejection = await expectFailure(harness.call(Tree.Create, { path: '/huge', data: huge }));
+    expect(rejection.code).toBe(status.RESOURCE_EXHAUSTED);
   });
 
   it('a compressed gRPC request is rejected with UNIMPLEMENTED without being decompressed', async () => {
@@ -148,8 +148,8 @@ describe('the Catalog and Cluster services', () => {
       incarnation: all.instances[0]!.createRevision,
     });
     const other = { tags: { role: 'b' } };
-    const none = await harness.call(Catalog.Instances, { service: 'web', filter: other });
-    expect(none.instances).toEqual([]);
+    const noMatches = await harness.call(Catalog.Instances, { service: 'web', filter: other });
+    expect(noMatches.instances).toEqual([]);
     const listed = await harness.call(Catalog.Services, {});
     expect(listed.services).toContainEqual(
       expect.objectContaining({ service: 'web', instances: 1, expected: 0, up: 1 }),
@@ -160,21 +160,23 @@ describe('the Catalog and Cluster services', () => {
   });
 
   it('a non-static unary Register is rejected with a pointer to the streaming registration RPC', async () => {
-    const refused = await failure(harness.call(Catalog.Register, { service: 'web', port: 1 }));
-    expect(refused.detail?.code).toBe('INVALID_ARGUMENT');
-    expect(refused.details).toContain('RegisterStream');
+    const rejection = await expectFailure(
+      harness.call(Catalog.Register, { service: 'web', port: 1 }),
+    );
+    expect(rejection.detail?.code).toBe('INVALID_ARGUMENT');
+    expect(rejection.details).toContain('RegisterStream');
   });
 
   it("Cluster.Status and Cluster.Members return the member's own view of the cluster", async () => {
-    const own = await harness.call(Cluster.Status, {});
-    expect(own).toMatchObject({ name: 'a', leader: 'a', hasQuorum: true });
-    expect(own.clusterId).toMatch(/^[0-9a-f]{32}$/);
+    const memberStatus = await harness.call(Cluster.Status, {});
+    expect(memberStatus).toMatchObject({ name: 'a', leader: 'a', hasQuorum: true });
+    expect(memberStatus.clusterId).toMatch(/^[0-9a-f]{32}$/);
     const { members } = await harness.call(Cluster.Members, {});
     expect(members.map(({ name, role }) => [name, role])).toEqual([['a', 'leader']]);
   });
 
   it('the request metrics count unary calls by method and error code', async () => {
-    await failure(harness.call(Tree.Set, { path: '/counted' }));
+    await expectFailure(harness.call(Tree.Set, { path: '/counted' }));
     const text = await harness.member.metrics.registry.metrics();
     expect(text).toMatch(/rollcall_requests?_\w*\{[^}]*method="Tree\/Set"[^}]*code="NO_NODE"/);
   });

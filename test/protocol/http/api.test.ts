@@ -22,37 +22,37 @@ beforeAll(async () => {
 });
 afterAll(() => harness.stop());
 
-interface Answer {
+interface ApiResponse {
   readonly status: number;
   readonly headers: Headers;
   // biome-ignore lint/suspicious/noExplicitAny: what a program sees that knows no types.
   readonly body: any;
 }
 
-async function ask(path: string, options: RequestInit = {}): Promise<Answer> {
+async function request(path: string, options: RequestInit = {}): Promise<ApiResponse> {
   const response = await fetch(`${base}${path}`, options);
-  const said = await response.text();
+  const bodyText = await response.text();
   const isJson = response.headers.get('content-type')?.includes('json') === true;
   return {
     status: response.status,
     headers: response.headers,
-    body: isJson ? JSON.parse(said) : said,
+    body: isJson ? JSON.parse(bodyText) : bodyText,
   };
 }
 
-function put(place: string, body: object | string, headers: Record<string, string> = {}) {
-  const [service, id, query = 'ttl=600s'] = place.split(/[/?]/);
-  const sent = typeof body === 'string' ? body : JSON.stringify(body);
+function put(target: string, body: object | string, headers: Record<string, string> = {}) {
+  const [service, id, query = 'ttl=600s'] = target.split(/[/?]/);
+  const payload = typeof body === 'string' ? body : JSON.stringify(body);
   const path = `/api/v1/services/${service}/instances/${id}?${query}`;
-  return ask(path, { method: 'PUT', body: sent, headers });
+  return request(path, { method: 'PUT', body: payload, headers });
 }
 
-const idsOf = ({ body }: Answer) => body.instances.map(({ id }: { id: string }) => id);
+const instanceIds = ({ body }: ApiResponse) => body.instances.map(({ id }: { id: string }) => id);
 
 describe('registering with plain HTTP', () => {
   test('an HTTP client registers an instance with PUT, renews it, and deregisters it with DELETE', async () => {
-    const said = { port: 8080, address: '10.0.0.1', tags: { version: '2' } };
-    const first = await put('web/a?ttl=15s', said);
+    const registration = { port: 8080, address: '10.0.0.1', tags: { version: '2' } };
+    const first = await put('web/a?ttl=15s', registration);
     expect(first).toMatchObject({
       status: 200,
       body: {
@@ -60,31 +60,35 @@ describe('registering with plain HTTP', () => {
         instance: { id: 'a', state: 'UP', url: 'http://10.0.0.1:8080' },
       },
     });
-    const again = await put('web/a?ttl=15s', said);
-    expect(again.body.instance).toEqual(first.body.instance);
-    expect(idsOf(await ask('/api/v1/services/web'))).toEqual(['a']);
-    const place = '/api/v1/services/web/instances/a';
-    expect(await ask(place, { method: 'DELETE' })).toMatchObject({ status: 200 });
-    expect(idsOf(await ask('/api/v1/services/web'))).toEqual([]);
-    const gone = await ask(place, { method: 'DELETE' });
-    expect(gone).toMatchObject({ status: 404, body: { code: 'NO_NODE', outcome: 'not-applied' } });
-    expect(gone.headers.get('content-type')).toBe('application/problem+json');
+    const renewal = await put('web/a?ttl=15s', registration);
+    expect(renewal.body.instance).toEqual(first.body.instance);
+    expect(instanceIds(await request('/api/v1/services/web'))).toEqual(['a']);
+    const target = '/api/v1/services/web/instances/a';
+    expect(await request(target, { method: 'DELETE' })).toMatchObject({ status: 200 });
+    expect(instanceIds(await request('/api/v1/services/web'))).toEqual([]);
+    const secondDelete = await request(target, { method: 'DELETE' });
+    expect(secondDelete).toMatchObject({
+      status: 404,
+      body: { code: 'NO_NODE', outcome: 'not-applied' },
+    });
+    expect(secondDelete.headers.get('content-type')).toBe('application/problem+json');
   });
 
   test('the REST API filters instances by tag, zone and state', async () => {
     await put('pool/a', { port: 1, zone: 'x', tags: { version: '1' } });
     await put('pool/b', { port: 2, zone: 'y', tags: { version: '2' }, state: 'DRAINING' });
-    const found = async (query: string) => idsOf(await ask(`/api/v1/services/pool?${query}`));
-    expect(await found('')).toEqual(['a', 'b']);
-    expect(await found('zone=x')).toEqual(['a']);
-    expect(await found('tag=version=2')).toEqual(['b']);
-    expect(await found('state=up')).toEqual(['a']);
-    expect(await found('state=up&state=draining')).toEqual(['a', 'b']);
+    const queryIds = async (query: string) =>
+      instanceIds(await request(`/api/v1/services/pool?${query}`));
+    expect(await queryIds('')).toEqual(['a', 'b']);
+    expect(await queryIds('zone=x')).toEqual(['a']);
+    expect(await queryIds('tag=version=2')).toEqual(['b']);
+    expect(await queryIds('state=up')).toEqual(['a']);
+    expect(await queryIds('state=up&state=draining')).toEqual(['a', 'b']);
   });
 
   test("the REST service list includes each service's instance counts", async () => {
     await put('listed/a', { port: 1 });
-    const { body } = await ask('/api/v1/services');
+    const { body } = await request('/api/v1/services');
     expect(body.services).toContainEqual(
       expect.objectContaining({ service: 'listed', instances: 1, up: 1, missing: 0 }),
     );
@@ -92,39 +96,41 @@ describe('registering with plain HTTP', () => {
 });
 
 test('drainWaitMs covers the interval of the slowest poller, and is minimal without pollers', async () => {
-  const drained = async (service: string) =>
+  const drainWaitFor = async (service: string) =>
     (await put(`${service}/a`, { port: 1, state: 'DRAINING' })).body.drainWaitMs;
   await put('polled/a', { port: 1 });
-  expect(await drained('streamed')).toBe(250);
-  await ask('/api/v1/services/polled');
+  expect(await drainWaitFor('streamed')).toBe(250);
+  await request('/api/v1/services/polled');
   await harness.time.advance(400);
-  await ask('/api/v1/services/polled');
-  const waitMs = await drained('polled');
+  await request('/api/v1/services/polled');
+  const waitMs = await drainWaitFor('polled');
   expect(waitMs).toBeGreaterThanOrEqual(400);
-  expect(waitMs, 'drainWaitMs must be a whole number of milliseconds, as documented').toBe(Math.round(waitMs));
+  expect(waitMs, 'drainWaitMs must be a whole number of milliseconds, as documented').toBe(
+    Math.round(waitMs),
+  );
   expect((await put('polled/a', { port: 1 })).body.drainWaitMs).toBe(0);
 });
 
 test('a long-polling client does not mask the polling interval of other clients in drainWaitMs', async () => {
   await put('mixed/a', { port: 1 });
-  await ask('/api/v1/services/mixed');
+  await request('/api/v1/services/mixed');
   await harness.time.advance(400);
-  await ask('/api/v1/services/mixed?after=0&wait=1ms');
-  await ask('/api/v1/services/mixed');
+  await request('/api/v1/services/mixed?after=0&wait=1ms');
+  await request('/api/v1/services/mixed');
   const { body } = await put('mixed/a', { port: 1, state: 'DRAINING' });
   expect(body.drainWaitMs).toBeGreaterThanOrEqual(400);
 });
 
 test('a REST long poll returns on the next change, and an unchanged service gives 304 for its ETag', async () => {
-  const { body, headers } = await ask('/api/v1/services/awaited');
-  const next = ask(`/api/v1/services/awaited?after=${body.changed}&wait=60s`);
-  const silent = await ask(`/api/v1/services/awaited?after=${body.changed}&wait=50ms`);
-  expect(silent.body.changed).toBe(body.changed);
-  const same = { headers: { 'if-none-match': headers.get('etag')! } };
-  expect((await ask('/api/v1/services/awaited', same)).status).toBe(304);
+  const { body, headers } = await request('/api/v1/services/awaited');
+  const next = request(`/api/v1/services/awaited?after=${body.changed}&wait=60s`);
+  const timedOut = await request(`/api/v1/services/awaited?after=${body.changed}&wait=50ms`);
+  expect(timedOut.body.changed).toBe(body.changed);
+  const conditional = { headers: { 'if-none-match': headers.get('etag')! } };
+  expect((await request('/api/v1/services/awaited', conditional)).status).toBe(304);
   await put('awaited/a', { port: 1 });
-  expect(idsOf(await next)).toEqual(['a']);
-  expect((await ask('/api/v1/services/awaited', same)).status).toBe(200);
+  expect(instanceIds(await next)).toEqual(['a']);
+  expect((await request('/api/v1/services/awaited', conditional)).status).toBe(200);
 });
 
 describe('while access rules are not enforced', () => {
@@ -133,31 +139,31 @@ describe('while access rules are not enforced', () => {
     ['a Forwarded header', { forwarded: 'for=10.1.1.1' }],
     ['a cross-site Origin header', { origin: 'https://evil.example' }],
   ])('while rules are not enforced, a REST write with %s is denied', async (_, headers) => {
-    const answer = await put('guarded/a', { port: 1 }, headers);
-    expect(answer).toMatchObject({ status: 403, body: { code: 'DENIED' } });
-    expect(idsOf(await ask('/api/v1/services/guarded'))).toEqual([]);
+    const response = await put('guarded/a', { port: 1 }, headers);
+    expect(response).toMatchObject({ status: 403, body: { code: 'DENIED' } });
+    expect(instanceIds(await request('/api/v1/services/guarded'))).toEqual([]);
   });
 });
 
 /** Sends a GET request from the given local source address and returns the response body. */
-async function askFrom(localAddress: string, path: string): Promise<string> {
-  const asked = get(`${base}/api/v1${path}`, { localAddress, agent: false });
-  const [response] = await once(asked, 'response');
+async function requestFrom(localAddress: string, path: string): Promise<string> {
+  const outgoing = get(`${base}/api/v1${path}`, { localAddress, agent: false });
+  const [response] = await once(outgoing, 'response');
   return text(response);
 }
 
 test('clients at different addresses share one cached instance list, unless an ACL names addresses', async () => {
   const { member } = harness;
   await put('fleet/a', { port: 1 });
-  await ask('/api/v1/services/fleet');
+  await request('/api/v1/services/fleet');
   const { watches } = member.service.status();
-  for (const last of [2, 3, 4])
-    expect(await askFrom(`127.0.0.${last}`, '/services/fleet')).toContain('"id":"a"');
+  for (const lastOctet of [2, 3, 4])
+    expect(await requestFrom(`127.0.0.${lastOctet}`, '/services/fleet')).toContain('"id":"a"');
   expect(member.service.status().watches).toBe(watches);
   const acl = [{ scheme: 'ip', id: '127.0.0.2', permissions: 31 }];
   await harness.call(services.Tree.Create, { path: '/services/closed', acl });
-  expect(await askFrom('127.0.0.2', '/services/closed')).toContain('"instances":[]');
-  expect(await askFrom('127.0.0.3', '/services/closed')).toContain('DENIED');
+  expect(await requestFrom('127.0.0.2', '/services/closed')).toContain('"instances":[]');
+  expect(await requestFrom('127.0.0.3', '/services/closed')).toContain('DENIED');
 });
 
 test.each([
@@ -168,41 +174,47 @@ test.each([
   ['web/a?ttl=soon', { port: 1 }, ['ttl']],
   ['web/a?ttl=1ms', { port: 1 }, []],
   ['web/%2F', { port: 1 }, ['id']],
-])('an invalid REST registration is rejected with a message that names the problem: %s %j', async (place, body, mentions) => {
-  const answer = await put(place, body);
-  expect(answer).toMatchObject({ status: 400, body: { code: 'INVALID_ARGUMENT' } });
-  expect(answer.body.detail).toEqual(mentioning(...mentions));
-  expect(answer.body.detail).toMatchSnapshot();
-});
+])(
+  'an invalid REST registration is rejected with a message that names the problem: %s %j',
+  async (target, body, mentions) => {
+    const response = await put(target, body);
+    expect(response).toMatchObject({ status: 400, body: { code: 'INVALID_ARGUMENT' } });
+    expect(response.body.detail).toEqual(mentioning(...mentions));
+    expect(response.body.detail).toMatchSnapshot();
+  },
+);
 
 test('the REST API returns 413 for an oversized body, 404 for an unknown path and 405 for a wrong method', async () => {
   const huge = await put('web/a', `{"port":1,"zone":"${'x'.repeat(100_000)}"}`);
   expect(huge).toMatchObject({ status: 413, body: { code: 'TOO_LARGE' } });
-  expect(await ask('/api/v1/nothing')).toMatchObject({ status: 404, body: { code: 'NO_NODE' } });
-  const post = await ask('/api/v1/services/web', { method: 'POST', body: '{}' });
+  expect(await request('/api/v1/nothing')).toMatchObject({
+    status: 404,
+    body: { code: 'NO_NODE' },
+  });
+  const post = await request('/api/v1/services/web', { method: 'POST', body: '{}' });
   expect(post).toMatchObject({ status: 405, body: { code: 'UNIMPLEMENTED' } });
   expect(post.headers.get('allow')).toBe('GET');
 });
 
 test('HTTP requests are counted by route and outcome, except for long polls', async () => {
-  const counted = async (code: string) => {
-    const { body } = await ask('/metrics');
+  const readCounter = async (code: string) => {
+    const { body } = await request('/metrics');
     const line = `requests_total{method="HTTP/GET /services/{service}",code="${code}"} `;
     return Number.parseInt(body.split(line)[1] ?? '0', 10);
   };
-  const [done, refused] = [await counted('OK'), await counted('INVALID_ARGUMENT')];
-  await ask('/api/v1/services/counted');
-  await ask('/api/v1/services/counted?after=1&wait=20ms');
-  await ask('/api/v1/services/a%2Fb');
-  expect(await counted('OK')).toBe(done + 1);
-  expect(await counted('INVALID_ARGUMENT')).toBe(refused + 1);
+  const [okCount, rejectedCount] = [await readCounter('OK'), await readCounter('INVALID_ARGUMENT')];
+  await request('/api/v1/services/counted');
+  await request('/api/v1/services/counted?after=1&wait=20ms');
+  await request('/api/v1/services/a%2Fb');
+  expect(await readCounter('OK')).toBe(okCount + 1);
+  expect(await readCounter('INVALID_ARGUMENT')).toBe(rejectedCount + 1);
 });
 
 test('GET / returns at most ten lines of curl examples that use the address from the request', async () => {
-  const { body } = await ask('/');
+  const { body } = await request('/');
   expect(body.trim().split('\n').length).toBeLessThanOrEqual(10);
   expect(body).toContain(`curl ${base.slice('http://'.length)}/api/v1/services/NAME/pick`);
-  expect((await ask('/api/v1')).body).toMatch(/^GET .*\/api\/v1\/services /);
+  expect((await request('/api/v1')).body).toMatch(/^GET .*\/api\/v1\/services /);
 });
 
 test('a connection with an API request counts as a client and is not evicted by a flood of idle ones', async () => {
@@ -210,12 +222,12 @@ test('a connection with an API request counts as a client and is not evicted by 
   const port = Number(new URL(base).port);
   const before = connections.authorizedCount;
   const waiting = get(`${base}/api/v1/services/crowd?after=1&wait=60s`, { agent: false });
-  const answered = once(waiting, 'response');
+  const pendingResponse = once(waiting, 'response');
   await until(() => connections.authorizedCount > before, 'the connection is counted as a client');
   const probes = Array.from({ length: 2 * HTTP_CONNECTIONS_MAX }, () => connect(port, '127.0.0.1'));
   await Promise.all(probes.map((probe) => once(probe, 'connect')));
   await put('crowd/a', { port: 1 });
-  const [response] = await answered;
+  const [response] = await pendingResponse;
   expect(JSON.parse(await text(response)).instances).toHaveLength(1);
   for (const probe of probes) probe.destroy();
 });

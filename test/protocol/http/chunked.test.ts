@@ -13,7 +13,7 @@ beforeAll(async () => {
 afterAll(() => http.stop());
 
 /** Text that is longer in bytes than in characters. */
-const WIDE = 'größer 👋';
+const MULTIBYTE_TEXT = 'größer 👋';
 const CHUNKED = /^transfer-encoding: chunked$/im;
 
 function request(path: string, version = '1.1', headers = ''): string {
@@ -49,20 +49,23 @@ function open(requests: string) {
  */
 function decodeChunks(body: Buffer): string {
   let text = '';
-  for (let at = 0; at < body.length; ) {
-    const start = body.indexOf('\r\n', at) + 2;
-    const sizeLine = body.toString('latin1', at, start);
+  for (let offset = 0; offset < body.length; ) {
+    const start = body.indexOf('\r\n', offset) + 2;
+    const sizeLine = body.toString('latin1', offset, start);
     expect(sizeLine).toMatch(/^[1-9a-f][0-9a-f]*\r\n$/);
     const end = start + Number.parseInt(sizeLine, 16);
     expect(body.toString('latin1', end, end + 2)).toBe('\r\n');
     text += body.toString('utf8', start, end);
-    at = end + 2;
+    offset = end + 2;
   }
   return text;
 }
 
 const register = (service: string, id: string) =>
-  http.put(`/services/${service}/instances/${id}?ttl=600s`, { port: 1, tags: { size: WIDE } });
+  http.put(`/services/${service}/instances/${id}?ttl=600s`, {
+    port: 1,
+    tags: { size: MULTIBYTE_TEXT },
+  });
 
 test('a service stream is chunked over HTTP/1.1 and has the same events as over HTTP/1.0', async () => {
   await register('web', 'a');
@@ -73,7 +76,7 @@ test('a service stream is chunked over HTTP/1.1 and has the same events as over 
   const [chunked, plain] = await Promise.all(readers.map((read) => read('event: changes')));
   expect(chunked!.head).toMatch(CHUNKED);
   expect(plain!.head).not.toMatch(/transfer-encoding/i);
-  expect(plain!.body.toString()).toContain(WIDE);
+  expect(plain!.body.toString()).toContain(MULTIBYTE_TEXT);
   expect(decodeChunks(chunked!.body)).toBe(plain!.body.toString());
 });
 

@@ -12,7 +12,7 @@ import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 import { sendRaw } from '../../support/protocols/http/raw-request.js';
 
 const [HTTP, CONSUL, EUREKA] = [1, 2, 3];
-const FOREIGN = 'other.example:8657';
+const FOREIGN_HOST = 'other.example:8657';
 
 const warnings: string[] = [];
 let harness: Harness;
@@ -29,9 +29,9 @@ beforeAll(async () => {
         open({ ...context, logger, allowedHosts: ['Members'] }),
   );
   harness = await Harness.start({ extraListeners, clientAddress: 'r1.example:2' });
-  const founder = connect(harness.address);
-  token = await founder.admin.access.createToken('ann', { roles: ['admin'] });
-  await founder.close();
+  const bootstrapClient = connect(harness.address);
+  token = await bootstrapClient.admin.access.createToken('ann', { roles: ['admin'] });
+  await bootstrapClient.close();
   admin = connect(harness.address, { token });
   await admin.admin.access.setRoles('ip:127.0.0.1', ['caller']);
 });
@@ -58,24 +58,27 @@ describe.each(['open', 'enforce'] as const)('in mode %s', (mode) => {
     ['/ui/views/overview', HTTP],
     ['/v1/catalog/services', CONSUL],
     ['/eureka/apps', EUREKA],
-  ])('a request for %s needs either a token or a Host header that names the cluster', async (path, listener) => {
-    expect(await get(listener, path, { host: FOREIGN })).toEqual({
-      status: 403,
-      body: expect.stringMatching(/other\.example.*--allowed-hosts/),
-    });
-    for (const host of ['members:8657', 'R1.example', 'localhost:1', '10.0.0.1', '[fd00::1]:80'])
-      expect([host, (await get(listener, path, { host })).status]).toEqual([host, 200]);
-    const headers = { host: FOREIGN, authorization: `Bearer ${token}` };
-    expect((await get(listener, path, headers)).status).toBe(200);
-  });
+  ])(
+    'a request for %s needs either a token or a Host header that names the cluster',
+    async (path, listener) => {
+      expect(await get(listener, path, { host: FOREIGN_HOST })).toEqual({
+        status: 403,
+        body: expect.stringMatching(/other\.example.*--allowed-hosts/),
+      });
+      for (const host of ['members:8657', 'R1.example', 'localhost:1', '10.0.0.1', '[fd00::1]:80'])
+        expect([host, (await get(listener, path, { host })).status]).toEqual([host, 200]);
+      const headers = { host: FOREIGN_HOST, authorization: `Bearer ${token}` };
+      expect((await get(listener, path, headers)).status).toBe(200);
+    },
+  );
 
   test.each(['/livez', '/readyz'])('the health probe %s accepts any Host header', async (path) => {
-    expect((await get(HTTP, path, { host: FOREIGN })).status).toBe(200);
+    expect((await get(HTTP, path, { host: FOREIGN_HOST })).status).toBe(200);
   });
 });
 
 test('a rejected Host header gives the reason HOST_NOT_ALLOWED and a hint that suggests no role', async () => {
-  const { body } = await get(HTTP, '/api/v1/services', { host: FOREIGN });
+  const { body } = await get(HTTP, '/api/v1/services', { host: FOREIGN_HOST });
   expect(JSON.parse(body)).toMatchObject({
     code: 'DENIED',
     reason: 'HOST_NOT_ALLOWED',
@@ -84,6 +87,6 @@ test('a rejected Host header gives the reason HOST_NOT_ALLOWED and a hint that s
 });
 
 test('a rejected Host header is logged with the --allowed-hosts flag that would allow it', async () => {
-  await get(EUREKA, '/eureka/apps', { host: FOREIGN });
+  await get(EUREKA, '/eureka/apps', { host: FOREIGN_HOST });
   expect(warnings).toContainEqual(expect.stringMatching(/other\.example.*--allowed-hosts/));
 });

@@ -51,66 +51,72 @@ beforeAll(async () => {
 });
 afterAll(() => harness.stop());
 
-function open(at = address, settings = {}): ClientHttp2Session {
-  const session = connect(`https://${at}`, { ca: ca.cert, settings });
+function open(target = address, settings = {}): ClientHttp2Session {
+  const session = connect(`https://${target}`, { ca: ca.cert, settings });
   session.on('error', () => {});
   onTestFinished(() => session.destroy());
   return session;
 }
 
-function ask(session: ClientHttp2Session, path: string, headers: OutgoingHttpHeaders = {}) {
+function sendRequest(session: ClientHttp2Session, path: string, headers: OutgoingHttpHeaders = {}) {
   const stream = session.request({ ':path': path, ...headers }).setEncoding('utf8');
   stream.on('error', () => {});
   return stream;
 }
 
-async function answerOf(stream: ClientHttp2Stream, body?: string) {
+async function readResponse(stream: ClientHttp2Stream, body?: string) {
   if (body !== undefined) stream.end(body);
   const [headers] = (await once(stream, 'response')) as [Record<string, unknown>];
   let text = '';
-  for await (const more of stream) text += more;
+  for await (const chunk of stream) text += chunk;
   return { status: headers[':status'], text };
 }
 
 /** Opens an event stream and accumulates the text received so far. */
-function follow(session: ClientHttp2Session, path: string) {
-  const stream = ask(session, `/api/v1${path}?watch=true`);
+function watchEvents(session: ClientHttp2Session, path: string) {
+  const stream = sendRequest(session, `/api/v1${path}?watch=true`);
   const events = { stream, text: '' };
-  stream.on('data', (more) => {
-    events.text += more;
+  stream.on('data', (chunk) => {
+    events.text += chunk;
   });
   return events;
 }
 
 const PUT = { ':method': 'PUT' };
 const put = (session: ClientHttp2Session, path: string, body: string) =>
-  answerOf(ask(session, `/api/v1${path}`, PUT), body);
+  readResponse(sendRequest(session, `/api/v1${path}`, PUT), body);
 
 test('HTTP/2 and HTTP/1.1 are served on the same port and return the same data', async () => {
   const session = open();
   expect(await put(session, '/nodes/both', 'said')).toMatchObject({ status: 200 });
   expect(session.alpnProtocol).toBe('h2');
-  expect(await answerOf(ask(session, '/api/v1/nodes/both'))).toEqual({
+  expect(await readResponse(sendRequest(session, '/api/v1/nodes/both'))).toEqual({
     status: 200,
     text: 'said',
   });
-  const old = requestHttps(`https://${address}/api/v1/nodes/both`, {
+  const http1Request = requestHttps(`https://${address}/api/v1/nodes/both`, {
     ca: ca.cert,
     agent: false,
   }).end();
-  const [answer] = await once(old, 'response');
-  expect(answer.httpVersion).toBe('1.1');
-  expect(String(await answer.toArray())).toBe('said');
+  const [response] = await once(http1Request, 'response');
+  expect(response.httpVersion).toBe('1.1');
+  expect(String(await response.toArray())).toBe('said');
 });
 
 test('one HTTP/2 connection carries two watches, a long poll and further requests concurrently', async () => {
   const session = open();
-  const [first, second] = [follow(session, '/services/h2-a'), follow(session, '/services/h2-b')];
-  const waiting = answerOf(ask(session, '/api/v1/services/h2-c?after=1&wait=60s'));
+  const [first, second] = [
+    watchEvents(session, '/services/h2-a'),
+    watchEvents(session, '/services/h2-b'),
+  ];
+  const waiting = readResponse(sendRequest(session, '/api/v1/services/h2-c?after=1&wait=60s'));
   for (const name of ['a', 'b', 'c'])
     await put(session, `/services/h2-${name}/instances/${name}`, '{"port": 1}');
   await until(() => /event: changes\n.*"JOIN".*"id":"a"/.test(first.text), 'instance a has joined');
-  await until(() => /event: changes\n.*"JOIN".*"id":"b"/.test(second.text), 'instance b has joined');
+  await until(
+    () => /event: changes\n.*"JOIN".*"id":"b"/.test(second.text),
+    'instance b has joined',
+  );
   expect(JSON.parse((await waiting).text).instances).toMatchObject([{ id: 'c' }]);
   first.stream.close();
   await put(session, '/services/h2-b/instances/again', '{"port": 1}');
@@ -121,10 +127,10 @@ test('an HTTP/2 connection counts as a client from its first request that is not
   const { connections } = harness.member.service;
   await expect.poll(() => connections.current).toBe(0);
   const session = open();
-  expect((await answerOf(ask(session, '/livez'))).text).toBe('ok\n');
+  expect((await readResponse(sendRequest(session, '/livez'))).text).toBe('ok\n');
   expect(connections.current).toBe(0);
-  await answerOf(ask(session, '/api/v1/services'));
-  await answerOf(ask(session, '/api/v1/services'));
+  await readResponse(sendRequest(session, '/api/v1/services'));
+  await readResponse(sendRequest(session, '/api/v1/services'));
   expect(connections.current).toBe(1);
   session.close();
   await expect.poll(() => connections.current).toBe(0);
@@ -137,12 +143,17 @@ test.each([
 ])('reading a node over HTTP/2 with %s is denied', async (_, headers) => {
   const session = open();
   await put(session, '/nodes/h2-secret', 'x');
-  const { status, text } = await answerOf(ask(session, '/api/v1/nodes/h2-secret', headers));
+  const { status, text } = await readResponse(
+    sendRequest(session, '/api/v1/nodes/h2-secret', headers),
+  );
   expect({ status, code: JSON.parse(text).code }).toEqual({ status: 403, code: 'DENIED' });
 });
 
 test('an HTTP/2 request whose :authority and Host differ is reset with PROTOCOL_ERROR', async () => {
-  const stream = ask(open(), '/api/v1/services', { ':authority': 'localhost', host: 'a.example' });
+  const stream = sendRequest(open(), '/api/v1/services', {
+    ':authority': 'localhost',
+    host: 'a.example',
+  });
   await new Promise((resolve) => stream.once('close', resolve));
   expect(stream.rstCode).toBe(constants.NGHTTP2_PROTOCOL_ERROR);
 });
@@ -151,9 +162,9 @@ test('unread HTTP/2 responses count against the send budget until disconnect, an
   const { sendBufferBudget } = harness.member.service.connections;
   await put(open(), '/nodes/h2-large', 'x'.repeat(1024 * 1024));
   const session = open(address, { initialWindowSize: 100 });
-  for (let i = 0; i < 5; i++) ask(session, '/api/v1/nodes/h2-large').pause();
+  for (let i = 0; i < 5; i++) sendRequest(session, '/api/v1/nodes/h2-large').pause();
   await until(() => sendBufferBudget.used > 4 * 1024 * 1024, 'the unread responses are buffered');
-  expect((await answerOf(ask(session, '/livez'))).text).toBe('ok\n');
+  expect((await readResponse(sendRequest(session, '/livez'))).text).toBe('ok\n');
   session.destroy();
   await until(() => sendBufferBudget.used === 0, 'the send buffer is released');
 });
@@ -168,7 +179,7 @@ test('the HTTP/2 listener advertises HTTP_STREAMS_MAX as its concurrent stream l
  * Sends `count` requests and resets each one immediately. The frames are built by hand, because
  * Node's client does not send a request that is cancelled right away.
  */
-async function takeBack(count: number): Promise<Socket> {
+async function sendAndResetRequests(count: number): Promise<Socket> {
   const [host, port] = address.split(':');
   const socket = connectTls({ host, port: Number(port), ca: ca.cert, ALPNProtocols: ['h2'] });
   socket.on('error', () => {}).resume();
@@ -192,19 +203,19 @@ async function takeBack(count: number): Promise<Socket> {
 }
 
 test('a rapid reset of more streams than the limit closes that HTTP/2 connection, and no other', async () => {
-  const patient = await takeBack(HTTP_STREAMS_MAX);
-  const hasty = await takeBack(2 * HTTP_STREAMS_MAX);
-  await new Promise((resolve) => hasty.once('close', resolve));
-  expect(patient.closed).toBe(false);
+  const withinLimit = await sendAndResetRequests(HTTP_STREAMS_MAX);
+  const overLimit = await sendAndResetRequests(2 * HTTP_STREAMS_MAX);
+  await new Promise((resolve) => overLimit.once('close', resolve));
+  expect(withinLimit.closed).toBe(false);
 });
 
 test('a stopping member sends an error event and GOAWAY to HTTP/2 watchers without waiting for them', async () => {
-  const own = await Harness.start({ extraListeners: [opener] });
-  const session = open(own.member.protocolServers[1]!.address);
-  const events = follow(session, '/services/last');
+  const stopping = await Harness.start({ extraListeners: [opener] });
+  const session = open(stopping.member.protocolServers[1]!.address);
+  const events = watchEvents(session, '/services/last');
   await until(() => events.text.includes('event: snapshot'), 'a snapshot');
-  const goodbye = once(session, 'goaway');
-  await own.stop();
-  expect((await goodbye)[0]).toBe(constants.NGHTTP2_NO_ERROR);
+  const goaway = once(session, 'goaway');
+  await stopping.stop();
+  expect((await goaway)[0]).toBe(constants.NGHTTP2_NO_ERROR);
   expect(events.text).toMatch(/event: problem\ndata: .*"UNAVAILABLE"/);
 });

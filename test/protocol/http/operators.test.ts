@@ -13,42 +13,42 @@ beforeAll(async () => {
 });
 afterAll(() => http.stop());
 
-const stateOf = async (service: string) =>
+const instanceStates = async (service: string) =>
   (await http.request(`/services/${service}`)).body.instances.map(
     ({ state }: { state: string }) => state,
   );
 
 test('the REST API drains an instance for a given time, and undrains it', async () => {
   await http.put('/services/web/instances/a', { port: 1 });
-  const place = '/services/web/instances/a/override';
-  const drained = await http.put(place, { action: 'drain', for: '1h', reason: 'new disk' });
+  const path = '/services/web/instances/a/override';
+  const drained = await http.put(path, { action: 'drain', for: '1h', reason: 'new disk' });
   expect(drained).toMatchObject({ status: 200, body: { revision: expect.any(Number) } });
-  expect(await stateOf('web')).toEqual(['DRAINING']);
+  expect(await instanceStates('web')).toEqual(['DRAINING']);
   const [{ override }] = (await http.request('/services/web')).body.instances;
   expect(override).toMatchObject({ action: 'drain', reason: 'new disk', actor: 'ip:127.0.0.1' });
   expect(override.until - Date.now()).toBeGreaterThan(3_500_000);
-  expect((await http.delete(`${place}?reason=done`)).status).toBe(200);
-  expect(await stateOf('web')).toEqual(['UP']);
+  expect((await http.delete(`${path}?reason=done`)).status).toBe(200);
+  expect(await instanceStates('web')).toEqual(['UP']);
 });
 
 test("a REST DELETE with a reason deregisters any instance, and without one only the caller's own", async () => {
   const { harness } = http;
   const { Register } = (await import('../../../src/rpc/definitions.js')).services.Catalog;
   await harness.call(Register, { service: 'db', id: 'a', port: 1, static: true });
-  const place = '/services/db/instances/a';
-  expect(await http.delete(place)).toMatchObject({ status: 404, body: { code: 'NO_NODE' } });
-  expect((await http.delete(`${place}?reason=gone`)).status).toBe(200);
-  expect(await stateOf('db')).toEqual([]);
+  const path = '/services/db/instances/a';
+  expect(await http.delete(path)).toMatchObject({ status: 404, body: { code: 'NO_NODE' } });
+  expect((await http.delete(`${path}?reason=gone`)).status).toBe(200);
+  expect(await instanceStates('db')).toEqual([]);
 });
 
 test('the REST API lists a session and revokes it together with its instances', async () => {
   await http.put('/services/held/instances/a', { port: 1 });
   const { sessions } = (await http.request('/sessions')).body;
   const { session } = sessions.at(-1);
-  const one = await http.request(`/sessions/${session}`);
-  expect(one.body).toMatchObject({ session: { nodes: 1 }, paths: ['/services/held/a'] });
+  const sessionDetails = await http.request(`/sessions/${session}`);
+  expect(sessionDetails.body).toMatchObject({ session: { nodes: 1 }, paths: ['/services/held/a'] });
   expect((await http.delete(`/sessions/${session}?reason=test`)).body.nodes).toBe(1);
-  expect(await stateOf('held')).toEqual([]);
+  expect(await instanceStates('held')).toEqual([]);
   expect((await http.request(`/sessions/${session}`)).status).toBe(404);
 });
 
@@ -60,14 +60,14 @@ test("the REST API returns the member's status and the member list", async () =>
 });
 
 test('an override set through the REST API is listed, audited and blocks registration', async () => {
-  const place = '/services/ops/instances/a/override';
-  await http.put(`${place}?actor=ann`, { action: 'deregister', reason: 'broken' });
+  const path = '/services/ops/instances/a/override';
+  await http.put(`${path}?actor=ann`, { action: 'deregister', reason: 'broken' });
   const { overrides } = (await http.request('/overrides?service=ops')).body;
   expect(overrides).toMatchObject([{ service: 'ops', id: 'a', override: { actor: 'ann' } }]);
   const { entries } = (await http.request('/audit?limit=1')).body;
   expect(entries).toMatchObject([{ action: 'deregister', subject: 'ops/a', reason: 'broken' }]);
-  const refused = await http.put('/services/ops/instances/a', { port: 1 });
-  expect(refused).toMatchObject({ status: 403, body: { code: 'DENIED' } });
+  const blocked = await http.put('/services/ops/instances/a', { port: 1 });
+  expect(blocked).toMatchObject({ status: 403, body: { code: 'DENIED' } });
 });
 
 test('the REST pick endpoint returns one UP instance, chosen by weight', async () => {
@@ -88,8 +88,8 @@ test('the REST pick endpoint returns one UP instance, chosen by weight', async (
   const headers = { accept: 'text/plain' };
   const url = await http.request('/services/pool/pick', { headers });
   expect(url.body).toMatch(/^http:\/\/h:[12]\n$/);
-  const nobody = await http.request('/services/pool/pick?zone=elsewhere');
-  expect(nobody).toMatchObject({ status: 404, body: { code: 'NO_INSTANCE' } });
+  const noMatch = await http.request('/services/pool/pick?zone=elsewhere');
+  expect(noMatch).toMatchObject({ status: 404, body: { code: 'NO_INSTANCE' } });
 });
 
 test('the REST API updates service settings, and rejects a write based on a stale version with 412', async () => {
@@ -97,11 +97,14 @@ test('the REST API updates service settings, and rejects a write based on a stal
   const fields = { expected: '3' };
   const written = await http.put('/services/tuned/settings?reason=x', { ...read, fields });
   expect(written).toMatchObject({ status: 200, body: { fields } });
-  const late = await http.put('/services/tuned/settings', { ...read, fields: { expected: '4' } });
-  expect(late).toMatchObject({ status: 412, body: { code: 'BAD_VERSION' } });
-  const seen = { 'if-match': written.headers.get('etag')! };
-  expect((await http.put('/services/tuned/settings', { fields: {} }, seen)).status).toBe(200);
-  expect((await http.put('/services/tuned/settings', { fields: {} }, seen)).status).toBe(412);
+  const staleWrite = await http.put('/services/tuned/settings', {
+    ...read,
+    fields: { expected: '4' },
+  });
+  expect(staleWrite).toMatchObject({ status: 412, body: { code: 'BAD_VERSION' } });
+  const ifMatch = { 'if-match': written.headers.get('etag')! };
+  expect((await http.put('/services/tuned/settings', { fields: {} }, ifMatch)).status).toBe(200);
+  expect((await http.put('/services/tuned/settings', { fields: {} }, ifMatch)).status).toBe(412);
   expect((await http.put('/services/tuned/settings', { fields: {} })).status).toBe(200);
 });
 
@@ -124,16 +127,16 @@ test('the REST API returns recent events, callers and call statistics', async ()
 
 test('the REST API lists a lock with its holder and number of waiters', async () => {
   const client = connect([http.harness.address], { label: 'job 7' });
-  const held = await client.lock('/locks/backup').acquire();
+  const acquired = await client.lock('/locks/backup').acquire();
   const waiting = client.lock('/locks/backup').acquire();
-  await expect.poll(async () => (await locks())[0].waiting).toBeGreaterThan(0);
-  const [lock] = await locks();
-  expect(lock).toMatchObject({ name: 'backup', fencingToken: held.fencingToken });
+  await expect.poll(async () => (await listLocks())[0].waiting).toBeGreaterThan(0);
+  const [lock] = await listLocks();
+  expect(lock).toMatchObject({ name: 'backup', fencingToken: acquired.fencingToken });
   expect(lock.holder).toContain('job 7');
-  await held.release();
+  await acquired.release();
   await (await waiting).release();
   await client.close();
-  expect(await locks()).toMatchObject([{ holder: '', waiting: 0 }]);
+  expect(await listLocks()).toMatchObject([{ holder: '', waiting: 0 }]);
 });
 
-const locks = async () => (await http.request('/locks')).body.locks;
+const listLocks = async () => (await http.request('/locks')).body.locks;

@@ -17,35 +17,50 @@ beforeAll(async () => {
 afterAll(() => http.stop());
 
 /** Sends a request exactly as given and returns the raw response. */
-async function raw(first: string, headers: readonly string[]): Promise<string> {
+async function sendRawRequest(requestLine: string, headers: readonly string[]): Promise<string> {
   const [name, port] = host.split(':');
   const socket = connect(Number(port), name).setEncoding('utf8');
   await once(socket, 'connect');
-  socket.write([first, ...headers, 'connection: close', '', ''].join('\r\n'));
+  socket.write([requestLine, ...headers, 'connection: close', '', ''].join('\r\n'));
   let text = '';
-  for await (const more of socket) text += more;
+  for await (const chunk of socket) text += chunk;
   return text;
 }
 
-const READ = 'GET /api/v1/nodes/secret HTTP/1.1';
+const READ_REQUEST_LINE = 'GET /api/v1/nodes/secret HTTP/1.1';
 
 test('a local client can read nodes with any loopback name in the Host header', async () => {
   const port = host.split(':')[1];
-  for (const own of [host, `localhost:${port}`, 'localhost:9000', `[::1]:${port}`])
-    expect(await raw(READ, [`host: ${own}`])).toMatch(/^HTTP\/1.1 200 .*nobody else$/s);
+  for (const localName of [host, `localhost:${port}`, 'localhost:9000', `[::1]:${port}`])
+    expect(await sendRawRequest(READ_REQUEST_LINE, [`host: ${localName}`])).toMatch(
+      /^HTTP\/1.1 200 .*nobody else$/s,
+    );
 });
 
 test.each([
-  ['preserves the original Host header', READ, () => ['host: 203.0.113.9']],
-  ['adds only a Via header', READ, () => [`host: ${host}`, 'via: 1.1 proxy']],
-  ['adds X-Real-IP', READ, () => [`host: ${host}`, 'x-real-ip: 203.0.113.7']],
-  ['adds only X-Forwarded-Proto', READ, () => [`host: ${host}`, 'x-forwarded-proto: https']],
-  ['adds no header but uses HTTP/1.0', READ.replace('1.1', '1.0'), () => [`host: ${host}`]],
+  ['preserves the original Host header', READ_REQUEST_LINE, () => ['host: 203.0.113.9']],
+  ['adds only a Via header', READ_REQUEST_LINE, () => [`host: ${host}`, 'via: 1.1 proxy']],
+  ['adds X-Real-IP', READ_REQUEST_LINE, () => [`host: ${host}`, 'x-real-ip: 203.0.113.7']],
+  [
+    'adds only X-Forwarded-Proto',
+    READ_REQUEST_LINE,
+    () => [`host: ${host}`, 'x-forwarded-proto: https'],
+  ],
+  [
+    'adds no header but uses HTTP/1.0',
+    READ_REQUEST_LINE.replace('1.1', '1.0'),
+    () => [`host: ${host}`],
+  ],
   [
     "adds no header but passes on a remote page's Referer",
-    READ,
+    READ_REQUEST_LINE,
     () => [`host: ${host}`, 'referer: https://a.example/ui/'],
   ],
-])('while rules are not enforced, reading a node is denied through a proxy that %s', async (_, first, headers) => {
-  expect(await raw(first, headers())).toMatch(/^HTTP\/1.1 403 .*"code":"DENIED"/s);
-});
+])(
+  'while rules are not enforced, reading a node is denied through a proxy that %s',
+  async (_, requestLine, headers) => {
+    expect(await sendRawRequest(requestLine, headers())).toMatch(
+      /^HTTP\/1.1 403 .*"code":"DENIED"/s,
+    );
+  },
+);

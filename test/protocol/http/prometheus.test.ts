@@ -11,17 +11,17 @@ beforeAll(async () => {
 });
 afterAll(() => http.stop());
 
-const keep = (place: string, body: object) => {
-  const [service, id] = place.split('/');
+const registerTtl = (serviceAndId: string, body: object) => {
+  const [service, id] = serviceAndId.split('/');
   return http.put(`/services/${service}/instances/${id}?ttl=600s`, body);
 };
 
-interface Group {
+interface TargetGroup {
   readonly targets: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
 }
 
-const targetsOf = (groups: readonly Group[]) => groups.flatMap(({ targets }) => targets);
+const allTargets = (groups: readonly TargetGroup[]) => groups.flatMap(({ targets }) => targets);
 
 test('/prometheus returns an empty list for an empty catalog and for an unknown service', async () => {
   for (const query of ['', '?service=nobody'])
@@ -31,14 +31,14 @@ test('/prometheus returns an empty list for an empty catalog and for an unknown 
 test('every instance is a Prometheus target, with its fields as string-valued __meta_rollcall_ labels', async () => {
   const tags = { 'app-version': '2', größe: 'x', team: 'a "b"\n' };
   const ports = { metrics: 9100, 'admin-ui': 81 };
-  await keep('web/a', { address: '10.0.0.1', port: 80, zone: 'z1', tags, ports });
-  await keep('web/b', { address: 'fd00::2', port: 80, state: 'DRAINING' });
-  await keep('api/a', { address: '10.0.0.3', port: 81, state: 'DOWN' });
+  await registerTtl('web/a', { address: '10.0.0.1', port: 80, zone: 'z1', tags, ports });
+  await registerTtl('web/b', { address: 'fd00::2', port: 80, state: 'DRAINING' });
+  await registerTtl('api/a', { address: '10.0.0.3', port: 81, state: 'DOWN' });
   const { headers, body } = await http.request('/prometheus');
   expect(headers.get('content-type')).toBe('application/json');
   expect(headers.get('content-encoding')).toBeNull();
-  expect(targetsOf(body)).toEqual(['10.0.0.3:81', '10.0.0.1:9100', '[fd00::2]:80']);
-  for (const group of body as readonly Group[]) {
+  expect(allTargets(body)).toEqual(['10.0.0.3:81', '10.0.0.1:9100', '[fd00::2]:80']);
+  for (const group of body as readonly TargetGroup[]) {
     expect(Object.keys(group)).toEqual(['targets', 'labels']);
     for (const [name, value] of Object.entries(group.labels)) {
       expect(name).toMatch(/^__meta_rollcall_[a-zA-Z0-9_]+$/);
@@ -54,17 +54,17 @@ test('every instance is a Prometheus target, with its fields as string-valued __
     __meta_rollcall_tag_app_version: '2',
     __meta_rollcall_tag_team: 'a "b"\n',
   });
-  const one = await http.request('/prometheus?service=api');
-  expect(targetsOf(one.body)).toEqual(['10.0.0.3:81']);
+  const apiResponse = await http.request('/prometheus?service=api');
+  expect(allTargets(apiResponse.body)).toEqual(['10.0.0.3:81']);
 });
 
 test('polling by Prometheus does not extend the drain wait of a server', async () => {
-  await keep('scraped/a', { port: 1 });
-  for (let times = 0; times < 3; times++) {
+  await registerTtl('scraped/a', { port: 1 });
+  for (let attempt = 0; attempt < 3; attempt++) {
     await http.request('/prometheus?service=scraped');
     await http.harness.time.advance(400);
   }
-  const { body } = await keep('scraped/a', { port: 1, state: 'DRAINING' });
+  const { body } = await registerTtl('scraped/a', { port: 1, state: 'DRAINING' });
   expect(body.drainWaitMs).toBe(250);
 });
 

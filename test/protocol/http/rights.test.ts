@@ -18,43 +18,45 @@ const ROLES = {
   operator: ['operate web'],
   keeper: ['read /config', 'write /config'],
 } as const;
-type Who = keyof typeof ROLES;
+type RoleName = keyof typeof ROLES;
 
-const shown = (who: string) => ({ authorization: `Bearer ${formatToken(who, SECRET)}` });
+const authHeaders = (tokenName: string) => ({
+  authorization: `Bearer ${formatToken(tokenName, SECRET)}`,
+});
 
 let http: HttpHarness;
-const set = (rule: Outgoing<AccessRule>, headers = {}) => {
-  const asked = { rule, allowUnauthenticatedPeers: true, allowDeregistrations: true };
-  return http.harness.call(services.Access.SetRule, asked, headers);
+const setRule = (rule: Outgoing<AccessRule>, headers = {}) => {
+  const request = { rule, allowUnauthenticatedPeers: true, allowDeregistrations: true };
+  return http.harness.call(services.Access.SetRule, request, headers);
 };
 beforeAll(async () => {
   http = await HttpHarness.start();
   await http.put('/nodes/config/limits?parents=true', '5');
-  const other = { service: 'web', id: 'other', address: 'h', port: 1, static: true };
-  await http.harness.call(services.Catalog.Register, other);
-  await set({ kind: 'token', name: 'admin', roles: ['admin'], hash });
+  const staticInstance = { service: 'web', id: 'other', address: 'h', port: 1, static: true };
+  await http.harness.call(services.Catalog.Register, staticInstance);
+  await setRule({ kind: 'token', name: 'admin', roles: ['admin'], hash });
   for (const [name, grants] of Object.entries(ROLES).slice(1)) {
-    await set({ kind: 'role', name, grants }, shown('admin'));
-    await set({ kind: 'token', name, roles: [name], hash }, shown('admin'));
+    await setRule({ kind: 'role', name, grants }, authHeaders('admin'));
+    await setRule({ kind: 'token', name, roles: [name], hash }, authHeaders('admin'));
   }
-  await set({ kind: 'mode', mode: 'enforce' }, shown('admin'));
+  await setRule({ kind: 'mode', mode: 'enforce' }, authHeaders('admin'));
 });
 afterAll(() => http.stop());
 
-const drain = JSON.stringify({ action: 'drain', reason: 'test' });
-const OVERRIDE = '/services/web/instances/none/override';
+const drainBody = JSON.stringify({ action: 'drain', reason: 'test' });
+const OVERRIDE_PATH = '/services/web/instances/none/override';
 
 /**
  * The allowed roles are copied by hand from docs/operations/access-control.md. A client on the
  * member's own host gets no extra permissions.
  */
-test.each<[string, string, readonly Who[], string?]>([
+test.each<[string, string, readonly RoleName[], string?]>([
   ['GET', '/services/web', ['admin', 'reader']],
   ['GET', '/services/web/pick', ['admin', 'reader']],
   ['GET', '/services/web/settings', ['admin', 'reader']],
   ['PUT', '/services/web/instances/mine', ['admin', 'server'], '{"port":2}'],
-  ['PUT', OVERRIDE, ['admin', 'operator'], drain],
-  ['DELETE', `${OVERRIDE}?reason=done`, ['admin', 'operator']],
+  ['PUT', OVERRIDE_PATH, ['admin', 'operator'], drainBody],
+  ['DELETE', `${OVERRIDE_PATH}?reason=done`, ['admin', 'operator']],
   ['PUT', '/services/web/settings', ['admin', 'operator'], '{}'],
   ['GET', '/nodes/config/limits', ['admin', 'keeper']],
   ['GET', '/nodes/config/limits?history=true', ['admin', 'keeper']],
@@ -62,38 +64,50 @@ test.each<[string, string, readonly Who[], string?]>([
   ['GET', '/callers', ['admin']],
   ['GET', '/events', ['admin']],
   ['GET', '/status', ['admin', 'reader', 'server', 'operator', 'keeper']],
-])('%s %s returns 200 for the permitted roles, 403 for other roles and 401 without a token', async (method, path, allowed, body) => {
-  const statuses = new Map<string, number>();
-  for (const who of Object.keys(ROLES)) {
-    const answer = await http.request(path, { method, headers: shown(who), ...(body && { body }) });
-    statuses.set(who, answer.status);
-  }
-  const expected = Object.keys(ROLES).map((who) => {
-    return [who, allowed.some((one) => one === who) ? 200 : 403] as const;
-  });
-  expect(statuses).toEqual(new Map(expected));
-  const nobody = await http.request(path, { method, ...(body && { body }) });
-  expect(nobody).toMatchObject({ status: 401, body: { code: 'UNAUTHENTICATED' } });
-});
+])(
+  '%s %s returns 200 for the permitted roles, 403 for other roles and 401 without a token',
+  async (method, path, allowed, body) => {
+    const statuses = new Map<string, number>();
+    for (const tokenName of Object.keys(ROLES)) {
+      const response = await http.request(path, {
+        method,
+        headers: authHeaders(tokenName),
+        ...(body && { body }),
+      });
+      statuses.set(tokenName, response.status);
+    }
+    const expected = Object.keys(ROLES).map((tokenName) => {
+      return [
+        tokenName,
+        allowed.some((allowedRole) => allowedRole === tokenName) ? 200 : 403,
+      ] as const;
+    });
+    expect(statuses).toEqual(new Map(expected));
+    const anonymousResponse = await http.request(path, { method, ...(body && { body }) });
+    expect(anonymousResponse).toMatchObject({ status: 401, body: { code: 'UNAUTHENTICATED' } });
+  },
+);
 
 test('a client without permission gets 403 even if its request is also invalid', async () => {
-  const statusOf = async (who: Who) =>
-    (await http.request('/events?last=junk', { headers: shown(who) })).status;
-  expect([await statusOf('reader'), await statusOf('admin')]).toEqual([403, 400]);
+  const fetchStatus = async (tokenName: RoleName) =>
+    (await http.request('/events?last=junk', { headers: authHeaders(tokenName) })).status;
+  expect([await fetchStatus('reader'), await fetchStatus('admin')]).toEqual([403, 400]);
 });
 
 test('an event stream closes with a retryable error when access rules change, and resumes only if still permitted', async () => {
-  const events = await http.openEventStream('/services/web', shown('reader'));
+  const events = await http.openEventStream('/services/web', authHeaders('reader'));
   onTestFinished(() => events.close());
   await events.next('snapshot');
-  await set({ kind: 'role', name: 'spare', grants: ['read spare'] }, shown('admin'));
+  await setRule({ kind: 'role', name: 'spare', grants: ['read spare'] }, authHeaders('admin'));
   await http.harness.time.advance(KEEP_ALIVE_MS);
   expect((await events.next('problem'))!.data).toMatchObject({ retryable: true });
-  const again = await http.openEventStream('/services/web', {
-    ...shown('reader'),
+  const resumedStream = await http.openEventStream('/services/web', {
+    ...authHeaders('reader'),
     'last-event-id': events.lastId,
   });
-  again.close();
-  await set({ kind: 'role', name: 'reader', grants: ['read spare'] }, shown('admin'));
-  await expect(http.openEventStream('/services/web', shown('reader'))).rejects.toThrow(/DENIED/);
+  resumedStream.close();
+  await setRule({ kind: 'role', name: 'reader', grants: ['read spare'] }, authHeaders('admin'));
+  await expect(http.openEventStream('/services/web', authHeaders('reader'))).rejects.toThrow(
+    /DENIED/,
+  );
 });

@@ -5,10 +5,10 @@ import type { ProtocolServer } from '../../../src/server/protocol.js';
 import type { ServiceStatus } from '../../../src/server/service.js';
 import { createFakeMemberContext } from '../../support/protocols/member.js';
 
-async function startDoor(status: Partial<ServiceStatus>): Promise<ProtocolServer> {
-  const door = await startHttpServer(createFakeMemberContext(status));
-  onTestFinished(() => door.close(0));
-  return door;
+async function startServer(status: Partial<ServiceStatus>): Promise<ProtocolServer> {
+  const server = await startHttpServer(createFakeMemberContext(status));
+  onTestFinished(() => server.close(0));
+  return server;
 }
 
 test('/readyz returns 503 without a quorum, while /livez still returns 200', async () => {
@@ -35,30 +35,30 @@ test('/metrics responds in the Prometheus text format', async () => {
 });
 
 test('the HTTP listener binds a free port when given port 0, and reports its address', async () => {
-  const door = await startDoor({ hasQuorum: true });
-  expect(door.address).toMatch(/^127\.0\.0\.1:[1-9]\d*$/);
-  expect((await fetch(`http://${door.address}/readyz`)).status).toBe(200);
+  const server = await startServer({ hasQuorum: true });
+  expect(server.address).toMatch(/^127\.0\.0\.1:[1-9]\d*$/);
+  expect((await fetch(`http://${server.address}/readyz`)).status).toBe(200);
 });
 
 test("starting the HTTP listener does not replace the process's global Response class", async () => {
-  const door = await startDoor({});
-  expect(await fetch(`http://${door.address}/livez`)).toBeInstanceOf(Response);
+  const server = await startServer({});
+  expect(await fetch(`http://${server.address}/livez`)).toBeInstanceOf(Response);
 });
 
 test('starting on a port that is in use rejects with EADDRINUSE instead of crashing', async () => {
-  const door = await startDoor({});
-  await expect(startHttpServer(createFakeMemberContext({}, door.address))).rejects.toMatchObject({
+  const server = await startServer({});
+  await expect(startHttpServer(createFakeMemberContext({}, server.address))).rejects.toMatchObject({
     code: 'EADDRINUSE',
   });
 });
 
 test('closing the HTTP listener does not wait for a client that never finishes its request', async () => {
-  const door = await startDoor({});
-  const [host, port] = door.address.split(':');
+  const server = await startServer({});
+  const [host, port] = server.address.split(':');
   const socket = connect(Number(port), host);
   const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
   await new Promise<void>((resolve) => socket.once('connect', resolve));
   socket.write('GET /livez HTTP/1.1\r\n');
-  await door.close(20);
+  await server.close(20);
   await closed;
 });

@@ -23,7 +23,7 @@ beforeAll(async () => {
 });
 afterAll(() => http.stop());
 
-async function follow(path: string, lastId?: string): Promise<EventStream> {
+async function openStream(path: string, lastId?: string): Promise<EventStream> {
   const events = await http.openEventStream(
     path,
     lastId === undefined ? {} : { 'last-event-id': lastId },
@@ -32,14 +32,14 @@ async function follow(path: string, lastId?: string): Promise<EventStream> {
   return events;
 }
 
-const register = (place: string, port = 1, said = {}) =>
-  http.put(`/services/${place.replace('/', '/instances/')}?ttl=600s`, { port, ...said });
-const leave = (place: string) =>
-  http.delete(`/services/${place.replace('/', '/instances/')}?reason=test`);
+const register = (serviceAndId: string, port = 1, fields = {}) =>
+  http.put(`/services/${serviceAndId.replace('/', '/instances/')}?ttl=600s`, { port, ...fields });
+const deregister = (serviceAndId: string) =>
+  http.delete(`/services/${serviceAndId.replace('/', '/instances/')}?reason=test`);
 
 test('a service stream sends a snapshot, then JOIN, CHANGE and LEAVE events', async () => {
   await register('web/a');
-  const events = await follow('/services/web');
+  const events = await openStream('/services/web');
   const first = await events.next('snapshot');
   expect(first!.data).toMatchObject({ instances: [{ id: 'a', state: 'UP' }], resync: false });
   await register('web/b');
@@ -48,7 +48,7 @@ test('a service stream sends a snapshot, then JOIN, CHANGE and LEAVE events', as
   await register('web/b', 1, { state: 'DRAINING' });
   const drained = await events.next('changes');
   expect(drained!.data.changes).toMatchObject([{ type: 'CHANGE', instance: { id: 'b' } }]);
-  await leave('web/b');
+  await deregister('web/b');
   const left = await events.next('changes');
   expect(left!.data.changes).toMatchObject([{ type: 'LEAVE', reason: 'deregistered' }]);
 });
@@ -56,7 +56,7 @@ test('a service stream sends a snapshot, then JOIN, CHANGE and LEAVE events', as
 test('a new subscriber receives only the first change to its service, regardless of earlier writes elsewhere', async () => {
   await register('quiet/a');
   await register('elsewhere/a');
-  const events = await follow('/services/quiet');
+  const events = await openStream('/services/quiet');
   await events.next('settings');
   await register('quiet/b');
   expect(await events.next()).toMatchObject({
@@ -67,35 +67,35 @@ test('a new subscriber receives only the first change to its service, regardless
 
 test('a client that resumes with Last-Event-ID receives exactly the changes that it missed', async () => {
   await register('missed/a');
-  const before = await follow('/services/missed');
-  const { id } = (await before.next('snapshot'))!;
-  before.close();
+  const firstStream = await openStream('/services/missed');
+  const { id } = (await firstStream.next('snapshot'))!;
+  firstStream.close();
   await register('missed/b');
   await register('missed/c');
-  const again = await follow('/services/missed', id);
-  const missed = [await again.next(), await again.next()];
+  const resumedStream = await openStream('/services/missed', id);
+  const missed = [await resumedStream.next(), await resumedStream.next()];
   expect(missed.map((event) => event!.data.changes[0].instance.id)).toEqual(['b', 'c']);
-  again.close();
-  const nothing = await follow('/services/missed', again.lastId);
+  resumedStream.close();
+  const upToDateStream = await openStream('/services/missed', resumedStream.lastId);
   await register('missed/d');
-  expect((await nothing.next('changes'))!.data.changes[0].instance.id).toBe('d');
+  expect((await upToDateStream.next('changes'))!.data.changes[0].instance.id).toBe('d');
 });
 
 test('resuming from a compacted revision or another cluster epoch returns a resync snapshot', async () => {
   await register('gap/a');
-  const { id } = (await (await follow('/services/gap')).next())!;
-  const [history] = id.split(':');
-  const old = await follow('/services/gap', `${history}:1`);
-  expect((await old.next())!.data).toMatchObject({ resync: true, epochChanged: false });
-  const other = await follow('/services/gap', 'elsewhere.1:5');
-  expect((await other.next())!.data).toMatchObject({ resync: true, epochChanged: true });
-  await expect(follow('/services/gap', 'nonsense')).rejects.toThrow(/last-event-id/);
+  const { id } = (await (await openStream('/services/gap')).next())!;
+  const [clusterEpoch] = id.split(':');
+  const compactedStream = await openStream('/services/gap', `${clusterEpoch}:1`);
+  expect((await compactedStream.next())!.data).toMatchObject({ resync: true, epochChanged: false });
+  const otherEpochStream = await openStream('/services/gap', 'elsewhere.1:5');
+  expect((await otherEpochStream.next())!.data).toMatchObject({ resync: true, epochChanged: true });
+  await expect(openStream('/services/gap', 'nonsense')).rejects.toThrow(/last-event-id/);
 });
 
 test('a filtered stream sends JOIN and LEAVE as an instance starts and stops matching', async () => {
   await register('sieve/a', 1, { zone: 'x' });
   await register('sieve/b', 1, { zone: 'y' });
-  const events = await follow('/services/sieve?zone=x&state=up');
+  const events = await openStream('/services/sieve?zone=x&state=up');
   expect((await events.next())!.data.instances).toMatchObject([{ id: 'a' }]);
   await register('sieve/b', 2, { zone: 'y' });
   await register('sieve/a', 1, { zone: 'x', state: 'DRAINING' });
@@ -106,7 +106,7 @@ test('a filtered stream sends JOIN and LEAVE as an instance starts and stops mat
 });
 
 test('a service stream sends the service settings at the start and whenever they change', async () => {
-  const events = await follow('/services/set');
+  const events = await openStream('/services/set');
   await events.next('settings');
   const { harness } = http;
   await harness.call(
@@ -121,18 +121,18 @@ test('a service stream sends the service settings at the start and whenever they
 
 test('a node stream delivers every change, and resumes recursively without a gap', async () => {
   await http.put('/nodes/flag', 'on');
-  const events = await follow('/nodes/flag');
-  const textOf = (node: { data: string }) => Buffer.from(node.data, 'base64').toString();
-  expect(textOf((await events.next('snapshot'))!.data.nodes[0].node)).toBe('on');
+  const events = await openStream('/nodes/flag');
+  const decodeData = (node: { data: string }) => Buffer.from(node.data, 'base64').toString();
+  expect(decodeData((await events.next('snapshot'))!.data.nodes[0].node)).toBe('on');
   await http.put('/nodes/flag', 'off');
   const changed = await events.next('events');
-  expect(textOf(changed!.data.events[0].node)).toBe('off');
+  expect(decodeData(changed!.data.events[0].node)).toBe('off');
   events.close();
   await http.put('/nodes/flag', 'on again');
   await http.put('/nodes/flag/deep', 'x');
-  const all = await follow('/nodes/flag?recursive=true', events.lastId);
-  expect(textOf((await all.next())!.data.events[0].node)).toBe('on again');
-  expect((await all.next())!.data.events[0].node.path).toBe('/flag/deep');
+  const recursiveStream = await openStream('/nodes/flag?recursive=true', events.lastId);
+  expect(decodeData((await recursiveStream.next())!.data.events[0].node)).toBe('on again');
+  expect((await recursiveStream.next())!.data.events[0].node.path).toBe('/flag/deep');
 });
 
 test('opening a stream for an invalid service name fails with INVALID_ARGUMENT', async () => {
@@ -145,35 +145,37 @@ test('opening a stream for a node that the client may not read fails with DENIED
 });
 
 test('an idle event stream receives a keep-alive every few seconds', async () => {
-  const events = await follow('/nodes/alive');
-  const before = (await events.next('snapshot'))!.id;
+  const events = await openStream('/nodes/alive');
+  const snapshotId = (await events.next('snapshot'))!.id;
   void events.next();
   await http.harness.time.advance(KEEP_ALIVE_MS);
   await until(() => events.keepAliveCount > 0, 'a keep-alive arrives');
-  expect(Number(events.lastId.split(':')[1])).toBeGreaterThanOrEqual(Number(before.split(':')[1]));
+  expect(Number(events.lastId.split(':')[1])).toBeGreaterThanOrEqual(
+    Number(snapshotId.split(':')[1]),
+  );
 });
 
 test('a member shuts down despite an open stream, and sends that stream a retryable UNAVAILABLE error', async () => {
-  const own = await HttpHarness.start();
-  const events = await own.openEventStream('/services/last');
+  const localHarness = await HttpHarness.start();
+  const events = await localHarness.openEventStream('/services/last');
   await events.next('snapshot');
-  const ended = events.next('problem').catch(() => undefined);
-  await own.stop();
-  expect((await ended)?.data).toMatchObject({ code: 'UNAVAILABLE', retryable: true });
+  const errorEvent = events.next('problem').catch(() => undefined);
+  await localHarness.stop();
+  expect((await errorEvent)?.data).toMatchObject({ code: 'UNAVAILABLE', retryable: true });
 });
 
 test('waiting requests are limited, one client cannot take all slots, and a released slot can be reused', () => {
   const waiters = new LongPollLimiter();
   const socket = { setTimeout: () => socket as never };
   const enter = (address: string) => waiters.acquire(socket, [`ip:${address}`]);
-  const leaving: (() => void)[] = [];
+  const releaseCallbacks: (() => void)[] = [];
   const fill = () => {
-    while (leaving.length <= HTTP_WAITING_MAX) leaving.push(enter('10.0.0.1'));
+    while (releaseCallbacks.length <= HTTP_WAITING_MAX) releaseCallbacks.push(enter('10.0.0.1'));
   };
   expect(fill).toThrow(/OVERLOADED/);
-  expect(leaving.length).toBeGreaterThan(HTTP_WAITING_MAX / 2);
+  expect(releaseCallbacks.length).toBeGreaterThan(HTTP_WAITING_MAX / 2);
   expect(() => enter('10.0.0.2')).not.toThrow();
-  for (const leave of leaving.splice(0, 10)) leave();
+  for (const release of releaseCallbacks.splice(0, 10)) release();
   expect(() => enter('10.0.0.1')).not.toThrow();
 });
 
@@ -201,6 +203,8 @@ test('the hand-written JSON encoding of an instance equals the JSON form of its 
     registeredAt: 7,
   };
   const override = { action: 'drain', actor: 'a', reason: 'b', until: 0, revision } as const;
-  for (const one of [instance, { ...instance, override, suspect: true as const }])
-    expect(JSON.parse(serializeInstance(one))).toEqual(toJson('Instance', toInstanceMessage(one)));
+  for (const sample of [instance, { ...instance, override, suspect: true as const }])
+    expect(JSON.parse(serializeInstance(sample))).toEqual(
+      toJson('Instance', toInstanceMessage(sample)),
+    );
 });

@@ -55,24 +55,24 @@ test.each([
       expect(response.status).toBe(200);
     };
     await write(1);
-    const short = await http.openEventStream(path, bearer('short'));
-    const long = await http.openEventStream(path, bearer('long'));
-    for (const stream of [short, long]) await stream.next('snapshot');
+    const shortLivedStream = await http.openEventStream(path, bearer('short'));
+    const longLivedStream = await http.openEventStream(path, bearer('long'));
+    for (const stream of [shortLivedStream, longLivedStream]) await stream.next('snapshot');
 
     await time.advance(KEEP_ALIVE_MS);
     await write(2);
-    const change = await nextChange(long);
+    const change = await nextChange(longLivedStream);
     expect(change).toMatchObject({ event: expect.not.stringMatching('problem') });
-    expect(await nextChange(short)).toEqual(change);
+    expect(await nextChange(shortLivedStream)).toEqual(change);
 
     await time.advance(SHORT_MS);
     await write(3);
-    expect(await nextChange(short)).toMatchObject({
+    expect(await nextChange(shortLivedStream)).toMatchObject({
       event: 'problem',
       data: { code: 'UNAVAILABLE' },
     });
-    expect(await nextChange(short)).toBeUndefined();
-    expect(await nextChange(long)).toMatchObject({ event: change!.event });
+    expect(await nextChange(shortLivedStream)).toBeUndefined();
+    expect(await nextChange(longLivedStream)).toMatchObject({ event: change!.event });
     expect(await http.request(path, { headers: bearer('short') })).toMatchObject({
       status: 401,
       body: { code: 'UNAUTHENTICATED', reason: 'TOKEN_EXPIRED' },

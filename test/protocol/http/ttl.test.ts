@@ -7,7 +7,7 @@ test('a REST registration expires after its TTL unless it is renewed', async () 
   const http = await HttpHarness.start({ time });
   onTestFinished(() => http.stop());
   const register = (id: string) => http.put(`/services/web/instances/${id}?ttl=40s`, { port: 1 });
-  const listed = async () => {
+  const listInstanceIds = async () => {
     const { body } = await http.request('/services/web');
     return body.instances.map(({ id }: { id: string }) => id).sort();
   };
@@ -15,12 +15,12 @@ test('a REST registration expires after its TTL unless it is renewed', async () 
   await register('renewed');
 
   await time.advance(25_000);
-  expect(await listed()).toEqual(['abandoned', 'renewed']);
+  expect(await listInstanceIds()).toEqual(['abandoned', 'renewed']);
   expect(await register('renewed')).toMatchObject({ status: 200 });
 
   await time.advance(17_000);
-  expect(await listed()).toEqual(['renewed']);
+  expect(await listInstanceIds()).toEqual(['renewed']);
 
   await time.advance(25_000);
-  expect(await listed()).toEqual([]);
+  expect(await listInstanceIds()).toEqual([]);
 });

@@ -45,18 +45,18 @@ test('a node stores arbitrary bytes and is served with headers that stop a brows
 describe('conditional writes', () => {
   test('a write or delete with a stale If-Match fails with 412 and changes nothing', async () => {
     const first = await http.put('/nodes/seen', '1');
-    const seen = { 'if-match': first.headers.get('etag')! };
-    expect((await http.put('/nodes/seen', '2', seen)).status).toBe(200);
-    const late = await http.put('/nodes/seen', '3', seen);
-    expect(late).toMatchObject({ status: 412, body: { code: 'BAD_VERSION' } });
-    expect((await http.delete('/nodes/seen', seen)).status).toBe(412);
+    const ifMatchHeaders = { 'if-match': first.headers.get('etag')! };
+    expect((await http.put('/nodes/seen', '2', ifMatchHeaders)).status).toBe(200);
+    const staleWrite = await http.put('/nodes/seen', '3', ifMatchHeaders);
+    expect(staleWrite).toMatchObject({ status: 412, body: { code: 'BAD_VERSION' } });
+    expect((await http.delete('/nodes/seen', ifMatchHeaders)).status).toBe(412);
     expect((await http.request('/nodes/seen')).body).toBe('2');
   });
 
   test('a PUT with If-None-Match: * creates a node only if it does not exist', async () => {
-    const isNew = { 'if-none-match': '*' };
-    expect((await http.put('/nodes/new', '1', isNew)).status).toBe(200);
-    expect(await http.put('/nodes/new', '2', isNew)).toMatchObject({
+    const createOnlyHeaders = { 'if-none-match': '*' };
+    expect((await http.put('/nodes/new', '1', createOnlyHeaders)).status).toBe(200);
+    expect(await http.put('/nodes/new', '2', createOnlyHeaders)).toMatchObject({
       status: 412,
       body: { code: 'NODE_EXISTS' },
     });
@@ -98,18 +98,18 @@ test('the children of a node are listed in pages and removed by a recursive DELE
     '/folder/a',
     '/folder/b',
   ]);
-  const rest = await http.request(`/nodes/folder?list=true&after=${page.body.nextAfter}`);
-  expect(rest.body.nodes).toMatchObject([{ path: '/folder/c d', stat: { version: 0 } }]);
+  const secondPage = await http.request(`/nodes/folder?list=true&after=${page.body.nextAfter}`);
+  expect(secondPage.body.nodes).toMatchObject([{ path: '/folder/c d', stat: { version: 0 } }]);
   expect((await http.request('/nodes?list=true')).body.nodes.length).toBeGreaterThan(0);
   expect((await http.delete('/nodes/folder')).body.code).toBe('NOT_EMPTY');
   expect((await http.delete('/nodes/folder?recursive=true')).body.nodes).toBe(4);
 });
 
 test('concurrent PUTs that create the same nodes and parents all succeed', async () => {
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     Array.from({ length: 20 }, (_, i) => http.put(`/nodes/x/y/${i % 4}?parents=true`, `${i}`)),
   );
-  expect(answers.map(({ status }) => status)).toEqual(answers.map(() => 200));
+  expect(responses.map(({ status }) => status)).toEqual(responses.map(() => 200));
   expect((await http.request('/nodes/x/y?list=true')).body.nodes).toHaveLength(4);
 });
 
@@ -117,8 +117,8 @@ describe('while access rules are not enforced', () => {
   test('remote clients cannot read or write nodes while access rules are not enforced', async () => {
     await http.put('/nodes/secret', 'x');
     const headers = { 'x-forwarded-for': '10.1.1.1' };
-    const answer = await http.request('/nodes/secret', { headers });
-    expect(answer).toMatchObject({ status: 403, body: { code: 'DENIED' } });
+    const response = await http.request('/nodes/secret', { headers });
+    expect(response).toMatchObject({ status: 403, body: { code: 'DENIED' } });
     expect((await http.put('/nodes/secret', 'y', headers)).status).toBe(403);
     expect((await http.request('/services', { headers })).status).toBe(200);
   });
@@ -133,16 +133,16 @@ test.each([
   ['/nodes/a?limit=3', ['list=true']],
   ['/nodes/a?list=yes', ['list', 'yes']],
   ['/nodes/a?list=true&history=true', ['list', 'history']],
-])('rejects invalid input with 400 and names the problem: %s', async (path, mentions) => {
-  const answer = await http.request(path);
-  expect(answer).toMatchObject({ status: 400, body: { code: 'INVALID_ARGUMENT' } });
-  expect(answer.body.detail).toEqual(mentioning(...mentions));
-  expect(answer.body.detail).toMatchSnapshot();
+])('rejects invalid input with 400 and names the problem: %s', async (path, expectedMentions) => {
+  const response = await http.request(path);
+  expect(response).toMatchObject({ status: 400, body: { code: 'INVALID_ARGUMENT' } });
+  expect(response.body.detail).toEqual(mentioning(...expectedMentions));
+  expect(response.body.detail).toMatchSnapshot();
 });
 
 test('rejects a value above the size limit with 413 TOO_LARGE', async () => {
-  const answer = await http.put('/nodes/large', 'x'.repeat(2 * 1024 * 1024));
-  expect(answer).toMatchObject({ status: 413, body: { code: 'TOO_LARGE' } });
+  const response = await http.put('/nodes/large', 'x'.repeat(2 * 1024 * 1024));
+  expect(response).toMatchObject({ status: 413, body: { code: 'TOO_LARGE' } });
 });
 
 test('rejects a URL with .. segments, encoded or not, instead of resolving them', async () => {
@@ -151,8 +151,8 @@ test('rejects a URL with .. segments, encoded or not, instead of resolving them'
   for (const name of ['..', '%2e%2e', '.%2E']) {
     // Use node:http, because `fetch` would resolve the dot segments itself.
     const path = `/api/v1/nodes/above/other/${name}/below`;
-    const asked = request({ hostname, port, path, method: 'DELETE' }).end();
-    const [{ statusCode }] = await once(asked, 'response');
+    const outgoing = request({ hostname, port, path, method: 'DELETE' }).end();
+    const [{ statusCode }] = await once(outgoing, 'response');
     expect(statusCode).toBe(400);
   }
   expect((await http.request('/nodes/above/below')).body).toBe('kept');

@@ -15,14 +15,14 @@ beforeAll(async () => {
   cluster = await startTestCluster({ members: 1 });
   const { access } = cluster.connect().admin;
   const token = (role: string) => access.createToken(role, { roles: [role] });
-  const [admin, operating, reading] = [
+  const [admin, operatorToken, readerToken] = [
     await token('admin'),
     await token('operator'),
     await token('caller'),
   ];
   await cluster.connect({ token: admin }).admin.access.setMode('enforce');
-  operator = cluster.connect({ token: operating });
-  reader = cluster.connect({ token: reading });
+  operator = cluster.connect({ token: operatorToken });
+  reader = cluster.connect({ token: readerToken });
 });
 
 afterAll(() => cluster.close());
@@ -40,14 +40,14 @@ test('an operator can list recent cluster events and the clients that watch a se
 
 test('a client with only read permission is denied all diagnostics', async () => {
   const { diagnosis } = reader.admin;
-  for (const ask of ['events', 'callers', 'slowRequests', 'largestNodes', 'diagnose'] as const)
-    await expect(diagnosis[ask]()).rejects.toMatchObject({ code: 'DENIED' });
+  for (const method of ['events', 'callers', 'slowRequests', 'largestNodes', 'diagnose'] as const)
+    await expect(diagnosis[method]()).rejects.toMatchObject({ code: 'DENIED' });
 });
 
 test('an in-process test member rejects machine diagnostics with UNIMPLEMENTED', async () => {
-  const examined = operator.admin.diagnosis.diagnose();
-  await expect(examined).rejects.toThrow(errorWith('UNIMPLEMENTED'));
-  await expect(examined).rejects.toThrowErrorMatchingInlineSnapshot(
+  const diagnosed = operator.admin.diagnosis.diagnose();
+  await expect(diagnosed).rejects.toThrow(errorWith('UNIMPLEMENTED'));
+  await expect(diagnosed).rejects.toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: UNIMPLEMENTED: diagnostics are not available on a member that is embedded in another program]`,
   );
 });

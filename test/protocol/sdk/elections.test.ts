@@ -8,7 +8,7 @@ import { waitForWaiterCount } from '../../support/client/recipes-setup.js';
 import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 let cluster: TestCluster;
-let paths = 0;
+let pathCount = 0;
 
 beforeAll(async () => {
   cluster = await startTestCluster();
@@ -16,30 +16,32 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-function client(): Client {
-  const made = cluster.connect();
-  onTestFinished(() => made.close());
-  return made;
+function createClient(): Client {
+  const newClient = cluster.connect();
+  onTestFinished(() => newClient.close());
+  return newClient;
 }
 
-const fresh = (): string => `/elections/${paths++}`;
-const shown = (leader: Leader | undefined) => leader && String(leader.value);
+const uniquePath = (): string => `/elections/${pathCount++}`;
+const leaderValue = (leader: Leader | undefined) => leader && String(leader.value);
 
 test("an election exposes the leader's value, and leadership passes to candidates in arrival order", async () => {
-  const [one, other] = [client(), client()];
-  const path = fresh();
-  const election = one.election(path);
-  expect(await other.election(path).leader()).toBeUndefined();
+  const [firstClient, secondClient] = [createClient(), createClient()];
+  const path = uniquePath();
+  const election = firstClient.election(path);
+  expect(await secondClient.election(path).leader()).toBeUndefined();
   const first = await election.campaign('one');
-  const second = other.election(path).campaign('other');
-  await waitForWaiterCount(one, path, 2);
-  expect(await other.election(path).leader()).toMatchObject({ fencingToken: first.fencingToken });
+  const second = secondClient.election(path).campaign('other');
+  await waitForWaiterCount(firstClient, path, 2);
+  expect(await secondClient.election(path).leader()).toMatchObject({
+    fencingToken: first.fencingToken,
+  });
   await first.set('one again');
-  expect(shown(await election.leader())).toBe('one again');
+  expect(leaderValue(await election.leader())).toBe('one again');
   await first.resign();
   const leadership = await second;
   expect(leadership.fencingToken).toBeGreaterThan(first.fencingToken);
-  expect(shown(await election.leader())).toBe('other');
+  expect(leaderValue(await election.leader())).toBe('other');
   await expect(first.set('too late')).rejects.toMatchObject({ code: 'CLOSED' });
   expect(first.signal.aborted).toBe(true);
   await leadership.resign();
@@ -47,103 +49,107 @@ test("an election exposes the leader's value, and leadership passes to candidate
 });
 
 test('an election observer sees each leader value, and undefined while there is no leader', async () => {
-  const [one, watching] = [client(), client()];
-  const path = fresh();
-  const reader = watching.election(path).observe()[Symbol.asyncIterator]();
-  const next = async () => shown((await reader.next()).value);
+  const [firstClient, observer] = [createClient(), createClient()];
+  const path = uniquePath();
+  const reader = observer.election(path).observe()[Symbol.asyncIterator]();
+  const next = async () => leaderValue((await reader.next()).value);
   expect(await next()).toBeUndefined();
-  const leadership = await one.election(path).campaign('a');
+  const leadership = await firstClient.election(path).campaign('a');
   expect(await next()).toBe('a');
   await leadership.set('b');
   expect(await next()).toBe('b');
   await leadership.resign();
   expect(await next()).toBeUndefined();
   await reader.return!();
-  expect(watching.describe().watches).toEqual([]);
+  expect(observer.describe().watches).toEqual([]);
 });
 
 test('a slow election observer skips intermediate values and gets the latest', async () => {
-  const [one, watching] = [client(), client()];
-  const path = fresh();
-  await using leadership = await one.election(path).campaign('0');
+  const [firstClient, observer] = [createClient(), createClient()];
+  const path = uniquePath();
+  await using leadership = await firstClient.election(path).campaign('0');
   // A watch starts from its member's current state. This read makes that member catch up first.
-  await watching.election(path).leader();
-  const reader = watching.election(path).observe()[Symbol.asyncIterator]();
-  expect(shown((await reader.next()).value)).toBe('0');
+  await observer.election(path).leader();
+  const reader = observer.election(path).observe()[Symbol.asyncIterator]();
+  expect(leaderValue((await reader.next()).value)).toBe('0');
   for (let i = 1; i <= 50; i++) await leadership.set(`${i}`);
-  const { modifyRevision } = (await watching.list(path)).nodes[0]!.stat;
+  const { modifyRevision } = (await observer.list(path)).nodes[0]!.stat;
   await expect
-    .poll(() => watching.describe().watches[0]!.revision)
+    .poll(() => observer.describe().watches[0]!.revision)
     .toBeGreaterThanOrEqual(modifyRevision);
-  const value = shown((await reader.next()).value);
+  const value = leaderValue((await reader.next()).value);
   expect(['50', '1']).toContain(value);
-  if (value === '1') expect(shown((await reader.next()).value)).toBe('50');
+  if (value === '1') expect(leaderValue((await reader.next()).value)).toBe('50');
   await reader.return!();
 });
 
 test('observing an election ends when its signal is aborted or its client is closed', async () => {
-  const watching = client();
+  const observer = createClient();
   const stop = new AbortController();
-  const path = fresh();
+  const path = uniquePath();
   const count = async (signal?: AbortSignal): Promise<number> => {
-    let seen = 0;
-    for await (const _ of watching.election(path).observe({ signal })) seen++;
-    return seen;
+    let eventCount = 0;
+    for await (const _ of observer.election(path).observe({ signal })) eventCount++;
+    return eventCount;
   };
   const counts = [count(stop.signal), count()];
-  await expect.poll(() => watching.describe().watches.filter((each) => each.isLive).length).toBe(2);
+  await expect
+    .poll(() => observer.describe().watches.filter((watch) => watch.isLive).length)
+    .toBe(2);
   stop.abort();
   expect(await counts[0]).toBe(1);
-  await watching.close();
+  await observer.close();
   expect(await counts[1]).toBe(1);
 });
 
 test('election.run campaigns again after losing leadership, and resigns when its work is done', async () => {
-  const [one, other] = [client(), client()];
-  const path = fresh();
+  const [firstClient, secondClient] = [createClient(), createClient()];
+  const path = uniquePath();
   const tokens: number[] = [];
-  const result = one.election(path).run(async ({ signal, fencingToken }) => {
+  const result = firstClient.election(path).run(async ({ signal, fencingToken }) => {
     tokens.push(fencingToken);
     if (tokens.length > 1) return 'done';
     const lost = new Promise((resolve) => signal.addEventListener('abort', resolve));
-    const { nodes } = await other.list(path);
-    await other.delete(nodes[0]!.path);
+    const { nodes } = await secondClient.list(path);
+    await secondClient.delete(nodes[0]!.path);
     await lost;
     throw new Error('an error thrown after leadership was lost must not become the result');
   });
   await expect(result).resolves.toBe('done');
   expect(tokens[1]).toBeGreaterThan(tokens[0]!);
-  expect(await other.election(path).leader()).toBeUndefined();
+  expect(await secondClient.election(path).leader()).toBeUndefined();
 });
 
 test('election.run rejects with the error of its work, and stops campaigning when aborted', async () => {
-  const [one, other] = [client(), client()];
-  const path = fresh();
-  const failing = one.election(path).run(() => Promise.reject(new Error('mine')), { value: 'a' });
+  const [firstClient, secondClient] = [createClient(), createClient()];
+  const path = uniquePath();
+  const failing = firstClient
+    .election(path)
+    .run(() => Promise.reject(new Error('mine')), { value: 'a' });
   await expect(failing).rejects.toThrow('mine');
-  const leading = await other.election(path).campaign('b');
+  const otherLeadership = await secondClient.election(path).campaign('b');
   const abort = new AbortController();
   const { signal } = abort;
-  const waiting = one.election(path).run(async () => 'never', { signal });
-  await waitForWaiterCount(one, path, 2);
+  const waiting = firstClient.election(path).run(async () => 'never', { signal });
+  await waitForWaiterCount(firstClient, path, 2);
   abort.abort();
   await expect(waiting).rejects.toMatchObject({ code: 'ABORTED' });
-  await leading.resign();
+  await otherLeadership.resign();
 });
 
 test('aborting election.run signals its work to stop, and keeps leadership until the work has finished', async () => {
-  const [one, other] = [client(), client()];
-  const path = fresh();
+  const [firstClient, secondClient] = [createClient(), createClient()];
+  const path = uniquePath();
   const abort = new AbortController();
   let leader: string | undefined;
-  const { signal: asked } = abort;
+  const { signal: outerSignal } = abort;
   const run = async ({ signal }: { readonly signal: AbortSignal }): Promise<string> => {
     queueMicrotask(() => abort.abort());
     await new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
-    leader = shown(await other.election(path).leader());
+    leader = leaderValue(await secondClient.election(path).leader());
     return 'in order';
   };
-  const result = one.election(path).run(run, { value: 'me', signal: asked });
+  const result = firstClient.election(path).run(run, { value: 'me', signal: outerSignal });
   await expect(result).resolves.toBe('in order');
   expect(leader).toBe('me');
 });

@@ -8,7 +8,7 @@ import type { Client } from '../../../src/client/index.js';
 import { errorWith } from '../../support/errors.js';
 import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
-const PLACE = { address: '10.0.0.1', port: 80 };
+const ENDPOINT = { address: '10.0.0.1', port: 80 };
 let cluster: TestCluster;
 let client: Client;
 
@@ -28,7 +28,7 @@ afterEach(async () => {
   vi.useRealTimers();
 });
 
-const ACTS: Record<string, () => Promise<unknown>> = {
+const OPERATIONS: Record<string, () => Promise<unknown>> = {
   ready: () => client.ready(),
   'a write and a read': async () => {
     await client.put('/n', 'x');
@@ -36,7 +36,7 @@ const ACTS: Record<string, () => Promise<unknown>> = {
   },
   'a unary call': () => client.status(),
   register: async () => {
-    const registration = await client.register('web', PLACE);
+    const registration = await client.register('web', ENDPOINT);
     await registration.drain({ waitMs: 1 });
   },
   'a registered server that is closed': async () => {
@@ -56,7 +56,10 @@ const ACTS: Record<string, () => Promise<unknown>> = {
   'a test cluster': () => cluster.leader(),
 };
 
-test.each(Object.keys(ACTS))('the SDK operation "%s" completes while fake timers are frozen', async (act) => {
-  await ACTS[act]!();
-  expect(Date.now()).toBe(0);
-});
+test.each(Object.keys(OPERATIONS))(
+  'the SDK operation "%s" completes while fake timers are frozen',
+  async (name) => {
+    await OPERATIONS[name]!();
+    expect(Date.now()).toBe(0);
+  },
+);

@@ -54,8 +54,8 @@ async function start(dataDir: string, time: FastForwardClock) {
 async function startGenerator(client: Client) {
   let nowMs = 0;
   const time = { ...systemTime, nowMs: () => nowMs, after: () => () => {} };
-  const host = { client, time, log: NOOP_LOGGER, owner: 'test', leaseMs: RESERVED_MS, epochMs: 0 };
-  const ids = await createIdGenerator(host, 'orders');
+  const deps = { client, time, log: NOOP_LOGGER, owner: 'test', leaseMs: RESERVED_MS, epochMs: 0 };
+  const ids = await createIdGenerator(deps, 'orders');
   return {
     /**
      * Returns the first ID of the current millisecond, then advances the clock by one millisecond.
@@ -79,7 +79,7 @@ test.each([
 ])('no generated ID repeats after a backup is restored $kind', async ({ replaces, isInBackup }) => {
   const directory = await mkdtemp(join(tmpdir(), 'rollcall-ids-'));
   onTestFinished(() => rm(directory, { recursive: true }));
-  const [file, out] = [join(directory, 'backup'), join(directory, 'restored')];
+  const [file, restoredDir] = [join(directory, 'backup'), join(directory, 'restored')];
   const time = new FastForwardClock();
   const original = await start(join(directory, 'original'), time);
   if (isInBackup) await startGenerator(original.client);
@@ -93,11 +93,11 @@ test.each([
     expect(generator.next).toThrow(errorWith('UNAVAILABLE'));
   }
 
-  await restoreBackup({ file, out, replaces, actor: 'test', clock: time });
-  const { client } = await start(out, time);
+  await restoreBackup({ file, out: restoredDir, replaces, actor: 'test', clock: time });
+  const { client } = await start(restoredDir, time);
   // The first generator detects the restore; the second relies on what the first has recorded.
-  const newcomers = [await startGenerator(client), await startGenerator(client)];
-  const ids = newcomers.flatMap((generator) => Array.from({ length: 10 }, generator.next));
+  const newGenerators = [await startGenerator(client), await startGenerator(client)];
+  const ids = newGenerators.flatMap((generator) => Array.from({ length: 10 }, generator.next));
   expect(ids.filter((id) => issued.has(id))).toEqual([]);
   expect(new Set(ids).size).toBe(ids.length);
 });

@@ -14,20 +14,20 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-let names = 0;
-const fresh = (prefix: string): string => `${prefix}${names++}`;
+let nameCount = 0;
+const uniqueName = (prefix: string): string => `${prefix}${nameCount++}`;
 
 async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
-  const found: T[] = [];
-  for await (const item of items) found.push(item);
-  return found;
+  const collected: T[] = [];
+  for await (const item of items) collected.push(item);
+  return collected;
 }
 
 describe('sessions', () => {
   test('admin.sessions() lists each session with its label, timeout and node count', async () => {
     const session = await client.session({ timeoutMs: 70_000 });
     onTestFinished(() => session.close());
-    await session.create(`/${fresh('e')}`, '');
+    await session.create(`/${uniqueName('e')}`, '');
     const listed = (await collect(client.admin.sessions())).find(({ id }) => id === session.id);
     expect(listed).toMatchObject({ label: 'the operator', timeoutMs: 70_000, nodes: 1 });
     expect(listed!.openedAt).toBeGreaterThan(Date.UTC(2020, 0));
@@ -36,7 +36,7 @@ describe('sessions', () => {
   test("admin.session() returns a session's node paths, or undefined for an unknown session", async () => {
     const session = await client.session();
     onTestFinished(() => session.close());
-    const path = `/${fresh('e')}`;
+    const path = `/${uniqueName('e')}`;
     await session.create(path, '');
     expect((await client.admin.session(session.id))!.paths).toEqual([path]);
     expect(await client.admin.session(999_999_999)).toBeUndefined();
@@ -44,10 +44,10 @@ describe('sessions', () => {
 
   test("admin.revokeSession() deletes the session's nodes, adds an audit entry and notifies its client", async () => {
     const session = await client.session();
-    const path = `/${fresh('e')}`;
+    const path = `/${uniqueName('e')}`;
     await session.create(path, '');
-    const by = { actor: 'ada', reason: 'it hung' };
-    expect((await client.admin.revokeSession(session.id, by)).nodes).toBe(1);
+    const auditInfo = { actor: 'ada', reason: 'it hung' };
+    expect((await client.admin.revokeSession(session.id, auditInfo)).nodes).toBe(1);
     expect(await client.get(path)).toBeUndefined();
     if (!session.signal.aborted) {
       await new Promise((resolve) => session.signal.addEventListener('abort', resolve));
@@ -66,26 +66,26 @@ describe('sessions', () => {
 
 describe('services', () => {
   test('service settings support compare-and-set and reach the clients that discover the service', async () => {
-    const service = fresh('s');
+    const service = uniqueName('s');
     const registration = await client.register(service, { port: 1 });
     onTestFinished(() => registration.close());
     const discovery = await client.discover(service).ready();
     onTestFinished(() => discovery.close());
     expect(discovery.settings).toMatchObject({ policy: '', version: 0, revision: 0 });
-    const wanted = { policy: 'round-robin', minimumHealthy: 50, fields: { 'x-team': 'web' } };
-    const set = await client.admin.setService(service, wanted, { version: 0 });
-    expect(set).toMatchObject(wanted);
+    const settings = { policy: 'round-robin', minimumHealthy: 50, fields: { 'x-team': 'web' } };
+    const set = await client.admin.setService(service, settings, { version: 0 });
+    expect(set).toMatchObject(settings);
     await expect.poll(() => discovery.settings).toEqual(set);
     expect(discovery.describe().balancer).toBe('round-robin');
     await expect(client.admin.setService(service, {}, { version: 0 })).rejects.toMatchObject({
       code: 'BAD_VERSION',
     });
-    const shown = await client.admin.service(service);
-    expect(shown).toMatchObject({ service, exists: true, settings: set, instances: 1 });
+    const details = await client.admin.service(service);
+    expect(details).toMatchObject({ service, exists: true, settings: set, instances: 1 });
   });
 
   test('admin.departures() lists the instances that left a service, with the reason', async () => {
-    const service = fresh('s');
+    const service = uniqueName('s');
     const registration = await client.register(service, { port: 1 }, { id: 'one' });
     await registration.close();
     const [departure] = await client.admin.departures(service);
@@ -95,7 +95,7 @@ describe('services', () => {
 });
 
 describe('a registration', () => {
-  const ACTS = [
+  const REMOVALS = [
     {
       act: 'an operator removes',
       perform: (service: string) => client.deregister(service, 'one', { actor: 'ada' }),
@@ -117,21 +117,24 @@ describe('a registration', () => {
     },
   ];
 
-  test.each(ACTS)('a registration that $act ends in the state DEREGISTERED, with a reason', async ({ perform }) => {
-    const service = fresh('s');
-    const registration = await client.register(service, { port: 1 }, { id: 'one' });
-    await perform(service);
-    for await (const state of registration.states()) if (state === 'DEREGISTERED') break;
-    expect(registration.state).toBe('DEREGISTERED');
-    expect(registration.reason).toEqual(errorWith('DEREGISTERED'));
-    expect(registration.reason?.message).toMatchSnapshot();
-    expect(registration.signal.reason).toBe(registration.reason);
-  });
+  test.each(REMOVALS)(
+    'a registration that $act ends in the state DEREGISTERED, with a reason',
+    async ({ perform }) => {
+      const service = uniqueName('s');
+      const registration = await client.register(service, { port: 1 }, { id: 'one' });
+      await perform(service);
+      for await (const state of registration.states()) if (state === 'DEREGISTERED') break;
+      expect(registration.state).toBe('DEREGISTERED');
+      expect(registration.reason).toEqual(errorWith('DEREGISTERED'));
+      expect(registration.reason?.message).toMatchSnapshot();
+      expect(registration.signal.reason).toBe(registration.reason);
+    },
+  );
 });
 
 describe('an override', () => {
   test("admin.drain() drains an instance until undrained, and the actor defaults to the process's user", async () => {
-    const service = fresh('s');
+    const service = uniqueName('s');
     const registration = await client.register(service, { port: 1 }, { id: 'one' });
     onTestFinished(() => registration.close());
     await client.admin.drain(service, 'one', { reason: 'upgrade' });
@@ -146,26 +149,26 @@ describe('an override', () => {
   });
 
   test('blocking an instance deregisters it for good and rejects its id until the override is removed', async () => {
-    const service = fresh('s');
+    const service = uniqueName('s');
     const registration = await client.register(service, { port: 1 }, { id: 'one' });
     await client.admin.block(service, 'one', { actor: 'ada' });
     for await (const state of registration.states()) if (state === 'DEREGISTERED') break;
     expect((await client.instances(service)).instances).toEqual([]);
-    const again = client.register(service, { port: 1 }, { id: 'one' });
-    await expect(again).rejects.toMatchObject({ outcome: 'not-applied' });
+    const blockedAttempt = client.register(service, { port: 1 }, { id: 'one' });
+    await expect(blockedAttempt).rejects.toMatchObject({ outcome: 'not-applied' });
     await client.admin.undrain(service, 'one');
-    const back = await client.register(service, { port: 1 }, { id: 'one' });
-    await back.close();
+    const reregistered = await client.register(service, { port: 1 }, { id: 'one' });
+    await reregistered.close();
   });
 });
 
 test('a quota set through the admin API limits the nodes under a path until it is removed', async () => {
-  const path = `/${fresh('q')}`;
+  const path = `/${uniqueName('q')}`;
   await client.create(path);
   await client.admin.setQuota(path, { maxNodes: 2 });
   await client.create(`${path}/a`);
   await expect(client.create(`${path}/b`)).rejects.toMatchObject({ code: 'QUOTA_EXCEEDED' });
-  const quota = (await client.admin.quotas()).find((each) => each.path === path);
+  const quota = (await client.admin.quotas()).find((candidate) => candidate.path === path);
   expect(quota).toMatchObject({ maxNodes: 2, maxBytes: 0, nodes: 2 });
   await client.admin.setQuota(path, {});
   await client.create(`${path}/b`);

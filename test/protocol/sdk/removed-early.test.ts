@@ -7,25 +7,25 @@ import { isRollcallError } from '../../../src/model/errors.js';
 import { until } from '../../support/drill.js';
 import { startTestCluster } from '../../support/test-cluster.js';
 
-const PLACE = { address: '10.0.0.1', port: 80 };
+const ENDPOINT = { address: '10.0.0.1', port: 80 };
 
 test('an instance that is deregistered right after it registers ends as DEREGISTERED and stays gone', async () => {
   await using cluster = await startTestCluster({ members: 1 });
-  const [mine, other] = [cluster.connect(), cluster.connect()];
-  await Promise.all([mine.ready(), other.ready()]);
-  let removed = 0;
+  const [owner, other] = [cluster.connect(), cluster.connect()];
+  await Promise.all([owner.ready(), other.ready()]);
+  let removedCount = 0;
   for (let i = 0; i < 20; i++) {
-    const asked = mine.register('web', PLACE, { id: `i${i}` });
+    const registering = owner.register('web', ENDPOINT, { id: `i${i}` });
     const removal = other.deregister('web', `i${i}`).then(
       () => true,
       (error) => !isRollcallError(error, 'NO_NODE'),
     );
-    const registration = await asked;
+    const registration = await registering;
     if (!(await removal)) continue;
-    removed++;
+    removedCount++;
     await until(() => registration.signal.aborted, 'the registration learns that it was removed');
     expect(registration.state).toBe('DEREGISTERED');
   }
   const { instances } = await other.instances('web');
-  expect(instances).toHaveLength(20 - removed);
+  expect(instances).toHaveLength(20 - removedCount);
 });

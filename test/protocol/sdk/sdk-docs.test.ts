@@ -25,49 +25,51 @@ const AsyncFunction = (async () => undefined).constructor as new (...texts: stri
  * Runs the only code block that contains `fragment`, and returns the values of the variables in
  * `resultNames`.
  */
-async function run(
-  part: string,
-  given: Readonly<Record<string, unknown>> = {},
-  wanted: readonly string[] = [],
+async function runExample(
+  fragment: string,
+  variables: Readonly<Record<string, unknown>> = {},
+  resultNames: readonly string[] = [],
 ): Promise<Readonly<Record<string, unknown>>> {
-  const found = BLOCKS.filter((text) => text.includes(part));
-  expect(found).toHaveLength(1);
+  const matches = BLOCKS.filter((text) => text.includes(fragment));
+  expect(matches).toHaveLength(1);
   const program = new AsyncFunction(
     'client',
-    ...Object.keys(given),
-    `${found[0]}\nreturn { ${wanted.join(', ')} };`,
+    ...Object.keys(variables),
+    `${matches[0]}\nreturn { ${resultNames.join(', ')} };`,
   );
-  return (await program(client, ...Object.values(given))) as Readonly<Record<string, unknown>>;
+  return (await program(client, ...Object.values(variables))) as Readonly<Record<string, unknown>>;
 }
 
 test("the SDK guide's examples for nodes and watched values work on a new cluster", async () => {
-  const { nodes } = await run("client.create('/app/config'", {}, ['nodes']);
+  const { nodes } = await runExample("client.create('/app/config'", {}, ['nodes']);
   expect(nodes).toHaveLength(3);
   const log = vi.fn();
-  const { limits } = await run("client.value('/app/limits'", { console: { log } }, ['limits']);
+  const { limits } = await runExample("client.value('/app/limits'", { console: { log } }, [
+    'limits',
+  ]);
   expect(log.mock.calls).toEqual([[100], ['LIVE', { rps: 100 }]]);
   await (limits as AsyncDisposable)[Symbol.asyncDispose]();
 });
 
 test("the SDK guide's examples for registering, discovering and filtering instances work", async () => {
   const app = createServer((_, response) => response.end('hi'));
-  await run("client.register('web', app.listen(0)", { app });
+  await runExample("client.register('web', app.listen(0)", { app });
   const port = 8_080;
   expect((await client.register('web', port)).instance.port).toBe(port);
   const caller = vi.fn(async () => new Response('hi'));
-  const { response } = await run('const response = await web.run(', { fetch: caller }, [
+  const { response } = await runExample('const response = await web.run(', { fetch: caller }, [
     'response',
   ]);
   expect(await (response as Response).text()).toBe('hi');
   const tags = { v: '7' };
   await client.register('web', { port: 1, zone: 'a', tags }, { id: 'near' });
-  const { near } = await run('filter: {', {}, ['near']);
+  const { near } = await runExample('filter: {', {}, ['near']);
   const view = await (near as ReturnType<Client['discover']>).ready();
   expect(view.instances.map(({ id }) => id)).toEqual(['near']);
 });
 
 test("the SDK guide's example for watching instances sees each revision as one update", async () => {
-  const others = (await client.instances('web')).instances.length;
+  const existingCount = (await client.instances('web')).instances.length;
   const other = cluster.connect();
   // All three instances belong to one session, so they are removed together.
   for (const id of ['r1', 'r2', 'r3']) await other.register('web', { port: 1 }, { id });
@@ -75,23 +77,23 @@ test("the SDK guide's example for watching instances sees each revision as one u
   const configure = (list: readonly unknown[]) => {
     sizes.push(list.length);
     if (sizes.length === 1) void client.admin.revokeSession(other.describe().sessions[0]!.id);
-    if (list.length === others) throw new Error('enough');
+    if (list.length === existingCount) throw new Error('enough');
   };
-  await expect(run("client.watchInstances('web')", { configure })).rejects.toThrow('enough');
-  expect(new Set(sizes)).toEqual(new Set([others + 3, others]));
+  await expect(runExample("client.watchInstances('web')", { configure })).rejects.toThrow('enough');
+  expect(new Set(sizes)).toEqual(new Set([existingCount + 3, existingCount]));
   await other.close();
 });
 
 test("the SDK guide's examples for locks and elections acquire and release them", async () => {
   const write = vi.fn(async () => undefined);
-  await run("client.lock('/locks/jobs')", { storage: { write }, report: 'r' });
+  await runExample("client.lock('/locks/jobs')", { storage: { write }, report: 'r' });
   expect(write).toHaveBeenCalledWith(
     'r',
     expect.objectContaining({ fencingToken: expect.any(Number) }),
   );
   const scheduleNext = () => Promise.reject(new Error('enough'));
-  await expect(run('scheduleNext(signal)', { scheduleNext })).rejects.toThrow('enough');
+  await expect(runExample('scheduleNext(signal)', { scheduleNext })).rejects.toThrow('enough');
   const log = vi.fn();
-  await run('election.campaign(', { console: { log } });
+  await runExample('election.campaign(', { console: { log } });
   expect(log).toHaveBeenCalledWith('me');
 });

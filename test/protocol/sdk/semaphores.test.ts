@@ -17,36 +17,37 @@ afterAll(async () => {
   await cluster.close();
 });
 
-const at = (path: string) => clients.map((client) => client.semaphore(path, { limit: 2 }));
+const semaphoresAt = (path: string) =>
+  clients.map((client) => client.semaphore(path, { limit: 2 }));
 
 test('a semaphore grants permits in queue order whenever any holder releases, without fencing tokens', async () => {
-  const [a, b, c, d] = at('/semaphores/render');
+  const [a, b, c, d] = semaphoresAt('/semaphores/render');
   const [first, second] = [await a!.acquire(), await b!.acquire()];
   expect(first).not.toHaveProperty('fencingToken');
   const order: string[] = [];
-  const note = (who: string) => (held: Permit) => {
-    order.push(who);
-    return held;
+  const recordGrant = (name: string) => (permit: Permit) => {
+    order.push(name);
+    return permit;
   };
-  const third = c!.acquire().then(note('c'));
+  const third = c!.acquire().then(recordGrant('c'));
   await waitForWaiterCount(clients[0]!, '/semaphores/render', 3);
-  const fourth = d!.acquire().then(note('d'));
+  const fourth = d!.acquire().then(recordGrant('d'));
   await waitForWaiterCount(clients[0]!, '/semaphores/render', 4);
   await expect(a!.acquire({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'TIMEOUT' });
   // Release a holder that is not the immediate predecessor of the waiters.
   await first.release();
-  const held = await third;
+  const permit = await third;
   expect(order).toEqual(['c']);
   await second.release();
   await (await fourth).release();
-  await held.release();
+  await permit.release();
   expect(order).toEqual(['c', 'd']);
   expect(await listWaiters(clients[0]!, '/semaphores/render')).toEqual([]);
 });
 
 test('acquiring a semaphore with a different limit, or as a lock, fails with a mismatch error', async () => {
-  const [a, b] = at('/semaphores/odd');
-  const held = await a!.acquire();
+  const [a, b] = semaphoresAt('/semaphores/odd');
+  const permit = await a!.acquire();
   const other = clients[1]!.semaphore('/semaphores/odd', { limit: 3 });
   await expect(other.acquire()).rejects.toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: INVALID_ARGUMENT: /semaphores/odd is already used by a semaphore with limit 2, but this is a semaphore with limit 3; use the same limit everywhere, or a different path]`,
@@ -57,28 +58,29 @@ test('acquiring a semaphore with a different limit, or as a lock, fails with a m
     `[RollcallError: INVALID_ARGUMENT: /semaphores/odd is already used by a semaphore with limit 2, but this is an exclusive lock; use the same limit everywhere, or a different path]`,
   );
   await (await b!.acquire()).release();
-  await held.release();
+  await permit.release();
   expect(await listWaiters(clients[0]!, '/semaphores/odd')).toEqual([]);
 });
 
 test('a semaphore acquire with timeoutMs 0 takes a free permit, and still detects a limit mismatch', async () => {
-  const now = { timeoutMs: 0 };
-  const [a, b, c] = at('/semaphores/now');
-  const held = await a!.acquire(now);
+  const noWait = { timeoutMs: 0 };
+  const [a, b, c] = semaphoresAt('/semaphores/now');
+  const permit = await a!.acquire(noWait);
   const other = clients[1]!.semaphore('/semaphores/now', { limit: 3 });
-  await expect(other.acquire(now)).rejects.toThrowErrorMatchingInlineSnapshot(
+  await expect(other.acquire(noWait)).rejects.toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: INVALID_ARGUMENT: /semaphores/now is already used by a semaphore with limit 2, but this is a semaphore with limit 3; use the same limit everywhere, or a different path]`,
   );
   const lock = clients[1]!.lock('/semaphores/now');
-  await expect(lock.acquire(now)).rejects.toThrowErrorMatchingInlineSnapshot(
+  await expect(lock.acquire(noWait)).rejects.toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: INVALID_ARGUMENT: /semaphores/now is already used by a semaphore with limit 2, but this is an exclusive lock; use the same limit everywhere, or a different path]`,
   );
-  const second = await b!.acquire(now);
-  await expect(c!.acquire(now)).rejects.toMatchObject({ code: 'TIMEOUT' });
-  await Promise.all([held.release(), second.release()]);
+  const second = await b!.acquire(noWait);
+  await expect(c!.acquire(noWait)).rejects.toMatchObject({ code: 'TIMEOUT' });
+  await Promise.all([permit.release(), second.release()]);
 });
 
 test.each([0, -1, 1.5, 1001, '3'])('the semaphore limit %j is rejected as invalid', (limit) => {
-  const wrong = () => clients[0]!.semaphore('/semaphores/wrong', { limit: limit as number });
-  expect(wrong).toThrow(errorWith('INVALID_ARGUMENT', 'limit', '1000'));
+  const createInvalid = () =>
+    clients[0]!.semaphore('/semaphores/wrong', { limit: limit as number });
+  expect(createInvalid).toThrow(errorWith('INVALID_ARGUMENT', 'limit', '1000'));
 });

@@ -27,10 +27,15 @@ afterAll(() => cluster.close());
 /**
  * Starts a proxy that terminates TLS and forwards plaintext to the member. Returns its HOST:PORT.
  */
-async function front(options: ServerOptions = {}): Promise<string> {
+async function startTlsProxy(options: ServerOptions = {}): Promise<string> {
   const port = Number(cluster.endpoints[0]!.split(':')[1]);
-  const given = { key: server.key, cert: server.certificate, ALPNProtocols: ['h2'], ...options };
-  const proxy = createServer(given, (secure) => {
+  const serverOptions = {
+    key: server.key,
+    cert: server.certificate,
+    ALPNProtocols: ['h2'],
+    ...options,
+  };
+  const proxy = createServer(serverOptions, (secure) => {
     const plain = dial(port, '127.0.0.1');
     secure.pipe(plain).pipe(secure);
     for (const socket of [secure, plain]) socket.on('error', () => socket.destroy());
@@ -44,111 +49,117 @@ async function front(options: ServerOptions = {}): Promise<string> {
   return `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
 }
 
-function client(endpoint: string, tls: TlsOptions | false | undefined) {
-  const made = connect(endpoint, { tls, learnMembers: false, failFast: true });
-  onTestFinished(() => made.close());
-  return made;
+function createClient(endpoint: string, tls: TlsOptions | false | undefined) {
+  const newClient = connect(endpoint, { tls, learnMembers: false, failFast: true });
+  onTestFinished(() => newClient.close());
+  return newClient;
 }
 
 test('the SDK connects over TLS to a member whose certificate is signed by the trusted CA', async () => {
-  const secure = client(await front(), { ca: authority.certificate });
+  const secure = createClient(await startTlsProxy(), { ca: authority.certificate });
   await secure.create('/over-tls', 'x');
   expect(String((await secure.get('/over-tls'))!.data)).toBe('x');
   expect((await secure.status()).hasQuorum).toBe(true);
 });
 
 test('a call to an explicitly named member endpoint also uses TLS', async () => {
-  const endpoint = await front();
-  const secure = client(endpoint, { ca: Buffer.from(authority.certificate) });
+  const endpoint = await startTlsProxy();
+  const secure = createClient(endpoint, { ca: Buffer.from(authority.certificate) });
   expect((await secure.status({ endpoint })).endpoint).toBe(endpoint);
 });
 
 /** Returns the error message with which `call` rejects, redacted for use in a snapshot. */
-async function failureOf(call: Promise<unknown>): Promise<string> {
+async function failureMessage(call: Promise<unknown>): Promise<string> {
   await expect(call).rejects.toThrow(errorWith('UNAVAILABLE'));
   return redact(((await call.catch((error: unknown) => error)) as Error).message);
 }
 
 test('the SDK rejects a member certificate from an untrusted CA, with an explanatory error', async () => {
-  const endpoint = await front();
-  const stranger = createAuthority('a stranger').certificate;
-  const call = client(endpoint, { ca: stranger }).get('/');
+  const endpoint = await startTlsProxy();
+  const untrustedCa = createAuthority('a stranger').certificate;
+  const call = createClient(endpoint, { ca: untrustedCa }).get('/');
   await expect(call).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
-  expect(await failureOf(call)).toMatchInlineSnapshot(
+  expect(await failureMessage(call)).toMatchInlineSnapshot(
     `"UNAVAILABLE: no member is reachable: 127.0.0.1:<port>: the certificate of this member is signed by an untrusted CA: specify that CA's file; if you already did, the member's chain lacks an intermediate certificate"`,
   );
-  const named = client(endpoint, { ca: stranger }).status({ endpoint });
-  expect(await failureOf(named)).toMatchInlineSnapshot(
+  const named = createClient(endpoint, { ca: untrustedCa }).status({ endpoint });
+  expect(await failureMessage(named)).toMatchInlineSnapshot(
     `"UNAVAILABLE: 127.0.0.1:<port>: the certificate of this member is signed by an untrusted CA: specify that CA's file; if you already did, the member's chain lacks an intermediate certificate"`,
   );
 });
 
 test('the SDK rejects a member certificate that does not match the configured serverName', async () => {
-  const endpoint = await front();
-  const other = client(endpoint, { ca: authority.certificate, serverName: 'other.test' });
+  const endpoint = await startTlsProxy();
+  const other = createClient(endpoint, { ca: authority.certificate, serverName: 'other.test' });
   await expect(other.get('/')).rejects.toThrow(/UNAVAILABLE.*(altnames|other\.test)/);
-  const right = client(endpoint, { ca: authority.certificate, serverName: 'member.test' });
-  expect(await right.get('/')).toBeDefined();
+  const matching = createClient(endpoint, { ca: authority.certificate, serverName: 'member.test' });
+  expect(await matching.get('/')).toBeDefined();
 });
 
 test('the SDK presents its client certificate to a member that requires one', async () => {
-  const ours = authority.issue('client.test');
-  const demanding = { requestCert: true, rejectUnauthorized: true, ca: [authority.certificate] };
-  const endpoint = await front(demanding);
-  expect(await client(endpoint, { ca: authority.certificate, ...ours }).get('/')).toBeDefined();
-  const nobody = client(endpoint, { ca: authority.certificate });
-  await expect(nobody.get('/')).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  const clientCertificate = authority.issue('client.test');
+  const requireClientCert = {
+    requestCert: true,
+    rejectUnauthorized: true,
+    ca: [authority.certificate],
+  };
+  const endpoint = await startTlsProxy(requireClientCert);
+  expect(
+    await createClient(endpoint, { ca: authority.certificate, ...clientCertificate }).get('/'),
+  ).toBeDefined();
+  const withoutCertificate = createClient(endpoint, { ca: authority.certificate });
+  await expect(withoutCertificate.get('/')).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });
 
 test('a plaintext connection to a TLS member fails with UNAVAILABLE', async () => {
-  const plain = client(await front(), undefined);
+  const plain = createClient(await startTlsProxy(), undefined);
   await expect(plain.get('/')).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });
 
 test('a member that is dialed by IP address must have that address in its certificate', async () => {
-  const endpoint = await front();
+  const endpoint = await startTlsProxy();
   const named = authority.issue('only.test', { includeLoopbackIp: false });
-  const elsewhere = await front({ key: named.key, cert: named.certificate });
-  expect(await client(endpoint, { ca: authority.certificate }).get('/')).toBeDefined();
-  const other = client(elsewhere, { ca: authority.certificate });
+  const nameOnlyEndpoint = await startTlsProxy({ key: named.key, cert: named.certificate });
+  expect(await createClient(endpoint, { ca: authority.certificate }).get('/')).toBeDefined();
+  const other = createClient(nameOnlyEndpoint, { ca: authority.certificate });
   await expect(other.get('/')).rejects.toThrow(
     errorWith('UNAVAILABLE', 'DNS:only.test', '127.0.0.1'),
   );
 });
 
 test('a TLS connection to a plaintext member reports that the member does not use TLS', async () => {
-  const plain = client(cluster.endpoints[0]!, { ca: authority.certificate });
-  expect(await failureOf(plain.get('/'))).toMatchInlineSnapshot(
+  const plain = createClient(cluster.endpoints[0]!, { ca: authority.certificate });
+  expect(await failureMessage(plain.get('/'))).toMatchInlineSnapshot(
     `"UNAVAILABLE: no member is reachable: 127.0.0.1:<port>: this member does not use TLS: disable TLS in this client, or give that member a certificate"`,
   );
 });
 
 test('the SDK rereads the CA file for each new connection, and keeps the previous CA if it is invalid', async () => {
-  using folder = new CertificateDir();
-  const ca = folder.write('ca.crt', createAuthority('a stranger').certificate);
-  const endpoint = await front();
-  const following = client(endpoint, { ca });
-  expect(await failureOf(following.status({ endpoint }))).toMatchInlineSnapshot(
+  using certDir = new CertificateDir();
+  const ca = certDir.write('ca.crt', createAuthority('a stranger').certificate);
+  const endpoint = await startTlsProxy();
+  const reloading = createClient(endpoint, { ca });
+  expect(await failureMessage(reloading.status({ endpoint }))).toMatchInlineSnapshot(
     `"UNAVAILABLE: 127.0.0.1:<port>: the certificate of this member is signed by an untrusted CA: specify that CA's file; if you already did, the member's chain lacks an intermediate certificate"`,
   );
-  folder.write('ca.crt', authority.certificate);
-  expect((await following.status({ endpoint })).hasQuorum).toBe(true);
-  folder.write('ca.crt', 'half a fi');
-  expect((await following.status({ endpoint })).hasQuorum).toBe(true);
+  certDir.write('ca.crt', authority.certificate);
+  expect((await reloading.status({ endpoint })).hasQuorum).toBe(true);
+  certDir.write('ca.crt', 'half a fi');
+  expect((await reloading.status({ endpoint })).hasQuorum).toBe(true);
 });
 
 test('ROLLCALL_CA selects the trusted CA, unless the tls option overrides it', async () => {
-  using folder = new CertificateDir();
-  vi.stubEnv('ROLLCALL_CA', folder.write('ca.crt', authority.certificate));
+  using certDir = new CertificateDir();
+  vi.stubEnv('ROLLCALL_CA', certDir.write('ca.crt', authority.certificate));
   onTestFinished(() => void vi.unstubAllEnvs());
-  expect(await client(await front(), undefined).get('/')).toBeDefined();
-  expect(await client(cluster.endpoints[0]!, false).get('/')).toBeDefined();
+  expect(await createClient(await startTlsProxy(), undefined).get('/')).toBeDefined();
+  expect(await createClient(cluster.endpoints[0]!, false).get('/')).toBeDefined();
 });
 
 test('connect() throws immediately for a CA file that is missing or holds no certificate', () => {
-  const using = (ca: string) => () => connect('127.0.0.1:1', { tls: { ca } });
-  expect(using('/not/there.crt')).toThrow(errorWith('INVALID_ARGUMENT', '/not/there.crt'));
-  expect(using('-----BEGIN PRIVATE KEY-----')).toThrowErrorMatchingInlineSnapshot(
+  const connectWithCa = (ca: string) => () => connect('127.0.0.1:1', { tls: { ca } });
+  expect(connectWithCa('/not/there.crt')).toThrow(errorWith('INVALID_ARGUMENT', '/not/there.crt'));
+  expect(connectWithCa('-----BEGIN PRIVATE KEY-----')).toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: INVALID_ARGUMENT: invalid TLS configuration (option tls, ROLLCALL_CA or related variables): tls.ca contains no certificate: expected PEM, -----BEGIN CERTIFICATE-----]`,
   );
 });

@@ -18,22 +18,22 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-let names = 0;
-const fresh = (prefix: string): string => `/${prefix}${names++}`;
+let nameCount = 0;
+const uniquePath = (prefix: string): string => `/${prefix}${nameCount++}`;
 
 describe('ACLs', () => {
   const open = [{ scheme: 'world', id: 'anyone', permissions: 31 }];
   const readOnly = [{ scheme: 'world', id: 'anyone', permissions: READ }];
 
   test('an ACL given to create() is stored and enforced', async () => {
-    const path = fresh('a');
+    const path = uniquePath('a');
     await client.create(path, '', { acl: readOnly });
     expect(await client.acl(path)).toMatchObject({ acl: readOnly, stat: { aclVersion: 0 } });
     await expect(client.set(path, 'x')).rejects.toMatchObject({ code: 'DENIED' });
   });
 
   test('setAcl() replaces an ACL only if the expected ACL version matches', async () => {
-    const path = fresh('a');
+    const path = uniquePath('a');
     await client.create(path);
     const { stat } = await client.setAcl(path, open, { version: 0 });
     expect(stat.aclVersion).toBe(1);
@@ -44,13 +44,13 @@ describe('ACLs', () => {
   });
 
   test('acl() returns undefined for a missing node', async () => {
-    expect(await client.acl(fresh('none'))).toBeUndefined();
+    expect(await client.acl(uniquePath('none'))).toBeUndefined();
   });
 });
 
 describe('a subtree', () => {
   test('a subtree is listed in pages with parents first, and a recursive delete removes all of it', async () => {
-    const path = fresh('t');
+    const path = uniquePath('t');
     await client.transact((t) =>
       t.create(path).create(`${path}/b`).create(`${path}/a`).create(`${path}/a/x`),
     );
@@ -65,14 +65,14 @@ describe('a subtree', () => {
   });
 
   test('deleting a leaf node reports one deleted node', async () => {
-    const path = fresh('t');
+    const path = uniquePath('t');
     await client.create(path);
     expect((await client.delete(path)).nodes).toBe(1);
   });
 });
 
 test('the SDK distinguishes null from empty data in get, list, transactions and watches', async () => {
-  const path = fresh('null');
+  const path = uniquePath('null');
   await client.create(path, null);
   // A new cluster stores null data only once all members are known to support it. Until then, it
   // stores empty data.
@@ -82,7 +82,7 @@ test('the SDK distinguishes null from empty data in get, list, transactions and 
   }, 'null data is stored as null');
   const watch = client.watch(path, { scope: 'children', from: 'now' });
   onTestFinished(() => watch.close());
-  const changed = (async () => {
+  const firstChanges = (async () => {
     for await (const event of watch) if (event.type === 'change') return event.changes;
     return undefined;
   })();
@@ -92,27 +92,27 @@ test('the SDK distinguishes null from empty data in get, list, transactions and 
     [undefined, 0],
     [true, 0],
   ]);
-  expect((await changed)!.map(({ node }) => node.isNull)).toEqual([true, undefined]);
+  expect((await firstChanges)!.map(({ node }) => node.isNull)).toEqual([true, undefined]);
   await client.set(path, '');
   expect((await client.get(path))!.isNull).toBeUndefined();
 });
 
 describe('a transaction', () => {
   test("a transaction can be guarded by a node's data and by its children revision", async () => {
-    const path = fresh('g');
+    const path = uniquePath('g');
     await client.create(path, 'now');
     const before = (await client.get(path))!.stat.childrenRevision;
     await client.transact((t) => t.check(path, { data: 'now' }).create(`${path}/a`));
-    const late = client.transact((t) =>
+    const staleGuard = client.transact((t) =>
       t.check(path, { childrenRevision: before }).create(`${path}/b`),
     );
-    await expect(late).rejects.toMatchObject({ code: 'GUARD_FAILED', position: -1 });
+    await expect(staleGuard).rejects.toMatchObject({ code: 'GUARD_FAILED', position: -1 });
     const other = client.transact((t) => t.check(path, { data: 'then' }).create(`${path}/b`));
     await expect(other).rejects.toMatchObject({ code: 'GUARD_FAILED' });
   });
 
   test("a failed transaction's error gives the position of the failing guard or operation", async () => {
-    const path = fresh('g');
+    const path = uniquePath('g');
     const second = client.transact((t) => t.create(path).create(path));
     await expect(second).rejects.toMatchObject({ code: 'NODE_EXISTS', position: 1 });
     const first = client.transact((t) => t.set(path, '').create(`${path}/x`));
@@ -127,27 +127,27 @@ describe('a transaction', () => {
 
 describe('missing parent nodes', () => {
   test('create() makes missing parents with the parents option, and fails with NO_PARENT without it', async () => {
-    const top = fresh('above');
-    const path = `${top}/app/config`;
+    const ancestor = uniquePath('above');
+    const path = `${ancestor}/app/config`;
     await expect(client.create(path, 'v1')).rejects.toMatchObject({ code: 'NO_PARENT' });
-    const made = await client.create(path, 'v1', { parents: true });
-    expect([made.path, made.stat.version]).toEqual([path, 0]);
-    expect((await client.get(`${top}/app`))!.stat.kind).toBe('persistent');
-    const again = client.create(path, 'v1', { parents: true });
-    await expect(again).rejects.toMatchObject({ code: 'NODE_EXISTS' });
+    const created = await client.create(path, 'v1', { parents: true });
+    expect([created.path, created.stat.version]).toEqual([path, 0]);
+    expect((await client.get(`${ancestor}/app`))!.stat.kind).toBe('persistent');
+    const duplicate = client.create(path, 'v1', { parents: true });
+    await expect(duplicate).rejects.toMatchObject({ code: 'NODE_EXISTS' });
   });
 
   test("missing parents created through a session are persistent, including the client's root", async () => {
-    const top = fresh('above');
-    const inside = cluster.connect({ root: `${top}/root` });
-    await using session = await inside.session();
-    const made = await session.create('/a/mine', '', { parents: true });
-    expect([made.path, made.stat.kind]).toEqual(['/a/mine', 'ephemeral']);
-    expect((await client.get(`${top}/root/a`))!.stat.owner).toBe(0);
+    const ancestor = uniquePath('above');
+    const rootedClient = cluster.connect({ root: `${ancestor}/root` });
+    await using session = await rootedClient.session();
+    const created = await session.create('/a/mine', '', { parents: true });
+    expect([created.path, created.stat.kind]).toEqual(['/a/mine', 'ephemeral']);
+    expect((await client.get(`${ancestor}/root/a`))!.stat.owner).toBe(0);
   });
 
   test('concurrent put() calls create the missing parents, and each creates or replaces the node', async () => {
-    const path = `${fresh('put')}/a/b`;
+    const path = `${uniquePath('put')}/a/b`;
     const puts = Array.from({ length: 20 }, (_, i) => client.put(path, `${i}`));
     const versions = (await Promise.all(puts)).map(({ stat }) => stat.version);
     expect(versions.sort((a, b) => a - b)).toEqual(Array.from({ length: 20 }, (_, i) => i));
@@ -156,49 +156,51 @@ describe('missing parent nodes', () => {
 
 describe('the root option', () => {
   test("a client's root is prefixed to every request path and stripped from every returned path", async () => {
-    const root = fresh('ns');
+    const root = uniquePath('ns');
     await client.create(root);
-    const inside = cluster.connect({ root });
-    const { path } = await inside.create('/a', 'x');
+    const rootedClient = cluster.connect({ root });
+    const { path } = await rootedClient.create('/a', 'x');
     expect(path).toBe('/a');
     expect(String((await client.get(`${root}/a`))!.data)).toBe('x');
-    expect((await inside.get('/a'))!.path).toBe('/a');
-    expect((await inside.get('/'))!.path).toBe('/');
-    expect((await inside.list('/')).nodes.map((node) => node.path)).toEqual(['/a']);
-    const first = await inside.list('/', { recursive: true, limit: 1 });
+    expect((await rootedClient.get('/a'))!.path).toBe('/a');
+    expect((await rootedClient.get('/'))!.path).toBe('/');
+    expect((await rootedClient.list('/')).nodes.map((node) => node.path)).toEqual(['/a']);
+    const first = await rootedClient.list('/', { recursive: true, limit: 1 });
     expect([first.nodes[0]!.path, first.next]).toEqual(['/', '/']);
-    const rest = await inside.list('/', { recursive: true, after: first.next });
+    const rest = await rootedClient.list('/', { recursive: true, after: first.next });
     expect(rest.nodes.map((node) => node.path)).toEqual(['/a']);
-    const done = await inside.transact((t) => t.check('/a', { version: 0 }).create('/b'));
-    expect(done.results[0]).toMatchObject({ path: '/b' });
-    await inside.delete('/b');
+    const transaction = await rootedClient.transact((t) =>
+      t.check('/a', { version: 0 }).create('/b'),
+    );
+    expect(transaction.results[0]).toMatchObject({ path: '/b' });
+    await rootedClient.delete('/b');
     expect(await client.get(`${root}/b`)).toBeUndefined();
   });
 
   test("a client's root applies to watches and sessions, but not to services", async () => {
-    const root = fresh('ns');
+    const root = uniquePath('ns');
     await client.create(root);
-    const inside = cluster.connect({ root });
+    const rootedClient = cluster.connect({ root });
     const events: WatchEvent[] = [];
-    const watching = inside.watch('/', { scope: 'subtree' });
-    watching.subscribe((event) => events.push(event));
-    const session = await inside.session();
+    const watch = rootedClient.watch('/', { scope: 'subtree' });
+    watch.subscribe((event) => events.push(event));
+    const session = await rootedClient.session();
     await session.create('/mine');
     await expect
       .poll(() => events.flatMap((event) => (event.type === 'change' ? event.changes : [])))
       .toMatchObject([{ path: '/mine', node: { path: '/mine' }, type: 'created' }]);
     expect(events[0]).toMatchObject({ type: 'snapshot', nodes: [{ path: '/' }] });
-    await watching.close();
-    const registration = await inside.register('spaced', { port: 1 });
+    await watch.close();
+    const registration = await rootedClient.register('spaced', { port: 1 });
     onTestFinished(() => registration.close());
     expect((await client.instances('spaced')).instances).toHaveLength(1);
-    expect((await inside.discover('spaced').ready()).instances).toHaveLength(1);
+    expect((await rootedClient.discover('spaced').ready()).instances).toHaveLength(1);
     expect((await session.get('/mine'))!.stat.owner).toBe(session.id);
   });
 
   test('a client with a root still rejects relative paths and paths with ".."', async () => {
-    const inside = cluster.connect({ root: '/somewhere' });
-    await expect(inside.get('relative')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
-    await expect(inside.get('/../else')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    const rootedClient = cluster.connect({ root: '/somewhere' });
+    await expect(rootedClient.get('relative')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    await expect(rootedClient.get('/../else')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 });

@@ -22,52 +22,55 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-type Call = (it: Client) => unknown;
+type Call = (sdk: Client) => unknown;
 const CALLS: readonly (readonly [string, string, Call])[] = [
-  ['discover', 'filter.tags', (it) => it.discover('web', untyped({ tags: { v: '7' } }))],
-  ['discover', 'balancer', (it) => it.discover('web', untyped({ balancr: 'p2c' }))],
+  ['discover', 'filter.tags', (sdk) => sdk.discover('web', untyped({ tags: { v: '7' } }))],
+  ['discover', 'balancer', (sdk) => sdk.discover('web', untyped({ balancr: 'p2c' }))],
   [
     'discover',
     'balancing.breaker.openMs',
-    (it) => it.discover('web', untyped({ balancing: { breaker: { openMS: 5 } } })),
+    (sdk) => sdk.discover('web', untyped({ balancing: { breaker: { openMS: 5 } } })),
   ],
-  ['watchInstances', 'filter.zone', (it) => it.watchInstances('web', untyped({ zone: 'a' }))],
-  ['instances', 'filter.states', (it) => it.instances('web', untyped({ states: ['UP'] }))],
-  ['get', 'timeoutMs', (it) => it.get('/', untyped({ timeout: '5s' }))],
-  ['list', 'recursive', (it) => it.list('/', untyped({ recursiv: true }))],
-  ['create', 'ttlMs', (it) => it.create('/x', '', untyped({ ttl: 5 }))],
-  ['create', 'parents', (it) => it.create('/x/y', '', untyped({ parent: true }))],
-  ['set', 'version', (it) => it.set('/', '', untyped({ verson: 1 }))],
-  ['delete', 'recursive', (it) => it.delete('/x', untyped({ recurse: true }))],
-  ['watch', 'scope', (it) => it.watch('/', untyped({ scop: 'subtree' }))],
-  ['session', 'graceMs', (it) => it.session(untyped({ grace: 5 }))],
-  ['register', 'tags', (it) => it.register('web', 80, untyped({ tag: { v: '7' } }))],
-  ['register', 'address', (it) => it.register('web', untyped({ port: 80, adress: 'a' }))],
-  ['lock', 'timeoutMs', (it) => it.lock('/l').acquire(untyped({ timeout: '5s' }))],
-  ['run', 'value', (it) => it.election('/e').run(async () => 1, untyped({ vale: 'a' }))],
-  ['value', 'parse', (it) => it.value<string>('/x', untyped({ parser: JSON.parse }))],
-  ['status', 'endpoint', (it) => it.status(untyped({ endpoints: 'a:1' }))],
-  ['setQuota', 'maxNodes', (it) => it.admin.setQuota('/x', untyped({ nodes: 5 }))],
-  ['settings', 'minimumHealthy', (it) => it.admin.setService('web', untyped({ minHealthy: 5 }))],
+  ['watchInstances', 'filter.zone', (sdk) => sdk.watchInstances('web', untyped({ zone: 'a' }))],
+  ['instances', 'filter.states', (sdk) => sdk.instances('web', untyped({ states: ['UP'] }))],
+  ['get', 'timeoutMs', (sdk) => sdk.get('/', untyped({ timeout: '5s' }))],
+  ['list', 'recursive', (sdk) => sdk.list('/', untyped({ recursiv: true }))],
+  ['create', 'ttlMs', (sdk) => sdk.create('/x', '', untyped({ ttl: 5 }))],
+  ['create', 'parents', (sdk) => sdk.create('/x/y', '', untyped({ parent: true }))],
+  ['set', 'version', (sdk) => sdk.set('/', '', untyped({ verson: 1 }))],
+  ['delete', 'recursive', (sdk) => sdk.delete('/x', untyped({ recurse: true }))],
+  ['watch', 'scope', (sdk) => sdk.watch('/', untyped({ scop: 'subtree' }))],
+  ['session', 'graceMs', (sdk) => sdk.session(untyped({ grace: 5 }))],
+  ['register', 'tags', (sdk) => sdk.register('web', 80, untyped({ tag: { v: '7' } }))],
+  ['register', 'address', (sdk) => sdk.register('web', untyped({ port: 80, adress: 'a' }))],
+  ['lock', 'timeoutMs', (sdk) => sdk.lock('/l').acquire(untyped({ timeout: '5s' }))],
+  ['run', 'value', (sdk) => sdk.election('/e').run(async () => 1, untyped({ vale: 'a' }))],
+  ['value', 'parse', (sdk) => sdk.value<string>('/x', untyped({ parser: JSON.parse }))],
+  ['status', 'endpoint', (sdk) => sdk.status(untyped({ endpoints: 'a:1' }))],
+  ['setQuota', 'maxNodes', (sdk) => sdk.admin.setQuota('/x', untyped({ nodes: 5 }))],
+  ['settings', 'minimumHealthy', (sdk) => sdk.admin.setService('web', untyped({ minHealthy: 5 }))],
   ['connect', 'timeoutMs', () => connect('a:1', untyped({ timeout: '5s' }))],
   ['connect', 'locality.zone', () => connect('a:1', untyped({ zone: 'a' }))],
-  ['createDispatcher', 'maxAttempts', (it) => createDispatcher(it, untyped({ attempts: 1 }))],
+  ['createDispatcher', 'maxAttempts', (sdk) => createDispatcher(sdk, untyped({ attempts: 1 }))],
   [
     'serve',
     'healthIntervalMs',
-    (it) => serve(it, 'web', untyped({}), untyped({ healthInterval: 1 })),
+    (sdk) => serve(sdk, 'web', untyped({}), untyped({ healthInterval: 1 })),
   ],
 ];
 
 describe('an unknown option', () => {
-  test.each(CALLS)('an unknown option of %s is rejected, and %s is suggested', async (name, right, call) => {
-    const failure = await Promise.resolve()
-      .then(() => call(client))
-      .catch((error: unknown) => error);
-    expect(failure).toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'not-applied' });
-    expect(String(failure)).toContain(name);
-    expect(String(failure)).toMatch(new RegExp(`\\b${right}\\b`));
-  });
+  test.each(CALLS)(
+    'an unknown option of %s is rejected, and %s is suggested',
+    async (name, suggestion, call) => {
+      const failure = await Promise.resolve()
+        .then(() => call(client))
+        .catch((error: unknown) => error);
+      expect(failure).toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'not-applied' });
+      expect(String(failure)).toContain(name);
+      expect(String(failure)).toMatch(new RegExp(`\\b${suggestion}\\b`));
+    },
+  );
 
   test('pick() and acquire() reject an unknown option before they pick an instance', () => {
     const view = client.discover('picked');
@@ -82,13 +85,18 @@ describe('an unknown option', () => {
     await expect(client.get('/', untyped({ later: undefined }))).resolves.toBeDefined();
   });
 
-  test.each([[null], [5_000], ['5s']])('passing %j instead of an options object fails with INVALID_ARGUMENT', async (options) => {
-    const type = options === null ? 'null' : typeof options;
-    const refusal = (call: string) => errorWith('INVALID_ARGUMENT', call, type);
-    await expect(client.get('/', untyped(options))).rejects.toThrow(refusal('get'));
-    await expect(client.list('/', untyped(options))).rejects.toThrow(refusal('list'));
-    await expect(client.create('/n', '', untyped(options))).rejects.toThrow(refusal('create'));
-  });
+  test.each([[null], [5_000], ['5s']])(
+    'passing %j instead of an options object fails with INVALID_ARGUMENT',
+    async (options) => {
+      const type = options === null ? 'null' : typeof options;
+      const expectedError = (call: string) => errorWith('INVALID_ARGUMENT', call, type);
+      await expect(client.get('/', untyped(options))).rejects.toThrow(expectedError('get'));
+      await expect(client.list('/', untyped(options))).rejects.toThrow(expectedError('list'));
+      await expect(client.create('/n', '', untyped(options))).rejects.toThrow(
+        expectedError('create'),
+      );
+    },
+  );
 
   test('the calls that were rejected for unknown options have changed nothing', async () => {
     expect(await client.services()).toEqual([]);

@@ -12,8 +12,8 @@ import { freePorts } from '../../support/ports.js';
 test('a member restricts the permissions of a world-readable data directory at startup, and logs it once', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
-  const logged: object[] = [];
-  const say = (fields: object) => void logged.push(fields);
+  const logEntries: object[] = [];
+  const recordLog = (fields: object) => void logEntries.push(fields);
   const [port] = await freePorts(1);
   const peerListen = `127.0.0.1:${port}`;
   const startOnce = async () => {
@@ -25,7 +25,7 @@ test('a member restricts the permissions of a world-readable data directory at s
       clientAddress: 'none:1',
       httpAddress: 'none:1',
       protocols: [],
-      logger: { debug() {}, info: say, warn: say, error: say },
+      logger: { debug() {}, info: recordLog, warn: recordLog, error: recordLog },
     });
     await member.close();
   };
@@ -35,7 +35,7 @@ test('a member restricts the permissions of a world-readable data directory at s
     chmodSync(join(dataDir, name), statSync(join(dataDir, name)).isDirectory() ? 0o755 : 0o644);
   await startOnce();
   await startOnce();
-  expect(logged.filter((fields) => 'closed' in fields || 'open' in fields)).toEqual([
+  expect(logEntries.filter((fields) => 'closed' in fields || 'open' in fields)).toEqual([
     { dataDir, closed: expect.any(Number) },
   ]);
   const modes = ['', ...readdirSync(dataDir)].map((name) => statSync(join(dataDir, name)).mode);

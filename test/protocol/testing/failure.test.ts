@@ -10,23 +10,23 @@ import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-ne
 import { until } from '../../support/drill.js';
 
 test('an in-memory member that crashes counts as killed and exposes the error', async () => {
-  const wire = new FakeProcess();
-  const schedule = (_: number, task: () => void) => wire.defer(task);
+  const networkProcess = new FakeProcess();
+  const schedule = (_: number, task: () => void) => networkProcess.defer(task);
   const self = { id: asMemberId('1'.repeat(16)), name: 'r1', peerAddress: 'r1:1' };
-  const other = { id: asMemberId('2'.repeat(16)), name: 'r2', peerAddress: 'r2:1' };
-  const draw = createSeededRandom(1);
+  const absentPeer = { id: asMemberId('2'.repeat(16)), name: 'r2', peerAddress: 'r2:1' };
+  const seededRandom = createSeededRandom(1);
   let isBroken = false;
   const random = {
     below: (bound: number) => {
       if (isBroken) throw new Error('no more chance');
-      return draw.below(bound);
+      return seededRandom.below(bound);
     },
   };
   const member = await MemoryMember.create(self, {
     history: initialEpoch(asClusterId('c'.repeat(32))),
     // The second member never starts, so this member campaigns forever and draws a random timeout
     // each time.
-    initialMembers: [self, other],
+    initialMembers: [self, absentPeer],
     network: new MemoryNetwork({ schedule, policy: RELIABLE_POLICY }),
     random,
     protocols: ['client'],
@@ -40,5 +40,5 @@ test('an in-memory member that crashes counts as killed and exposes the error', 
   expect(String(member.failure)).toContain('no more chance');
   await until(() => member.member === undefined, 'the member has stopped');
   await member.close();
-  wire.kill();
+  networkProcess.kill();
 });

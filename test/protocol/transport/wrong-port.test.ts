@@ -31,8 +31,8 @@ test('joining through a gRPC client port fails with a hint about the peer port',
   onTestFinished(() => server.forceShutdown());
   const port = await new Promise<number>((resolve, reject) => {
     const insecure = ServerCredentials.createInsecure();
-    server.bindAsync('127.0.0.1:0', insecure, (error, bound) =>
-      error ? reject(error) : resolve(bound),
+    server.bindAsync('127.0.0.1:0', insecure, (error, boundPort) =>
+      error ? reject(error) : resolve(boundPort),
     );
   });
   await expect(join(port)).rejects.toMatchObject({

@@ -17,11 +17,12 @@ import {
   ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/talk.js';
 
-const hash = (user: string) => createHash('sha1').update(`${user}:secret`).digest('base64');
+const passwordDigest = (user: string) =>
+  createHash('sha1').update(`${user}:secret`).digest('base64');
 
 let cluster: TestCluster;
 let address: string;
-let token: string;
+let adminToken: string;
 beforeAll(async () => {
   cluster = await startTestCluster({ zookeeper: true, members: 1 });
   address = cluster.members[0]!.zookeeper!;
@@ -29,114 +30,121 @@ beforeAll(async () => {
   const { admin } = client;
   await client.create('/config', 'x');
   await client.create('/services', '');
-  await admin.access.setRoles(`digest:ann:${hash('ann')}`, ['operator']);
-  await admin.access.setRoles(`digest:bob:${hash('bob')}`, ['service']);
-  token = await admin.access.createToken('root', { roles: ['admin'] });
+  await admin.access.setRoles(`digest:ann:${passwordDigest('ann')}`, ['operator']);
+  await admin.access.setRoles(`digest:bob:${passwordDigest('bob')}`, ['service']);
+  adminToken = await admin.access.createToken('root', { roles: ['admin'] });
   // Clients without a role are disconnected once when enforcement starts; they may then reconnect
   // and authenticate. Wait until that has happened.
-  const stranger = await ZooKeeperWireClient.begin(address);
-  await cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS }).admin.access.setMode('enforce');
-  await stranger.ended();
+  const anonymous = await ZooKeeperWireClient.begin(address);
+  await cluster
+    .connect({ token: adminToken, timeoutMs: WAIT_TIMEOUT_MS })
+    .admin.access.setMode('enforce');
+  await anonymous.ended();
 });
 afterAll(() => cluster.close());
 
-async function codes(user: string | undefined): Promise<number[]> {
-  const talk = await ZooKeeperWireClient.begin(address);
-  if (user !== undefined) expect((await talk.do(...auth('digest', `${user}:secret`))).code).toBe(0);
-  const found = [];
+async function responseCodesFor(user: string | undefined): Promise<number[]> {
+  const zkClient = await ZooKeeperWireClient.begin(address);
+  if (user !== undefined)
+    expect((await zkClient.do(...auth('digest', `${user}:secret`))).code).toBe(0);
+  const results = [];
   const node = `/services/${user}`;
   for (const request of [get('/config'), create(`/config/${user}`, ''), create(node)])
-    found.push((await talk.do(...request)).code);
-  talk.close();
-  return found;
+    results.push((await zkClient.do(...request)).code);
+  zkClient.close();
+  return results;
 }
 
 it('a ZooKeeper user gets the roles bound to its digest credentials, and an unauthenticated client gets none', async () => {
-  expect(await codes(undefined)).toEqual([code.NO_AUTH, code.NO_AUTH, code.NO_AUTH]);
-  expect(await codes('ann')).toEqual([code.OK, code.OK, code.OK]);
-  expect(await codes('bob')).toEqual([code.NO_AUTH, code.NO_AUTH, code.OK]);
+  expect(await responseCodesFor(undefined)).toEqual([code.NO_AUTH, code.NO_AUTH, code.NO_AUTH]);
+  expect(await responseCodesFor('ann')).toEqual([code.OK, code.OK, code.OK]);
+  expect(await responseCodesFor('bob')).toEqual([code.NO_AUTH, code.NO_AUTH, code.OK]);
 });
 
 it('an unauthenticated client gets NO_AUTH for both an existing and a missing node', async () => {
-  const talk = await ZooKeeperWireClient.begin(address);
+  const zkClient = await ZooKeeperWireClient.begin(address);
   for (const path of ['/config', '/absent'])
-    expect((await talk.do(...exists(path))).code).toBe(code.NO_AUTH);
-  talk.close();
+    expect((await zkClient.do(...exists(path))).code).toBe(code.NO_AUTH);
+  zkClient.close();
 });
 
 it('four-letter commands that reveal other clients are denied without a role, while ruok is open to all', async () => {
-  const said = async (word: string) => {
-    const talk = new ZooKeeperWireClient(address);
-    talk.writeRaw(Buffer.from(word));
-    return talk.readRemainingText();
+  const runCommand = async (command: string) => {
+    const zkClient = new ZooKeeperWireClient(address);
+    zkClient.writeRaw(Buffer.from(command));
+    return zkClient.readRemainingText();
   };
-  expect(await said('ruok')).toBe('imok');
-  for (const word of ['cons', 'dump', 'wchp', 'stat'])
-    expect(await said(word)).toBe(`${word} is not executed because it is not in the whitelist.\n`);
+  expect(await runCommand('ruok')).toBe('imok');
+  for (const command of ['cons', 'dump', 'wchp', 'stat'])
+    expect(await runCommand(command)).toBe(
+      `${command} is not executed because it is not in the whitelist.\n`,
+    );
 });
 
 it('a disconnect ends the session of an unauthenticated client but not that of an authenticated one', async () => {
-  const { admin } = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
-  const open = async (): Promise<number[]> => {
-    const found = [];
-    for await (const { id } of admin.sessions()) found.push(id);
-    return found;
+  const { admin } = cluster.connect({ token: adminToken, timeoutMs: WAIT_TIMEOUT_MS });
+  const listSessionIds = async (): Promise<number[]> => {
+    const sessionIds = [];
+    for await (const { id } of admin.sessions()) sessionIds.push(id);
+    return sessionIds;
   };
-  const stranger = await ZooKeeperWireClient.begin(address);
+  const anonymous = await ZooKeeperWireClient.begin(address);
   const ann = await ZooKeeperWireClient.begin(address);
   expect((await ann.do(...auth('digest', 'ann:secret'))).code).toBe(0);
-  const [nobody, known] = [stranger, ann].map(({ connectResponse }) =>
+  const [anonymousSessionId, annSessionId] = [anonymous, ann].map(({ connectResponse }) =>
     Number(connectResponse.session),
   );
-  expect(await open()).toEqual(expect.arrayContaining([nobody, known]));
-  stranger.close();
+  expect(await listSessionIds()).toEqual(
+    expect.arrayContaining([anonymousSessionId, annSessionId]),
+  );
+  anonymous.close();
   ann.close();
-  await expect.poll(open).not.toContain(nobody);
-  expect(await open()).toContain(known);
+  await expect.poll(listSessionIds).not.toContain(anonymousSessionId);
+  expect(await listSessionIds()).toContain(annSessionId);
 });
 
 it('when enforcement starts, a client without a role loses its session and a client with a role keeps it', async () => {
-  const { admin } = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
+  const { admin } = cluster.connect({ token: adminToken, timeoutMs: WAIT_TIMEOUT_MS });
   await admin.access.setMode('open');
-  const [nobody, ann] = [
+  const [anonymous, ann] = [
     await ZooKeeperWireClient.begin(address),
     await ZooKeeperWireClient.begin(address),
   ];
   expect((await ann.do(...auth('digest', 'ann:secret'))).code).toBe(code.OK);
-  expect((await nobody.do(...create('/services/nobody', '', 1))).code).toBe(code.OK);
+  expect((await anonymous.do(...create('/services/nobody', '', 1))).code).toBe(code.OK);
   expect((await ann.do(...create('/services/worker', '', 1))).code).toBe(code.OK);
   await admin.access.setMode('enforce');
-  await nobody.ended();
+  await anonymous.ended();
   // Reattach before authenticating, as a ZooKeeper client library does.
   const { session, password } = ann.connectResponse;
-  const again = await ZooKeeperWireClient.begin(address, { session, password });
-  expect(again.connectResponse.session).toBe(session);
-  expect((await again.do(...auth('digest', 'ann:secret'))).code).toBe(code.OK);
+  const reconnected = await ZooKeeperWireClient.begin(address, { session, password });
+  expect(reconnected.connectResponse.session).toBe(session);
+  expect((await reconnected.do(...auth('digest', 'ann:secret'))).code).toBe(code.OK);
   await expect
-    .poll(async () => (await again.do(...exists('/services/nobody'))).code)
+    .poll(async () => (await reconnected.do(...exists('/services/nobody'))).code)
     .toBe(code.NO_NODE);
-  expect((await again.do(...exists('/services/worker'))).code).toBe(code.OK);
-  again.close();
+  expect((await reconnected.do(...exists('/services/worker'))).code).toBe(code.OK);
+  reconnected.close();
 });
 
 it('a client that keeps guessing passwords is slowed down but still gets responses', async () => {
-  const talk = await ZooKeeperWireClient.begin(address);
+  const zkClient = await ZooKeeperWireClient.begin(address);
   for (let i = 0; i < FAILURES_BEFORE_BACKOFF + 4; i++) {
-    expect((await talk.do(...auth('digest', `eve:guess ${i}`))).code).toBe(code.OK);
-    expect((await talk.do(...exists('/config'))).code).toBe(code.NO_AUTH);
+    expect((await zkClient.do(...auth('digest', `eve:guess ${i}`))).code).toBe(code.OK);
+    expect((await zkClient.do(...exists('/config'))).code).toBe(code.NO_AUTH);
   }
-  talk.close();
+  zkClient.close();
 });
 
 it('rejects a user name that contains a newline with AUTH_FAILED, since it could inject a second identity', async () => {
-  const talk = await ZooKeeperWireClient.begin(address);
-  expect((await talk.do(...auth('digest', 'eve\ncert:secret'))).code).toBe(code.AUTH_FAILED);
+  const zkClient = await ZooKeeperWireClient.begin(address);
+  expect((await zkClient.do(...auth('digest', 'eve\ncert:secret'))).code).toBe(code.AUTH_FAILED);
 });
 
 it('a large frame closes an unauthenticated connection but is accepted after authentication', async () => {
   const data = 'x'.repeat(UNAUTHORIZED_FRAME_BYTES_MAX + 1);
-  const stranger = await ZooKeeperWireClient.begin(address);
-  await expect(stranger.do(...create('/config/long', data))).rejects.toThrow('is over');
+  const anonymous = await ZooKeeperWireClient.begin(address);
+  await expect(anonymous.do(...create('/config/long', data))).rejects.toThrow('is over');
   const ann = await ZooKeeperWireClient.begin(address);
   ann.do(...auth('digest', 'ann:secret'));
   expect((await ann.do(...create('/config/long', data))).code).toBe(code.OK);

@@ -39,33 +39,35 @@ it('ZooKeeper metrics count requests by type and result, connections and watches
   });
   await time.advanceUntil(eventually(() => member.service.status().hasQuorum));
   const { address } = member.protocolServers[0]!;
-  const talk = await ZooKeeperWireClient.begin(address);
+  const zkClient = await ZooKeeperWireClient.begin(address);
   for (const request of [create('/a'), get('/a', true), children('/a', true), exists('/b', true)])
-    await talk.do(...request);
-  const read = async (name: string): Promise<string[]> => {
+    await zkClient.do(...request);
+  const readMetric = async (name: string): Promise<string[]> => {
     const text = await member.metrics.registry.getSingleMetricAsString(name);
     return text.split('\n').filter((line) => line.startsWith('rollcall_'));
   };
-  expect(await read('rollcall_requests_total')).toEqual([
+  expect(await readMetric('rollcall_requests_total')).toEqual([
     'rollcall_requests_total{method="ZooKeeper/create",code="OK"} 1',
     'rollcall_requests_total{method="ZooKeeper/getData",code="OK"} 1',
     'rollcall_requests_total{method="ZooKeeper/getChildren",code="OK"} 1',
     'rollcall_requests_total{method="ZooKeeper/exists",code="NO_NODE"} 1',
   ]);
-  expect(await read('rollcall_listener_connections')).toEqual([
+  expect(await readMetric('rollcall_listener_connections')).toEqual([
     'rollcall_listener_connections{protocol="zookeeper"} 1',
   ]);
-  const watches = (count: number) => [`rollcall_listener_watches{protocol="zookeeper"} ${count}`];
-  expect(await read('rollcall_listener_watches')).toEqual(watches(3));
-  talk.sendRequests(set('/a', ''));
-  expect(await talk.event()).toBe('dataChanged /a');
-  expect(await read('rollcall_listener_watches')).toEqual(watches(2));
+  const expectedWatches = (count: number) => [
+    `rollcall_listener_watches{protocol="zookeeper"} ${count}`,
+  ];
+  expect(await readMetric('rollcall_listener_watches')).toEqual(expectedWatches(3));
+  zkClient.sendRequests(set('/a', ''));
+  expect(await zkClient.event()).toBe('dataChanged /a');
+  expect(await readMetric('rollcall_listener_watches')).toEqual(expectedWatches(2));
 
   const operator = new ZooKeeperWireClient(address);
   operator.writeRaw(Buffer.from('mntr'));
-  const said = await operator.readRemainingText();
-  expect(said).toContain('zk_server_state\tleader\n');
-  expect(said).toMatch(/zk_packets_received\t[5-9]\n/);
-  expect(said).toMatch(/zk_min_proposal_size\t\d+\n/);
-  talk.close();
+  const mntrOutput = await operator.readRemainingText();
+  expect(mntrOutput).toContain('zk_server_state\tleader\n');
+  expect(mntrOutput).toMatch(/zk_packets_received\t[5-9]\n/);
+  expect(mntrOutput).toMatch(/zk_min_proposal_size\t\d+\n/);
+  zkClient.close();
 });

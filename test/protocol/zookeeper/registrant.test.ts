@@ -16,56 +16,56 @@ import {
   ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/talk.js';
 
-const AT = { address: '10.0.0.1', port: 80 };
+const TARGET = { address: '10.0.0.1', port: 80 };
 const EPHEMERAL = 1;
 
 let cluster: TestCluster;
-let talk: ZooKeeperWireClient;
-let ann: Client;
+let zkClient: ZooKeeperWireClient;
+let adminClient: Client;
 beforeAll(async () => {
   cluster = await startTestCluster({ zookeeper: true, members: 1 });
   const { access } = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS }).admin;
   const token = await access.createToken('ann', { roles: ['admin'] });
-  ann = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
-  for (const service of ['web-pay', 'db']) await ann.register(service, AT, { id: 'a' });
+  adminClient = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
+  for (const service of ['web-pay', 'db']) await adminClient.register(service, TARGET, { id: 'a' });
   await access.setRole('web', ['register web-*']);
   const hash = createHash('sha1').update('web:secret').digest('base64');
   await access.setRoles(`digest:web:${hash}`, ['web']);
-  const stranger = await ZooKeeperWireClient.begin(cluster.zookeeper);
-  await ann.admin.access.setMode('enforce');
-  await stranger.ended();
-  talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
-  await talk.do(...auth('digest', 'web:secret'));
+  const anonymous = await ZooKeeperWireClient.begin(cluster.zookeeper);
+  await adminClient.admin.access.setMode('enforce');
+  await anonymous.ended();
+  zkClient = await ZooKeeperWireClient.begin(cluster.zookeeper);
+  await zkClient.do(...auth('digest', 'web:secret'));
 });
 afterAll(() => cluster.close());
 
 /** Returns all numeric fields of a stat except the ephemeral owner. */
-function numbersIn({ body }: ReplyFrame): readonly number[] {
-  const before = [body.long(), body.long(), body.long(), body.long()];
+function readStatNumbers({ body }: ReplyFrame): readonly number[] {
+  const zxidsAndTimes = [body.long(), body.long(), body.long(), body.long()];
   const versions = [body.int(), body.int(), body.int()];
   body.long();
-  return [...before, ...versions, body.int(), body.int(), body.long()];
+  return [...zxidsAndTimes, ...versions, body.int(), body.int(), body.long()];
 }
 
 test.each(['/', '/services', '/services/web-pay', '/services/web-pay/a'])(
   'a register-only client can check that %s exists, but gets a zeroed stat',
   async (path) => {
-    const heard = await talk.do(...exists(path));
-    expect([heard.code, new Set(numbersIn(heard))]).toEqual([OK, new Set([0])]);
+    const response = await zkClient.do(...exists(path));
+    expect([response.code, new Set(readStatNumbers(response))]).toEqual([OK, new Set([0])]);
   },
 );
 
 test('a register-only client gets the real stat of its own instance', async () => {
   const path = '/services/web-pay/b';
-  await talk.do(...create(path, JSON.stringify(AT), EPHEMERAL));
-  expect(Math.max(...numbersIn(await talk.do(...exists(path))))).toBeGreaterThan(0);
+  await zkClient.do(...create(path, JSON.stringify(TARGET), EPHEMERAL));
+  expect(Math.max(...readStatNumbers(await zkClient.do(...exists(path))))).toBeGreaterThan(0);
 });
 
 test('a register-only client gets NO_AUTH for other paths, and no watch events for the ancestors of its instances', async () => {
   for (const path of ['/services/db', '/services/db/a', '/config'])
-    expect((await talk.do(...exists(path))).code).toBe(NO_AUTH);
-  await talk.do(...exists('/services/web-pay', true));
-  await ann.set('/services/web-pay', 'x');
+    expect((await zkClient.do(...exists(path))).code).toBe(NO_AUTH);
+  await zkClient.do(...exists('/services/web-pay', true));
+  await adminClient.set('/services/web-pay', 'x');
   // If the watch had fired, its event would arrive before this response.
-  expect((await talk.do(...exists('/services/web-pay/c'))).code).toBe(NO_NODE);
+  expect((await zkClient.do(...exists('/services/web-pay/c'))).code).toBe(NO_NODE);
 });

@@ -23,32 +23,36 @@ const EPHEMERAL = 1;
 const SEQUENTIAL = 2;
 
 let cluster: TestCluster;
-let talk: ZooKeeperWireClient;
+let zkClient: ZooKeeperWireClient;
 let root: string;
-let last = 0;
+let testCount = 0;
 beforeAll(async () => {
   cluster = await startTestCluster({ members: 1, zookeeper: true });
-  talk = await begin();
+  zkClient = await connectZooKeeper();
 });
 beforeEach(async () => {
-  root = `/test${++last}`;
-  await talk.do(...create(root));
+  root = `/test${++testCount}`;
+  await zkClient.do(...create(root));
 });
 afterAll(() => cluster.close());
 
-const begin = (): Promise<ZooKeeperWireClient> => ZooKeeperWireClient.begin(cluster.zookeeper);
+const connectZooKeeper = (): Promise<ZooKeeperWireClient> =>
+  ZooKeeperWireClient.begin(cluster.zookeeper);
 
 /** Sends all requests in one socket write and returns their responses. */
-const answers = (requests: readonly Request[], by = talk) => by.pipeline(requests);
+const pipeline = (requests: readonly Request[], sender = zkClient) => sender.pipeline(requests);
 
-async function codes(requests: readonly Request[], by = talk): Promise<number[]> {
-  return (await answers(requests, by)).map((heard) => heard.code);
+async function responseCodes(requests: readonly Request[], sender = zkClient): Promise<number[]> {
+  return (await pipeline(requests, sender)).map((response) => response.code);
 }
 
-const path = (opcode: number, at: string): Request => [opcode, (writer) => writer.text(at)];
+const pathRequest = (opcode: number, nodePath: string): Request => [
+  opcode,
+  (writer) => writer.text(nodePath),
+];
 
 it('failed requests return the standard ZooKeeper error codes', async () => {
-  const wanted: [Request, number][] = [
+  const cases: [Request, number][] = [
     [create(`${root}/a`), code.OK],
     [create(`${root}/a`), code.NODE_EXISTS],
     [create(`${root}/none/a`), code.NO_NODE],
@@ -64,13 +68,15 @@ it('failed requests return the standard ZooKeeper error codes', async () => {
     [remove(`${root}/a`, 1), code.BAD_VERSION],
     [remove('/'), code.BAD_ARGUMENTS],
     [remove('/zookeeper/config'), code.BAD_ARGUMENTS],
-    [path(op.GET_ACL, `${root}/none`), code.NO_NODE],
-    [path(op.GET_ALL_CHILDREN_NUMBER, `${root}/none`), code.NO_NODE],
+    [pathRequest(op.GET_ACL, `${root}/none`), code.NO_NODE],
+    [pathRequest(op.GET_ALL_CHILDREN_NUMBER, `${root}/none`), code.NO_NODE],
     [[op.RECONFIG, () => {}], code.RECONFIG_DISABLED],
     [[op.GET_DATA], code.MARSHALLING_ERROR],
     [exists(root), code.OK],
   ];
-  expect(await codes(wanted.map(([request]) => request))).toEqual(wanted.map(([, one]) => one));
+  expect(await responseCodes(cases.map(([request]) => request))).toEqual(
+    cases.map(([, expectedCode]) => expectedCode),
+  );
 });
 
 it('pipelined responses arrive in request order, each with its xid and a non-decreasing zxid', async () => {
@@ -78,47 +84,57 @@ it('pipelined responses arrive in request order, each with its xid and a non-dec
     if (i % 3 === 0) return create(`${root}/${i}`);
     return i % 3 === 1 ? get(`${root}/${i - 1}`) : get(`${root}/${i + 1}`);
   });
-  const heard = await answers(requests);
-  expect(heard.map(({ code }) => code)).toEqual(requests.map((_, i) => (i % 3 < 2 ? 0 : -101)));
-  for (const [i, { xid, zxid }] of heard.entries()) {
-    expect(xid).toBe(heard[0]!.xid + i);
-    if (i > 0) expect(zxid).toBeGreaterThanOrEqual(heard[i - 1]!.zxid);
+  const responses = await pipeline(requests);
+  expect(responses.map(({ code }) => code)).toEqual(requests.map((_, i) => (i % 3 < 2 ? 0 : -101)));
+  for (const [i, { xid, zxid }] of responses.entries()) {
+    expect(xid).toBe(responses[0]!.xid + i);
+    if (i > 0) expect(zxid).toBeGreaterThanOrEqual(responses[i - 1]!.zxid);
   }
 });
 
 it('sequence numbers count all children ever created, including deleted ones', async () => {
   const sequential = create(`${root}/s-`, '', SEQUENTIAL);
-  const heard = await answers([create(`${root}/a`), remove(`${root}/a`), sequential, sequential]);
-  expect(heard.slice(2).map(({ body }) => body.text())).toEqual([
+  const responses = await pipeline([
+    create(`${root}/a`),
+    remove(`${root}/a`),
+    sequential,
+    sequential,
+  ]);
+  expect(responses.slice(2).map(({ body }) => body.text())).toEqual([
     `${root}/s-0000000001`,
     `${root}/s-0000000002`,
   ]);
 });
 
 it('a multi is atomic and reports which operation failed', async () => {
-  const good = [
+  const validOperations = [
     create(`${root}/a`),
     set(`${root}/a`, '1'),
     check(`${root}/a`, 1),
     remove(`${root}/a`),
   ];
-  const [done] = await answers([transaction(...good)]);
-  expect(resultsIn(done!)).toEqual([op.CREATE, op.SET_DATA, op.CHECK, op.DELETE]);
-  for (const [bad, reason] of [
+  const [succeeded] = await pipeline([transaction(...validOperations)]);
+  expect(readMultiResults(succeeded!)).toEqual([op.CREATE, op.SET_DATA, op.CHECK, op.DELETE]);
+  for (const [failingOperation, reason] of [
     [check(`${root}/b`, 7), code.BAD_VERSION],
     [create(`${root}/b`), code.NODE_EXISTS],
     [create(`${root}//c`), code.BAD_ARGUMENTS],
     [create(`${root}/c`, '', 0, []), code.INVALID_ACL],
   ] as const) {
-    const [failed] = await answers([transaction(create(`${root}/b`), bad, create(`${root}/d`))]);
+    const [failed] = await pipeline([
+      transaction(create(`${root}/b`), failingOperation, create(`${root}/d`)),
+    ]);
     expect(failed!.code).toBe(code.OK);
-    expect(resultsIn(failed!)).toEqual([code.OK, reason, code.NOT_TRIED]);
+    expect(readMultiResults(failed!)).toEqual([code.OK, reason, code.NOT_TRIED]);
   }
-  expect(await codes([exists(`${root}/b`), transaction()])).toEqual([code.NO_NODE, code.OK]);
+  expect(await responseCodes([exists(`${root}/b`), transaction()])).toEqual([
+    code.NO_NODE,
+    code.OK,
+  ]);
 });
 
 /** Returns the opcodes of a successful multi, or the per-operation error codes of a failed one. */
-function resultsIn({ body }: ReplyFrame): number[] {
+function readMultiResults({ body }: ReplyFrame): number[] {
   const results: number[] = [];
   for (;;) {
     const opcode = body.int();
@@ -126,7 +142,8 @@ function resultsIn({ body }: ReplyFrame): number[] {
     body.int();
     results.push(opcode === -1 ? body.int() : opcode);
     if (opcode === op.CREATE) body.text();
-    if (opcode === op.SET_DATA) for (let left = 68; left > 0; left -= 4) body.int();
+    if (opcode === op.SET_DATA)
+      for (let remainingBytes = 68; remainingBytes > 0; remainingBytes -= 4) body.int();
   }
 }
 
@@ -145,81 +162,95 @@ it('a multiRead returns all results in one response, including NO_NODE for a mis
       writer.int(-1);
     },
   ];
-  const [{ code: header, body }] = (await answers([reads])) as [ReplyFrame];
-  expect([header, body.int(), body.flag(), body.int()]).toEqual([0, op.GET_DATA, false, 0]);
+  const [{ code: headerCode, body }] = (await pipeline([reads])) as [ReplyFrame];
+  expect([headerCode, body.int(), body.flag(), body.int()]).toEqual([0, op.GET_DATA, false, 0]);
   expect(body.bytes()).toHaveLength(0);
-  for (let left = 68; left > 0; left -= 4) body.int();
+  for (let remainingBytes = 68; remainingBytes > 0; remainingBytes -= 4) body.int();
   expect([body.int(), body.flag(), body.int()]).toEqual([op.GET_CHILDREN, false, 0]);
   expect(body.int()).toBe(0);
   expect([body.int(), body.flag(), body.int(), body.int()]).toEqual([-1, false, -101, -101]);
 });
 
 it('an ACL denies clients that it does not list, and admits a client once it authenticates', async () => {
-  const [ann, bob] = await Promise.all([begin(), begin()]);
-  expect(await codes([auth('digest', 'ann:secret')], ann)).toEqual([code.OK]);
-  const own = [{ permissions: 31, scheme: 'auth', id: '' }];
-  const nonsense = [{ permissions: 31, scheme: 'magic', id: 'x' }];
+  const [ann, bob] = await Promise.all([connectZooKeeper(), connectZooKeeper()]);
+  expect(await responseCodes([auth('digest', 'ann:secret')], ann)).toEqual([code.OK]);
+  const creatorAcl = [{ permissions: 31, scheme: 'auth', id: '' }];
+  const unknownSchemeAcl = [{ permissions: 31, scheme: 'magic', id: 'x' }];
   expect(
-    await codes([create(`${root}/a`, 'x', 0, own), create(`${root}/b`, '', 0, nonsense)], ann),
+    await responseCodes(
+      [create(`${root}/a`, 'x', 0, creatorAcl), create(`${root}/b`, '', 0, unknownSchemeAcl)],
+      ann,
+    ),
   ).toEqual([code.OK, code.INVALID_ACL]);
-  const asks = [
+  const requests = [
     get(`${root}/a`),
     set(`${root}/a`, ''),
     create(`${root}/a/b`),
-    create(`${root}/c`, '', 0, own),
+    create(`${root}/c`, '', 0, creatorAcl),
   ];
-  expect(await codes(asks, bob)).toEqual([
+  expect(await responseCodes(requests, bob)).toEqual([
     code.NO_AUTH,
     code.NO_AUTH,
     code.NO_AUTH,
     code.INVALID_ACL,
   ]);
   // Authentication applies only to the requests that follow it in the pipeline.
-  const proof = [get(`${root}/a`), auth('digest', 'ann:secret'), get(`${root}/a`)];
-  expect(await codes(proof, bob)).toEqual([code.NO_AUTH, code.OK, code.OK]);
-  const readers = [{ permissions: 1, scheme: 'world', id: 'anyone' }];
-  const open: Request = [
+  const authSequence = [get(`${root}/a`), auth('digest', 'ann:secret'), get(`${root}/a`)];
+  expect(await responseCodes(authSequence, bob)).toEqual([code.NO_AUTH, code.OK, code.OK]);
+  const readOnlyAcl = [{ permissions: 1, scheme: 'world', id: 'anyone' }];
+  const setReadOnlyAcl: Request = [
     op.SET_ACL,
     (writer) => {
       writer.text(`${root}/a`);
-      writeAcl(writer, readers);
+      writeAcl(writer, readOnlyAcl);
       writer.int(-1);
     },
   ];
-  expect(await codes([open], ann)).toEqual([code.OK]);
-  expect(await codes([get(`${root}/a`), set(`${root}/a`, '')])).toEqual([code.OK, code.NO_AUTH]);
+  expect(await responseCodes([setReadOnlyAcl], ann)).toEqual([code.OK]);
+  expect(await responseCodes([get(`${root}/a`), set(`${root}/a`, '')])).toEqual([
+    code.OK,
+    code.NO_AUTH,
+  ]);
   ann.close();
   bob.close();
 });
 
 it('an unknown auth scheme fails with AUTH_FAILED and closes the connection', async () => {
-  const stranger = await begin();
-  expect(await codes([auth('kerberos', 'x')], stranger)).toEqual([code.AUTH_FAILED]);
-  await stranger.ended();
+  const connection = await connectZooKeeper();
+  expect(await responseCodes([auth('kerberos', 'x')], connection)).toEqual([code.AUTH_FAILED]);
+  await connection.ended();
 });
 
 it('an unknown opcode fails with UNIMPLEMENTED and closes the connection', async () => {
-  const stranger = await begin();
-  expect(await codes([[4711]], stranger)).toEqual([code.UNIMPLEMENTED]);
-  await stranger.ended();
+  const connection = await connectZooKeeper();
+  expect(await responseCodes([[4711]], connection)).toEqual([code.UNIMPLEMENTED]);
+  await connection.ended();
 });
 
 it('the system nodes /zookeeper/config and /zookeeper/quota exist, and the config node is read-only', async () => {
-  const [top, config] = await answers([children('/zookeeper'), get('/zookeeper/config')]);
+  const [top, config] = await pipeline([children('/zookeeper'), get('/zookeeper/config')]);
   const names = Array.from({ length: top!.body.int() }, () => top!.body.text());
   expect(names).toEqual(['config', 'quota']);
   expect([config!.code, config!.body.bytes().length]).toEqual([code.OK, 0]);
-  expect(await codes([set('/zookeeper/config', 'x')])).toEqual([code.NO_AUTH]);
+  expect(await responseCodes([set('/zookeeper/config', 'x')])).toEqual([code.NO_AUTH]);
 });
 
 it("getEphemerals, getAllChildrenNumber and whoAmI return the session's nodes, the descendant count and the identity", async () => {
-  await codes([create(`${root}/a`), create(`${root}/a/e`, '', EPHEMERAL), create(`${root}/b`)]);
-  const [own, count, self] = await answers([
-    path(op.GET_EPHEMERALS, `${root}/`),
-    path(op.GET_ALL_CHILDREN_NUMBER, root),
+  await responseCodes([
+    create(`${root}/a`),
+    create(`${root}/a/e`, '', EPHEMERAL),
+    create(`${root}/b`),
+  ]);
+  const [ephemerals, count, whoAmI] = await pipeline([
+    pathRequest(op.GET_EPHEMERALS, `${root}/`),
+    pathRequest(op.GET_ALL_CHILDREN_NUMBER, root),
     [op.WHO_AM_I],
   ]);
-  expect([own!.body.int(), own!.body.text()]).toEqual([1, `${root}/a/e`]);
+  expect([ephemerals!.body.int(), ephemerals!.body.text()]).toEqual([1, `${root}/a/e`]);
   expect(count!.body.int()).toBe(3);
-  expect([self!.body.int(), self!.body.text(), self!.body.text()]).toEqual([1, 'ip', '127.0.0.1']);
+  expect([whoAmI!.body.int(), whoAmI!.body.text(), whoAmI!.body.text()]).toEqual([
+    1,
+    'ip',
+    '127.0.0.1',
+  ]);
 });

@@ -31,41 +31,44 @@ import {
 
 const EPHEMERAL = 1;
 const NAMESPACES = ['default', 'staging'];
-const OPEN = [{ permissions: 31, scheme: 'world', id: 'anyone' }];
-const PRIVATE = [{ permissions: 31, scheme: 'ip', id: '10.9.9.9' }];
+const OPEN_ACL = [{ permissions: 31, scheme: 'world', id: 'anyone' }];
+const PRIVATE_ACL = [{ permissions: 31, scheme: 'ip', id: '10.9.9.9' }];
 
-const about = (opcode: number, path: string): Request => [opcode, (writer) => writer.text(path)];
-const count = (path: string) => about(op.GET_ALL_CHILDREN_NUMBER, path);
+const pathRequest = (opcode: number, path: string): Request => [
+  opcode,
+  (writer) => writer.text(path),
+];
+const countDescendants = (path: string) => pathRequest(op.GET_ALL_CHILDREN_NUMBER, path);
 const children2 = (path: string): Request => [op.GET_CHILDREN_2, children(path)[1]];
 const setAcl = (path: string): Request => [
   op.SET_ACL,
   (writer) => {
     writer.text(path);
-    writeAcl(writer, OPEN);
+    writeAcl(writer, OPEN_ACL);
     writer.int(-1);
   },
 ];
 
-function namesIn(body: JuteReader): string[] {
+function readNames(body: JuteReader): string[] {
   return Array.from({ length: body.int() }, () => Buffer.from(body.bytes()).toString());
 }
 
-function statIn(body: JuteReader) {
+function readStat(body: JuteReader) {
   const [, mzxid] = [body.long(), body.long(), body.long(), body.long()];
   const [, cversion] = [body.int(), body.int(), body.int(), body.long(), body.int()];
   return { mzxid, cversion, numChildren: body.int() };
 }
 
 /** Sends a request and returns the watch events that arrive before its response. */
-async function eventsOf(talk: ZooKeeperWireClient): Promise<string[]> {
-  talk.sendRequests(exists('/'));
+async function drainEvents(zkClient: ZooKeeperWireClient): Promise<string[]> {
+  zkClient.sendRequests(exists('/'));
   const events: string[] = [];
   for (
-    let frame = await talk.readReply();
+    let frame = await zkClient.readReply();
     frame.xid === op.EVENT_XID;
-    frame = await talk.readReply()
+    frame = await zkClient.readReply()
   )
-    events.push(talk.describeEvent(frame));
+    events.push(zkClient.describeEvent(frame));
   return events;
 }
 
@@ -75,9 +78,9 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
   let port = 8_000;
 
   beforeAll(async () => {
-    const open: ProtocolServerFactory = (context) =>
+    const startAdapter: ProtocolServerFactory = (context) =>
       startZooKeeperServer({ ...context, service: scopeToNamespace(context.service, namespace) });
-    harness = await Harness.start({ extraListeners: [open] });
+    harness = await Harness.start({ extraListeners: [startAdapter] });
     const operator = connect(harness.address);
     if (namespace !== 'default') await operator.admin.createNamespace(namespace);
     await operator.close();
@@ -90,18 +93,18 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     await harness.stop();
   });
 
-  const begin = (greeting: ConnectRequest = {}) =>
+  const connectZooKeeper = (greeting: ConnectRequest = {}) =>
     ZooKeeperWireClient.begin(harness.member.protocolServers[1]!.address, {
       timeoutMs: 40_000,
       ...greeting,
     });
-  const place = () => ({ address: '10.0.0.1', port: ++port });
+  const nextTarget = () => ({ address: '10.0.0.1', port: ++port });
   const register = (service: string, id: string, fields = {}) =>
-    client.register(service, { ...place(), ...fields }, { id, static: true });
-  const protect = (service: string, minimumHealthy: number) =>
+    client.register(service, { ...nextTarget(), ...fields }, { id, static: true });
+  const setMinimumHealthy = (service: string, minimumHealthy: number) =>
     client.admin.setService(service, { minimumHealthy });
 
-  const untilListed = (service: string, isListed: boolean) =>
+  const waitUntilListed = (service: string, isListed: boolean) =>
     harness.advanceUntil(async () => {
       const { instances } = await client.instances(service);
       const lost = instances.find(({ id }) => id === 'lost');
@@ -112,177 +115,192 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
    * Creates a service with a healthy instance `live` and an instance `lost`. Calling `timeOut` lets
    * the session of `lost` expire.
    */
-  async function prepare(service: string, { acl = OPEN, fields = {} } = {}) {
+  async function prepareService(service: string, { acl = OPEN_ACL, fields = {} } = {}) {
     const parent = `/services/${service}`;
     const path = `${parent}/lost`;
     await register(service, 'live', fields);
-    await protect(service, 100);
-    const server = await begin({ timeoutMs: 2_000 });
-    await server.do(...create(path, JSON.stringify(place()), EPHEMERAL, acl));
+    await setMinimumHealthy(service, 100);
+    const server = await connectZooKeeper({ timeoutMs: 2_000 });
+    await server.do(...create(path, JSON.stringify(nextTarget()), EPHEMERAL, acl));
     const timeOut = async () => {
       await harness.advanceUntil(() => server.isClosed);
-      if (acl === OPEN) await untilListed(service, true);
+      if (acl === OPEN_ACL) await waitUntilListed(service, true);
     };
-    return { parent, path, timeOut, talk: await begin() };
+    return { parent, path, timeOut, zkClient: await connectZooKeeper() };
   }
 
   test.each([
-    ['open', OPEN],
-    ['private', PRIVATE],
-  ])('every ZooKeeper request for a suspect instance whose ACL is %s fails with NoNode', async (name, acl) => {
-    const { parent, path, timeOut, talk } = await prepare(`absent-${name}`, { acl });
-    await timeOut();
-    const reads = [exists(path), get(path), children(path), about(op.GET_ACL, path), count(path)];
-    const writes = [set(path, 'x'), setAcl(path), remove(path), create(`${path}/below`)];
-    const responses = await talk.pipeline([...reads, ...writes]);
-    expect(responses.map(({ code }) => code)).toEqual(responses.map(() => NO_NODE));
-    const { body } = await talk.do(...transaction(check(path, -1)));
-    expect([body.int(), body.flag(), body.int()]).toEqual([op.FAILED, false, NO_NODE]);
-    expect((await client.get(parent))?.stat.childCount).toBe(2);
-  });
+    ['open', OPEN_ACL],
+    ['private', PRIVATE_ACL],
+  ])(
+    'every ZooKeeper request for a suspect instance whose ACL is %s fails with NoNode',
+    async (name, acl) => {
+      const { parent, path, timeOut, zkClient } = await prepareService(`absent-${name}`, { acl });
+      await timeOut();
+      const reads = [
+        exists(path),
+        get(path),
+        children(path),
+        pathRequest(op.GET_ACL, path),
+        countDescendants(path),
+      ];
+      const writes = [set(path, 'x'), setAcl(path), remove(path), create(`${path}/below`)];
+      const responses = await zkClient.pipeline([...reads, ...writes]);
+      expect(responses.map(({ code }) => code)).toEqual(responses.map(() => NO_NODE));
+      const { body } = await zkClient.do(...transaction(check(path, -1)));
+      expect([body.int(), body.flag(), body.int()]).toEqual([op.FAILED, false, NO_NODE]);
+      expect((await client.get(parent))?.stat.childCount).toBe(2);
+    },
+  );
 
   test("child lists, descendant counts and the parent's stat omit a suspect instance", async () => {
-    const { parent, timeOut, talk } = await prepare('counted');
-    const body = async (request: Request) => (await talk.do(...request)).body;
+    const { parent, timeOut, zkClient } = await prepareService('counted');
+    const body = async (request: Request) => (await zkClient.do(...request)).body;
     const counts = async () => {
-      const responses = await talk.pipeline([parent, '/services', '/'].map(count));
+      const responses = await zkClient.pipeline([parent, '/services', '/'].map(countDescendants));
       return responses.map((response) => response.body.int());
     };
     const before = await counts();
-    expect(namesIn(await body(children(parent)))).toEqual(['live', 'lost']);
+    expect(readNames(await body(children(parent)))).toEqual(['live', 'lost']);
     await timeOut();
     expect(await counts()).toEqual(before.map((number) => number - 1));
     const listed = await body(children2(parent));
-    expect(namesIn(listed)).toEqual(['live']);
+    expect(readNames(listed)).toEqual(['live']);
     const read = await body(get(parent));
     const settings = Buffer.from(read.bytes()).toString();
-    const acl = await body(about(op.GET_ACL, parent));
+    const acl = await body(pathRequest(op.GET_ACL, parent));
     expect([acl.int(), acl.int(), acl.text(), acl.text()]).toEqual([1, 31, 'world', 'anyone']);
     const stats = [listed, read, acl, await body(exists(parent)), await body(setAcl(parent))];
     stats.push(await body(set(parent, settings)));
-    expect(stats.map((stat) => statIn(stat).numChildren)).toEqual(stats.map(() => 1));
+    expect(stats.map((stat) => readStat(stat).numChildren)).toEqual(stats.map(() => 1));
   });
 
   test('watches fire when an instance becomes a suspect and when it registers again, and not in between', async () => {
-    const { parent, path, timeOut, talk } = await prepare('watched');
-    const [persistent, recursive] = [await begin(), await begin()];
+    const { parent, path, timeOut, zkClient } = await prepareService('watched');
+    const [persistent, recursive] = [await connectZooKeeper(), await connectZooKeeper()];
     await persistent.pipeline([addWatch(path, false), addWatch(parent, false)]);
     await recursive.do(...addWatch(parent, true));
-    await talk.pipeline([get(path, true), children(parent, true)]);
-    const cversion = async () => statIn((await recursive.do(...exists(parent))).body).cversion!;
+    await zkClient.pipeline([get(path, true), children(parent, true)]);
+    const cversion = async () => readStat((await recursive.do(...exists(parent))).body).cversion!;
     const events = async () => {
-      const all = await Promise.all([talk, persistent, recursive].map(eventsOf));
-      return all.map((seen) => seen.filter((event) => event !== `dataChanged ${parent}`));
+      const eventsByClient = await Promise.all([zkClient, persistent, recursive].map(drainEvents));
+      return eventsByClient.map((clientEvents) =>
+        clientEvents.filter((event) => event !== `dataChanged ${parent}`),
+      );
     };
     const expected = (type: string) => {
-      const both = [`${type} ${path}`, `childrenChanged ${parent}`];
-      return [both, both, [`${type} ${path}`]];
+      const nodeAndParentEvents = [`${type} ${path}`, `childrenChanged ${parent}`];
+      return [nodeAndParentEvents, nodeAndParentEvents, [`${type} ${path}`]];
     };
     await timeOut();
     expect(await events()).toEqual(expected('deleted'));
-    await talk.pipeline([exists(path, true), children(parent, true)]);
+    await zkClient.pipeline([exists(path, true), children(parent, true)]);
     for (const isListed of [false, true]) {
-      await protect('watched', isListed ? 100 : 0);
-      await untilListed('watched', isListed);
+      await setMinimumHealthy('watched', isListed ? 100 : 0);
+      await waitUntilListed('watched', isListed);
     }
     await client.admin.drain('watched', 'live');
     await client.admin.undrain('watched', 'live');
-    const others = (await events()).flat().filter((event) => !event.endsWith('/live'));
-    expect(others).toEqual([]);
+    const otherEvents = (await events()).flat().filter((event) => !event.endsWith('/live'));
+    expect(otherEvents).toEqual([]);
     const before = await cversion();
     await register('watched', 'lost');
     expect(await events()).toEqual(expected('created'));
     expect(await cversion()).toBe(before + 1);
-    expect(namesIn((await talk.do(...children(parent))).body)).toEqual(['live', 'lost']);
+    expect(readNames((await zkClient.do(...children(parent))).body)).toEqual(['live', 'lost']);
   });
 
   test('creating a node over a suspect instance fires a created event and no deleted event', async () => {
-    const { parent, path, timeOut, talk } = await prepare('recreated');
+    const { parent, path, timeOut, zkClient } = await prepareService('recreated');
     await timeOut();
-    await talk.pipeline([addWatch(path, false), addWatch(parent, false)]);
-    const server = await begin();
-    expect((await server.do(...create(path, JSON.stringify(place())))).code).toBe(OK);
-    expect(await eventsOf(talk)).toEqual([`created ${path}`, `childrenChanged ${parent}`]);
+    await zkClient.pipeline([addWatch(path, false), addWatch(parent, false)]);
+    const server = await connectZooKeeper();
+    expect((await server.do(...create(path, JSON.stringify(nextTarget())))).code).toBe(OK);
+    expect(await drainEvents(zkClient)).toEqual([`created ${path}`, `childrenChanged ${parent}`]);
   });
 
   test('watches restored after a reconnect report that an instance became a suspect or registered again', async () => {
-    const { parent, path, timeOut, talk } = await prepare('resumed');
+    const { parent, path, timeOut, zkClient } = await prepareService('resumed');
     const resume = async (zxid: number, watches: Parameters<typeof setWatches>[1]) => {
-      const back = await begin({ ...talk.connectResponse, lastZxid: zxid });
-      back.sendRequests(setWatches(zxid, watches));
+      const reconnected = await connectZooKeeper({ ...zkClient.connectResponse, lastZxid: zxid });
+      reconnected.sendRequests(setWatches(zxid, watches));
       const events: string[] = [];
       for (
-        let frame = await back.readReply();
+        let frame = await reconnected.readReply();
         frame.xid === op.EVENT_XID;
-        frame = await back.readReply()
+        frame = await reconnected.readReply()
       )
-        events.push(back.describeEvent(frame));
+        events.push(reconnected.describeEvent(frame));
       return events;
     };
-    const now = async () => (await (await begin()).do(...exists('/'))).zxid;
+    const currentZxid = async () => (await (await connectZooKeeper()).do(...exists('/'))).zxid;
     const expectEvents = async (zxid: number, kind: 'data' | 'exist', type: string) => {
-      const both = [`${type} ${path}`, `childrenChanged ${parent}`];
-      expect(await resume(zxid, { [kind]: [path], child: [parent] })).toEqual(both);
-      expect(await resume(zxid, { persistent: [path, parent] })).toEqual(both);
-      expect(await resume(zxid, { recursive: [parent] })).toEqual([both[0]]);
+      const nodeAndParentEvents = [`${type} ${path}`, `childrenChanged ${parent}`];
+      expect(await resume(zxid, { [kind]: [path], child: [parent] })).toEqual(nodeAndParentEvents);
+      expect(await resume(zxid, { persistent: [path, parent] })).toEqual(nodeAndParentEvents);
+      expect(await resume(zxid, { recursive: [parent] })).toEqual([nodeAndParentEvents[0]]);
     };
-    const beforeLoss = await now();
+    const beforeLoss = await currentZxid();
     await timeOut();
     await expectEvents(beforeLoss, 'data', 'deleted');
-    const afterLoss = await now();
+    const afterLoss = await currentZxid();
     expect(await resume(afterLoss, { exist: [path], child: [parent] })).toEqual([]);
     await register('resumed', 'lost');
     await expectEvents(afterLoss, 'exist', 'created');
   });
 
   test('a service node whose only children are suspects can be deleted', async () => {
-    const { parent, timeOut, talk } = await prepare('emptied');
+    const { parent, timeOut, zkClient } = await prepareService('emptied');
     await timeOut();
-    const responses = await talk.pipeline([parent, `${parent}/live`, parent].map((p) => remove(p)));
+    const responses = await zkClient.pipeline(
+      [parent, `${parent}/live`, parent].map((p) => remove(p)),
+    );
     expect(responses.map(({ code }) => code)).toEqual([NOT_EMPTY, OK, OK]);
     expect((await client.instances('emptied')).instances).toEqual([]);
   });
 
-  async function read(talk: ZooKeeperWireClient, path: string) {
-    const { body } = await talk.do(...get(path, true));
+  async function readEnabled(zkClient: ZooKeeperWireClient, path: string) {
+    const { body } = await zkClient.do(...get(path, true));
     const { enabled } = JSON.parse(Buffer.from(body.bytes()).toString());
-    return { enabled, mzxid: statIn(body).mzxid };
+    return { enabled, mzxid: readStat(body).mzxid };
   }
 
-  const untilDisabled = (path: string) =>
+  const waitUntilDisabled = (path: string) =>
     harness.advanceUntil(async () => {
-      const probe = await begin();
-      const { enabled } = await read(probe, path);
+      const probe = await connectZooKeeper();
+      const { enabled } = await readEnabled(probe, path);
       probe.close();
       return !enabled;
     });
 
   test('an instance with weight 0 is disabled until the last instance with a positive weight times out', async () => {
-    const { parent, timeOut, talk } = await prepare('weighted', { fields: { weight: 0 } });
+    const { parent, timeOut, zkClient } = await prepareService('weighted', {
+      fields: { weight: 0 },
+    });
     const path = `${parent}/live`;
-    await untilDisabled(path);
-    const before = await read(talk, path);
+    await waitUntilDisabled(path);
+    const before = await readEnabled(zkClient, path);
     await timeOut();
-    expect(await talk.event()).toBe(`dataChanged ${path}`);
-    const after = await read(talk, path);
+    expect(await zkClient.event()).toBe(`dataChanged ${path}`);
+    const after = await readEnabled(zkClient, path);
     expect([before.enabled, after.enabled]).toEqual([false, true]);
     expect(after.mzxid).not.toBe(before.mzxid);
   });
 
   test('a version at 0 % of a split is enabled when the other version has only suspects', async () => {
     const fields = { tags: { version: '8' } };
-    const { parent, timeOut, talk } = await prepare('split', { fields });
+    const { parent, timeOut, zkClient } = await prepareService('split', { fields });
     const split = toSplitFields({ tag: 'version', value: '8', weight: 0, seed: 's' });
     await client.admin.setService('split', { fields: split, minimumHealthy: 100 });
-    await untilDisabled(`${parent}/live`);
+    await waitUntilDisabled(`${parent}/live`);
     await timeOut();
-    expect((await read(talk, `${parent}/live`)).enabled).toBe(true);
+    expect((await readEnabled(zkClient, `${parent}/live`)).enabled).toBe(true);
   });
 
   test("the ZooKeeper adapter's internal watches do not count as subscribers of a service", async () => {
     await register('unwatched', 'spare', { weight: 0 });
     await register('unwatched', 'main');
-    await untilDisabled('/services/unwatched/spare');
+    await waitUntilDisabled('/services/unwatched/spare');
     expect(await client.admin.service('unwatched')).toMatchObject({ subscribers: 0 });
   });
 });

@@ -15,20 +15,20 @@ import { skipIfMissing } from '../../support/needs.js';
 import { straceSkipReason } from '../../support/strace.js';
 
 let cluster: TestCluster;
-let close: (() => Promise<void>) | undefined;
+let closeCluster: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
   cluster = await TestCluster.start({
     launch: BUSY_DISK_LAUNCH,
-    onEnd: (end) => {
-      close = end;
+    onEnd: (cleanup) => {
+      closeCluster = cleanup;
     },
   });
 });
 
-afterAll(() => close?.());
+afterAll(() => closeCluster?.());
 
-const WHILE_RUNNING = [
+const SYSCALLS_WHILE_RUNNING = [
   'fdatasync',
   'fsync',
   'pwrite64,pwritev',
@@ -36,7 +36,7 @@ const WHILE_RUNNING = [
   'unlink,unlinkat',
   'write,writev,sendmsg',
 ];
-const WHILE_STARTING = [
+const SYSCALLS_WHILE_STARTING = [
   'fdatasync',
   'fsync',
   'pwrite64,pwritev',
@@ -51,7 +51,7 @@ const NTH_MAX = 40;
  * Seeded random number generator (mulberry32), so that a crash point can be reproduced from its
  * seed.
  */
-function draw(state: number): () => number {
+function createRandom(state: number): () => number {
   let a = state;
   return () => {
     a = (a + 0x6d2b79f5) | 0;
@@ -61,40 +61,43 @@ function draw(state: number): () => number {
   };
 }
 
-function points(kinds: readonly string[], salt: number): (readonly [number, string, number])[] {
-  const next = draw(seed * 1000 + salt);
+function generateCrashPoints(
+  syscallGroups: readonly string[],
+  salt: number,
+): (readonly [number, string, number])[] {
+  const next = createRandom(seed * 1000 + salt);
   return Array.from({ length: POINTS }, (_, i) => {
-    return [i, kinds[i % kinds.length]!, 1 + Math.floor(next() * NTH_MAX)] as const;
+    return [i, syscallGroups[i % syscallGroups.length]!, 1 + Math.floor(next() * NTH_MAX)] as const;
   });
 }
 
-let reached = 0;
+let reachedCount = 0;
 
 for (const role of ['leader', 'follower'] as const) {
-  test.for(points(WHILE_RUNNING, role.length))(
+  test.for(generateCrashPoints(SYSCALLS_WHILE_RUNNING, role.length))(
     `A4, C20: crash point %i: no acknowledged write is lost when a ${role} is killed in syscall %s, call %i`,
     { timeout: 60_000 },
-    async ([i, calls, nth], context) => {
+    async ([i, syscalls, nth], context) => {
       skipIfMissing(context, straceSkipReason);
-      const rig = await startRigOn(cluster, { parent: `/${role}-${i}`, bytes: 200 });
-      if (await crashWhileRunning(rig, role, { calls, nth })) reached++;
-      await expectNoWritesLost(rig);
+      const fixture = await startRigOn(cluster, { parent: `/${role}-${i}`, bytes: 200 });
+      if (await crashWhileRunning(fixture, role, { calls: syscalls, nth })) reachedCount++;
+      await expectNoWritesLost(fixture);
     },
   );
 }
 
-test.for(points(WHILE_STARTING, 0))(
+test.for(generateCrashPoints(SYSCALLS_WHILE_STARTING, 0))(
   'C14: crash point %i: no acknowledged write is lost when a member catching up at startup is killed in syscall %s, call %i',
   { timeout: 60_000 },
-  async ([i, calls, nth], context) => {
+  async ([i, syscalls, nth], context) => {
     skipIfMissing(context, straceSkipReason);
-    const rig = await startRigOn(cluster, { parent: `/start-${i}`, bytes: 200 });
-    if (await crashDuringStartup(rig, { calls, nth })) reached++;
-    await expectNoWritesLost(rig);
+    const fixture = await startRigOn(cluster, { parent: `/start-${i}`, bytes: 200 });
+    if (await crashDuringStartup(fixture, { calls: syscalls, nth })) reachedCount++;
+    await expectNoWritesLost(fixture);
   },
 );
 
 test('A4, C14, C20: enough of the random crash points are actually reached', (context) => {
   skipIfMissing(context, straceSkipReason);
-  expect(reached).toBeGreaterThan(POINTS);
+  expect(reachedCount).toBeGreaterThan(POINTS);
 });

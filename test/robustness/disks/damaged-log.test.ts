@@ -12,16 +12,16 @@ import { until } from '../../support/drill.js';
 import { exitMessage, logEvents, normalizeOutput } from '../../support/process-output.js';
 import { WriteLoad } from '../../support/write-load.js';
 
-const NONE = { lost: [], twice: [], unwanted: [] };
+const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 
 test('C10: a member with a corrupted log is quarantined and resynchronized while the others keep serving', async () => {
   const cluster = await TestCluster.start();
-  const client = clientOf(cluster.endpoints);
+  const client = connectTo(cluster.endpoints);
   const load = await WriteLoad.start(client);
   await until(() => load.count > 200, 'writes are acknowledged');
-  const damaged = await follower(cluster);
+  const damaged = await findFollower(cluster);
   await cluster.stop(damaged.name);
-  flipLog(damaged);
+  corruptLog(damaged);
   const count = load.count;
   await until(() => load.count > count + 50, 'the others serve');
 
@@ -30,7 +30,7 @@ test('C10: a member with a corrupted log is quarantined and resynchronized while
   expect(logEvents(cluster.member(damaged.name).log)).toContain('quarantine.started');
   expect(existsSync(join(damaged.dataDir, 'quarantine.json'))).toBe(false);
   expect(readdirSync(damaged.dataDir).some((file) => file.startsWith('damaged-log-'))).toBe(true);
-  const role = () => roleOf(client, damaged.name);
+  const role = () => fetchRole(client, damaged.name);
   await until(async () => (await role()) === 'follower', 'the other members see it as a follower');
 
   await cluster.kill(await cluster.untilLeader());
@@ -38,16 +38,16 @@ test('C10: a member with a corrupted log is quarantined and resynchronized while
   await until(() => load.count > before + 50, 'it makes a majority with the other');
   await load.stop();
   expect(load.failures).toEqual([]);
-  expect(await load.compare(clientOf([damaged.clientAddress]))).toEqual(NONE);
+  expect(await load.compare(connectTo([damaged.clientAddress]))).toEqual(NO_DISCREPANCIES);
 });
 
 test('C12: a member that may have lost its vote refuses to start and explains how to replace it', async () => {
   const cluster = await TestCluster.start();
-  const client = clientOf(cluster.endpoints);
+  const client = connectTo(cluster.endpoints);
   await client.create('/a', '');
-  const damaged = await follower(cluster);
+  const damaged = await findFollower(cluster);
   await cluster.stop(damaged.name);
-  const path = logOf(damaged);
+  const path = findLogFile(damaged);
   const bytes = readFileSync(path);
   writeFileSync(path, bytes.fill(0xff, 512, bytes.findLastIndex((byte) => byte !== 0) + 1));
   cluster.start(damaged.name);
@@ -62,32 +62,32 @@ test('C12: a member that may have lost its vote refuses to start and explains ho
   await client.create('/b', '');
 });
 
-async function follower(cluster: TestCluster): Promise<TestMember> {
+async function findFollower(cluster: TestCluster): Promise<TestMember> {
   const leader = await cluster.untilLeader();
   return cluster.members.find(({ name }) => name !== leader)!;
 }
 
-function clientOf(endpoints: readonly string[]): Client {
+function connectTo(endpoints: readonly string[]): Client {
   const client = connect([...endpoints]);
   onTestFinished(() => client.close());
   return client;
 }
 
-function logOf({ dataDir }: TestMember): string {
+function findLogFile({ dataDir }: TestMember): string {
   return join(dataDir, readdirSync(dataDir).find((file) => /^log-.*\.wal$/.test(file))!);
 }
 
-function flipLog(member: TestMember): void {
-  const path = logOf(member);
+function corruptLog(member: TestMember): void {
+  const path = findLogFile(member);
   const bytes = readFileSync(path);
-  const used = bytes.findLastIndex((byte) => byte !== 0);
+  const usedBytes = bytes.findLastIndex((byte) => byte !== 0);
   // Flip a non-zero byte, because a frame's zero padding is not part of any record.
-  const at = bytes.findIndex((byte, i) => byte !== 0 && i >= used / 2);
-  bytes[at]! ^= 4;
+  const offset = bytes.findIndex((byte, i) => byte !== 0 && i >= usedBytes / 2);
+  bytes[offset]! ^= 4;
   writeFileSync(path, bytes);
 }
 
-async function roleOf(client: Client, name: string): Promise<string | undefined> {
+async function fetchRole(client: Client, name: string): Promise<string | undefined> {
   const members = await client.members();
   return members.find((member) => member.name === name)?.role;
 }

@@ -15,44 +15,44 @@ import { skipIfMissing } from '../../support/needs.js';
 import { straceSkipReason } from '../../support/strace.js';
 
 let cluster: TestCluster;
-let close: (() => Promise<void>) | undefined;
+let closeCluster: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
   cluster = await TestCluster.start({
     launch: BUSY_DISK_LAUNCH,
-    onEnd: (end) => {
-      close = end;
+    onEnd: (cleanup) => {
+      closeCluster = cleanup;
     },
   });
 });
 
-afterAll(() => close?.());
+afterAll(() => closeCluster?.());
 
 /** How long to wait for a crash point. Each of the points below is reached eventually. */
 const patienceMs = 60_000;
 
-type Running = readonly [
+type CrashCase = readonly [
   id: string,
   role: 'leader' | 'follower',
   calls: string,
   nth: number,
   what: string,
 ];
-const RUNNING: readonly Running[] = [
+const CRASH_CASES: readonly CrashCase[] = [
   ['A4', 'leader', 'pwrite64,pwritev', 12, 'a write of the log'],
   ['C20', 'leader', 'fsync,openat', 15, 'a checkpoint or a new segment'],
   ['A4', 'follower', 'pwrite64,pwritev', 9, 'a write of the log'],
   ['C14', 'follower', 'unlink,unlinkat', 2, 'a removal of trimmed log'],
 ];
 
-test.for(RUNNING)(
+test.for(CRASH_CASES)(
   '%s: no acknowledged write is lost when a %s is killed in syscall %s, call %i (%s)',
   { timeout: 120_000 },
   async ([id, role, calls, nth], context) => {
     skipIfMissing(context, straceSkipReason);
-    const rig = await startRigOn(cluster, { parent: `/${id}-${role}-${nth}`, bytes: 200 });
-    expect(await crashWhileRunning(rig, role, { calls, nth, waitMs: patienceMs })).toBe(true);
-    await expectNoWritesLost(rig);
+    const fixture = await startRigOn(cluster, { parent: `/${id}-${role}-${nth}`, bytes: 200 });
+    expect(await crashWhileRunning(fixture, role, { calls, nth, waitMs: patienceMs })).toBe(true);
+    await expectNoWritesLost(fixture);
   },
 );
 
@@ -64,8 +64,8 @@ test.for([
   { timeout: 120_000 },
   async ([calls, nth], context) => {
     skipIfMissing(context, straceSkipReason);
-    const rig = await startRigOn(cluster, { parent: `/start-${calls}-${nth}`, bytes: 200 });
-    expect(await crashDuringStartup(rig, { calls, nth, waitMs: patienceMs })).toBe(true);
-    await expectNoWritesLost(rig);
+    const fixture = await startRigOn(cluster, { parent: `/start-${calls}-${nth}`, bytes: 200 });
+    expect(await crashDuringStartup(fixture, { calls, nth, waitMs: patienceMs })).toBe(true);
+    await expectNoWritesLost(fixture);
   },
 );

@@ -27,61 +27,64 @@ import {
 import { exitMessage, logEvents } from '../../support/process-output.js';
 
 let cluster: TestCluster;
-let close: (() => Promise<void>) | undefined;
-let rig: FaultRig;
+let closeCluster: (() => Promise<void>) | undefined;
+let fixture: FaultRig;
 let victim: TestMember;
 
 beforeAll(async () => {
   cluster = await TestCluster.start({
-    onEnd: (end) => {
-      close = end;
+    onEnd: (cleanup) => {
+      closeCluster = cleanup;
     },
   });
   victim = await findMemberByRole(cluster, 'follower');
 });
 
-afterAll(() => close?.());
+afterAll(() => closeCluster?.());
 
 /**
  * Kills the victim under load, applies `damage` to its data directory and restarts it. Returns a
  * function that restores the undamaged files.
  */
-async function strike(parent: string, damage: (dataDir: string) => void): Promise<() => void> {
+async function killAndDamage(
+  parent: string,
+  damage: (dataDir: string) => void,
+): Promise<() => void> {
   await cluster.untilReady(victim.name);
-  rig = await startRigOn(cluster, { bytes: 1_000, parent });
-  await waitForWrites(rig.load, 60);
+  fixture = await startRigOn(cluster, { bytes: 1_000, parent });
+  await waitForWrites(fixture.load, 60);
   await cluster.kill(victim.name);
-  await rig.load.stop();
+  await fixture.load.stop();
   const restore = snapshotDirectory(victim.dataDir);
   damage(victim.dataDir);
   cluster.start(victim.name);
   return restore;
 }
 
-type Cut = readonly [where: string, sector: number, form: 'short' | 'zeroed'];
+type TornWriteCase = readonly [where: string, sector: number, form: 'short' | 'zeroed'];
 
 /**
  * `sector` is the first missing sector of the last multi-sector record. A negative value counts
  * from the record's end.
  */
-test.each<Cut>([
+test.each<TornWriteCase>([
   ['behind its first sector', 1, 'zeroed'],
   ['before its last sector', -1, 'short'],
   ['behind its first sector', 1, 'short'],
   ['before its last sector', -1, 'zeroed'],
 ])(
   'C9: no write is lost when the last log record is torn %s (sector %i, %s)',
-  async (...how) => {
-    const [, sector, form] = how;
-    await strike(`/torn-${sector}-${form}`, (dataDir) => {
+  async (...testCase) => {
+    const [, sector, form] = testCase;
+    await killAndDamage(`/torn-${sector}-${form}`, (dataDir) => {
       const last = listLogSegments(dataDir).at(-1)!;
-      const at = sectorOfLastRecord(readFileSync(last), sector);
-      if (form === 'short') truncateFile(last, at);
-      else editFile(last, (all) => all.fill(0, at));
+      const offset = sectorOfLastRecord(readFileSync(last), sector);
+      if (form === 'short') truncateFile(last, offset);
+      else editFile(last, (contents) => contents.fill(0, offset));
     });
     await cluster.untilReady(victim.name);
     expect(logEvents(cluster.member(victim.name).log)).toContain('log.truncated');
-    await expectNoWritesLost(rig);
+    await expectNoWritesLost(fixture);
   },
   60_000,
 );
@@ -89,30 +92,32 @@ test.each<Cut>([
 const HEADER_BYTES = 84;
 
 function sectorOfLastRecord(bytes: Buffer, sector: number): number {
-  const lengthAt = (at: number) => HEADER_BYTES + bytes.readUInt32LE(at + 16);
-  const begin = findFrameOffsets(bytes).findLast((at) => lengthAt(at) > 2 * SECTOR_BYTES)!;
-  const sectors = Math.ceil(lengthAt(begin) / SECTOR_BYTES);
-  return begin + SECTOR_BYTES * (sector > 0 ? sector : sectors + sector);
+  const lengthAt = (offset: number) => HEADER_BYTES + bytes.readUInt32LE(offset + 16);
+  const recordStart = findFrameOffsets(bytes).findLast(
+    (offset) => lengthAt(offset) > 2 * SECTOR_BYTES,
+  )!;
+  const sectors = Math.ceil(lengthAt(recordStart) / SECTOR_BYTES);
+  return recordStart + SECTOR_BYTES * (sector > 0 ? sector : sectors + sector);
 }
 
-type Damage = readonly [what: string, damage: (dataDir: string) => void];
+type DamageCase = readonly [what: string, damage: (dataDir: string) => void];
 
-test.each<Damage>([
+test.each<DamageCase>([
   ['every record behind the first overwritten', (dir) => overwrite(listLogSegments(dir).at(-1)!)],
   ['the identity cut in half', (dir) => truncateFile(join(dir, 'identity.json'), 100)],
   ['the first record of the log zeroed', (dir) => zeroFirst(listLogSegments(dir))],
   ['the log removed', (dir) => listLogSegments(dir).forEach((file) => void rmSync(file))],
 ])(
   'C12: with %s, the member refuses to start under its ID and reports CORRUPT',
-  async (what, damage) => {
-    const restore = await strike(`/${what.replaceAll(' ', '-')}`, damage);
+  async (description, damage) => {
+    const restore = await killAndDamage(`/${description.replaceAll(' ', '-')}`, damage);
     const { code, log } = await waitForExit(cluster, victim.name);
     expect(code).toBe(1);
     expect(exitMessage(log)).toContain('CORRUPT');
     restore();
     cluster.start(victim.name);
     await cluster.untilReady(victim.name);
-    await expectNoWritesLost(rig);
+    await expectNoWritesLost(fixture);
   },
   60_000,
 );

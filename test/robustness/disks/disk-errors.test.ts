@@ -26,22 +26,22 @@ import {
   traceFromStart,
 } from '../../support/strace.js';
 
-let shared: TestCluster;
-let close: (() => Promise<void>) | undefined;
+let sharedCluster: TestCluster;
+let closeCluster: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
-  shared = await TestCluster.start({
-    onEnd: (end) => {
-      close = end;
+  sharedCluster = await TestCluster.start({
+    onEnd: (cleanup) => {
+      closeCluster = cleanup;
     },
   });
 });
 
-afterAll(() => close?.());
+afterAll(() => closeCluster?.());
 
-const WRITES = 'pwrite64,pwritev';
+const WRITE_SYSCALLS = 'pwrite64,pwritev';
 
-type Failure = readonly [
+type FailureCase = readonly [
   id: string,
   what: string,
   role: 'leader' | 'follower',
@@ -53,103 +53,105 @@ type Failure = readonly [
 /**
  * Disk errors to inject. With `when=1` the call fails once and the disk works normally afterwards.
  */
-const FAILURES: readonly Failure[] = [
-  ['C5', 'a write of the leader fails', 'leader', WRITES, 'error=EIO:when=1', 'EIO'],
-  ['C6', 'a write of a follower fails once', 'follower', WRITES, 'error=EIO:when=1', 'EIO'],
-  ['C17', 'the file system turns read-only', 'follower', WRITES, 'error=EROFS', 'EROFS'],
-  ['C5', 'every write of a follower fails', 'follower', WRITES, 'error=EIO', 'EIO'],
+const FAILURES: readonly FailureCase[] = [
+  ['C5', 'a write of the leader fails', 'leader', WRITE_SYSCALLS, 'error=EIO:when=1', 'EIO'],
+  ['C6', 'a write of a follower fails once', 'follower', WRITE_SYSCALLS, 'error=EIO:when=1', 'EIO'],
+  ['C17', 'the file system turns read-only', 'follower', WRITE_SYSCALLS, 'error=EROFS', 'EROFS'],
+  ['C5', 'every write of a follower fails', 'follower', WRITE_SYSCALLS, 'error=EIO', 'EIO'],
 ];
 
 test.for(FAILURES)(
   '%s: when %s, the member stops immediately and no acknowledged write is lost',
   { timeout: 60_000 },
-  async ([_, what, role, calls, inject, code], context) => {
+  async ([_, description, role, calls, inject, code], context) => {
     skipIfMissing(context, straceSkipReason);
-    const rig = await startRigOn(shared, { parent: `/${what.replaceAll(' ', '-')}` });
-    const { name, pid, dataDir } = await findMemberByRole(shared, role);
+    const fixture = await startRigOn(sharedCluster, {
+      parent: `/${description.replaceAll(' ', '-')}`,
+    });
+    const { name, pid, dataDir } = await findMemberByRole(sharedCluster, role);
     await injectFault(pid!, { calls, inject, paths: listLogSegments(dataDir) });
-    const end = await waitForExit(shared, name);
-    expect(end.code).toBe(1);
-    expect(end.log).toContain(code);
-    await waitForWrites(rig.load, 50);
-    shared.start(name);
-    await shared.untilReady(name);
-    expect(logEvents(shared.member(name).log)).not.toContain('quarantine.started');
-    await expectNoWritesLost(rig);
+    const exit = await waitForExit(sharedCluster, name);
+    expect(exit.code).toBe(1);
+    expect(exit.log).toContain(code);
+    await waitForWrites(fixture.load, 50);
+    sharedCluster.start(name);
+    await sharedCluster.untilReady(name);
+    expect(logEvents(sharedCluster.member(name).log)).not.toContain('quarantine.started');
+    await expectNoWritesLost(fixture);
   },
 );
 
 test('C6: after a failed log write, the next start rewrites the last log record', async (context) => {
   skipIfMissing(context, straceSkipReason);
-  const rig = await startRigOn(shared, { parent: '/tail' });
-  const { name, pid, dataDir } = await findMemberByRole(shared, 'follower');
+  const fixture = await startRigOn(sharedCluster, { parent: '/tail' });
+  const { name, pid, dataDir } = await findMemberByRole(sharedCluster, 'follower');
   const log = listLogSegments(dataDir).at(-1)!;
-  await injectFault(pid!, { calls: WRITES, inject: 'error=EIO:when=1', paths: [log] });
-  await waitForExit(shared, name);
+  await injectFault(pid!, { calls: WRITE_SYSCALLS, inject: 'error=EIO:when=1', paths: [log] });
+  await waitForExit(sharedCluster, name);
   const bytes = readFileSync(log);
-  const last = findFrameOffsets(bytes).at(-1)!;
-  expect(last).toBeLessThan(usedBytes(bytes));
-  const record = join(shared.dir, 'record');
-  shared.start(name, { prefix: traceFromStart(`${WRITES},openat`, record) });
-  await shared.untilReady(name);
-  const calls = readFileSync(record, 'utf8').split('\n');
-  const onLog = calls.filter((call) => call.includes(log));
+  const lastFrameOffset = findFrameOffsets(bytes).at(-1)!;
+  expect(lastFrameOffset).toBeLessThan(usedBytes(bytes));
+  const traceFile = join(sharedCluster.dir, 'record');
+  sharedCluster.start(name, { prefix: traceFromStart(`${WRITE_SYSCALLS},openat`, traceFile) });
+  await sharedCluster.untilReady(name);
+  const calls = readFileSync(traceFile, 'utf8').split('\n');
+  const logSyscalls = calls.filter((call) => call.includes(log));
   // The log is read first and then reopened with O_DSYNC, so that a write is durable when it
   // returns.
-  const opened = onLog.findLastIndex((call) => call.includes('O_DSYNC'));
-  expect(onLog[opened + 1]).toMatch(new RegExp(`pwrite.*, ${last}\\)`));
-  await shared.restart(name);
-  await expectNoWritesLost(rig);
+  const openIndex = logSyscalls.findLastIndex((call) => call.includes('O_DSYNC'));
+  expect(logSyscalls[openIndex + 1]).toMatch(new RegExp(`pwrite.*, ${lastFrameOffset}\\)`));
+  await sharedCluster.restart(name);
+  await expectNoWritesLost(fixture);
 });
 
 test('C5: a member whose log cannot be read exits and leaves the log unmodified', async (context) => {
   skipIfMissing(context, straceSkipReason);
-  const rig = await startRigOn(shared, { parent: '/read' });
-  const { name, dataDir } = await findMemberByRole(shared, 'follower');
-  await shared.kill(name);
+  const fixture = await startRigOn(sharedCluster, { parent: '/read' });
+  const { name, dataDir } = await findMemberByRole(sharedCluster, 'follower');
+  await sharedCluster.kill(name);
   const log = listLogSegments(dataDir).at(-1)!;
   const before = readFileSync(log);
-  const reads = { calls: 'pread64,preadv', inject: 'error=EIO', paths: [log] };
-  shared.start(name, { prefix: injectFaultFromStart(reads) });
-  const end = await waitForExit(shared, name);
-  expect(end.code).toBe(1);
-  expect(end.log).toContain('EIO');
+  const readFault = { calls: 'pread64,preadv', inject: 'error=EIO', paths: [log] };
+  sharedCluster.start(name, { prefix: injectFaultFromStart(readFault) });
+  const exit = await waitForExit(sharedCluster, name);
+  expect(exit.code).toBe(1);
+  expect(exit.log).toContain('EIO');
   expect(readFileSync(log).equals(before)).toBe(true);
-  shared.start(name);
-  await shared.untilReady(name);
-  await expectNoWritesLost(rig);
+  sharedCluster.start(name);
+  await sharedCluster.untilReady(name);
+  await expectNoWritesLost(fixture);
 });
 
 test('C8: no acknowledged write is lost when all members lose power at once', async (context) => {
   skipIfMissing(context, ext4Missing);
   const disk = SmallDisk.mount('ext4', 256 * 1024 * 1024);
-  const rig = await startRig({ dataDir: (name) => join(disk.path, name) });
-  await waitForWrites(rig.load, 200);
+  const fixture = await startRig({ dataDir: (name) => join(disk.path, name) });
+  await waitForWrites(fixture.load, 200);
   disk.cutPower();
-  const names = rig.cluster.members.map(({ name }) => name);
-  await Promise.all(names.map((name) => rig.cluster.kill(name)));
+  const names = fixture.cluster.members.map(({ name }) => name);
+  await Promise.all(names.map((name) => fixture.cluster.kill(name)));
   disk.powerOn();
-  await rig.cluster.startAll();
+  await fixture.cluster.startAll();
   for (const name of names)
-    expect(logEvents(rig.cluster.member(name).log)).not.toContain('quarantine.started');
-  await expectNoWritesLost(rig);
+    expect(logEvents(fixture.cluster.member(name).log)).not.toContain('quarantine.started');
+  await expectNoWritesLost(fixture);
 });
 
 /** This must be the last test on the shared cluster, because the member never rejoins it. */
 test('C17: a member whose data directory is deleted stops, and cannot restart under its old identity', async () => {
-  const rig = await startRigOn(shared, { parent: '/removed' });
-  const { name, dataDir } = await findMemberByRole(rig.cluster, 'follower');
+  const fixture = await startRigOn(sharedCluster, { parent: '/removed' });
+  const { name, dataDir } = await findMemberByRole(fixture.cluster, 'follower');
   rmSync(dataDir, { recursive: true });
-  const end = await waitForExit(rig.cluster, name);
-  expect(end.code).toBe(1);
-  const [failure] = logRecords(end.log, 'member.failed');
+  const exit = await waitForExit(fixture.cluster, name);
+  expect(exit.code).toBe(1);
+  const [failure] = logRecords(exit.log, 'member.failed');
   expect(String(failure?.error).split('\n')[0]).toMatchInlineSnapshot(
     `"Error: the log was removed from the data directory, or its volume was unmounted: restore it and restart this member"`,
   );
-  await waitForWrites(rig.load, 50);
-  rig.cluster.start(name);
-  expect((await waitForExit(rig.cluster, name)).log).toContain('--join');
-  await rig.load.stop();
-  expect(rig.load.failures).toEqual([]);
-  expect(await rig.load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });
+  await waitForWrites(fixture.load, 50);
+  fixture.cluster.start(name);
+  expect((await waitForExit(fixture.cluster, name)).log).toContain('--join');
+  await fixture.load.stop();
+  expect(fixture.load.failures).toEqual([]);
+  expect(await fixture.load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });
 });

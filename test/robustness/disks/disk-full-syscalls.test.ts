@@ -17,8 +17,8 @@ import { faultyMemberLaunch, injectFault, straceSkipReason } from '../../support
 
 test("C3: when the leader's log write fails with ENOSPC, another member takes over and the write is applied once", async (context) => {
   skipIfMissing(context, straceSkipReason);
-  const rig = await startRig();
-  const { cluster, load } = rig;
+  const fixture = await startRig();
+  const { cluster, load } = fixture;
   const leader = await findMemberByRole(cluster, 'leader');
   await injectFault(leader.pid!, {
     calls: 'pwrite64,pwritev',
@@ -31,14 +31,14 @@ test("C3: when the leader's log write fails with ENOSPC, another member takes ov
   await waitForWrites(load, 100);
   cluster.start(leader.name);
   await cluster.untilReady(leader.name);
-  await expectNoWritesLost(rig);
+  await expectNoWritesLost(fixture);
 });
 
 test('C4: when a checkpoint fails with ENOSPC, the member stops and restarts from its previous state', async (context) => {
   skipIfMissing(context, straceSkipReason);
   const launch = faultyMemberLaunch({ limits: { CHECKPOINT_ENTRIES: 100 } });
-  const rig = await startRig({ launch });
-  const { cluster, load } = rig;
+  const fixture = await startRig({ launch });
+  const { cluster, load } = fixture;
   const { name, pid, dataDir } = await findMemberByRole(cluster, 'follower');
   await waitForWrites(load, 150);
   const paths = listMatchingFiles(findLatestStateDir(dataDir), /\.(log|ldb)$/);
@@ -50,5 +50,5 @@ test('C4: when a checkpoint fails with ENOSPC, the member stops and restarts fro
   cluster.start(name);
   await cluster.untilReady(name);
   expect(logEvents(cluster.member(name).log)).not.toContain('quarantine.started');
-  await expectNoWritesLost(rig);
+  await expectNoWritesLost(fixture);
 });

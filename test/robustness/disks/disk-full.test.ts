@@ -23,8 +23,8 @@ test('C3: a member warns about low disk space, stops when the disk is full, and 
   skipIfMissing(context, tmpfsMissing);
   const disk = SmallDisk.mount('tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r2' ? `${disk.path}/r2` : undefined);
-  const rig = await startRig({ dataDir }, { bytes: 4_000 });
-  const { cluster, load } = rig;
+  const fixture = await startRig({ dataDir }, { bytes: 4_000 });
+  const { cluster, load } = fixture;
   await until(() => logEvents(cluster.member('r2').log).includes('disk.low'), 'it warns');
   disk.fill();
   const { code, log } = await waitForExit(cluster, 'r2');
@@ -39,7 +39,7 @@ test('C3: a member warns about low disk space, stops when the disk is full, and 
   disk.empty();
   cluster.start('r2');
   await cluster.untilReady('r2');
-  await expectNoWritesLost(rig);
+  await expectNoWritesLost(fixture);
 });
 
 test('C4: a member stops when its disk fills up during a state transfer, and refetches once space is freed', async (context) => {
@@ -47,8 +47,11 @@ test('C4: a member stops when its disk fills up during a state transfer, and ref
   const disk = SmallDisk.mount('tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r2' ? `${disk.path}/r2` : undefined);
   const limits = { CHECKPOINT_ENTRIES: 100, LOG_RETAINED_BYTES: 0, LOG_SEGMENT_BYTES: 1024 * 1024 };
-  const rig = await startRig({ dataDir, launch: faultyMemberLaunch({ limits }) }, { bytes: 8_000 });
-  const { cluster, load } = rig;
+  const fixture = await startRig(
+    { dataDir, launch: faultyMemberLaunch({ limits }) },
+    { bytes: 8_000 },
+  );
+  const { cluster, load } = fixture;
   await killUntilLogTrimmed(cluster, 'r2');
   await until(() => load.count > 500, 'the state is larger than the free space');
   await load.stop(); // Otherwise a slow run would outgrow the disk.
@@ -60,5 +63,5 @@ test('C4: a member stops when its disk fills up during a state transfer, and ref
   disk.empty();
   cluster.start('r2');
   await cluster.untilReady('r2');
-  await expectNoWritesLost(rig);
+  await expectNoWritesLost(fixture);
 });

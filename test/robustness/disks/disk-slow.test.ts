@@ -18,14 +18,14 @@ import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/strace.
 
 test('C1: a leader whose syncs take 300 ms stays the leader and loses no write', async (context) => {
   skipIfMissing(context, straceSkipReason);
-  const rig = await startRig();
-  const { name, pid } = await findMemberByRole(rig.cluster, 'leader');
-  const end = await injectFault(pid!, { calls: DISK_CALLS, inject: 'delay_exit=300000' });
-  await waitForWrites(rig.load, 200);
-  expect(await rig.cluster.untilLeader()).toBe(name);
-  expect(logEvents(rig.cluster.member(name).log)).not.toContain('disk.stalled');
-  await end();
-  await expectNoWritesLost(rig);
+  const fixture = await startRig();
+  const { name, pid } = await findMemberByRole(fixture.cluster, 'leader');
+  const stopTampering = await injectFault(pid!, { calls: DISK_CALLS, inject: 'delay_exit=300000' });
+  await waitForWrites(fixture.load, 200);
+  expect(await fixture.cluster.untilLeader()).toBe(name);
+  expect(logEvents(fixture.cluster.member(name).log)).not.toContain('disk.stalled');
+  await stopTampering();
+  await expectNoWritesLost(fixture);
 });
 
 test('C1: a follower whose syncs take one second does not delay write acknowledgements', async (context) => {
@@ -33,17 +33,20 @@ test('C1: a follower whose syncs take one second does not delay write acknowledg
   const cluster = await TestCluster.start();
   const leader = await findMemberByRole(cluster, 'leader');
   const { pid } = await findMemberByRole(cluster, 'follower');
-  const rig = await startRigOn(cluster, { client: connectClient([leader.clientAddress]) });
-  const end = await injectFault(pid!, { calls: DISK_CALLS, inject: 'delay_exit=1000000' });
-  const from = rig.load.count;
+  const fixture = await startRigOn(cluster, { client: connectClient([leader.clientAddress]) });
+  const stopTampering = await injectFault(pid!, {
+    calls: DISK_CALLS,
+    inject: 'delay_exit=1000000',
+  });
+  const startCount = fixture.load.count;
   const startMs = performance.now();
-  await waitForWrites(rig.load, 400);
-  const tenths = (performance.now() - startMs) / 100;
-  const acknowledged = rig.load.acknowledgedAtMs.slice(from);
-  const busy = new Set(acknowledged.map((atMs) => Math.floor((atMs - startMs) / 100)));
+  await waitForWrites(fixture.load, 400);
+  const intervalCount = (performance.now() - startMs) / 100;
+  const acknowledged = fixture.load.acknowledgedAtMs.slice(startCount);
+  const activeIntervals = new Set(acknowledged.map((atMs) => Math.floor((atMs - startMs) / 100)));
   // If writes waited for the one-second sync, only one in ten 100 ms intervals would contain an
   // acknowledgement.
-  expect(busy.size).toBeGreaterThan(tenths / 2);
-  await end();
-  await expectNoWritesLost(rig);
+  expect(activeIntervals.size).toBeGreaterThan(intervalCount / 2);
+  await stopTampering();
+  await expectNoWritesLost(fixture);
 });

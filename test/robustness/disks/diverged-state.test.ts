@@ -14,11 +14,11 @@ import { formatSeconds, recordMeasurement, until } from '../../support/drill.js'
 import { logEvents } from '../../support/process-output.js';
 import { WriteLoad } from '../../support/write-load.js';
 
-const NONE = { lost: [], twice: [], unwanted: [] };
+const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 
 test('C11: a member whose row and digest were changed together is detected, fenced and resynchronized', async () => {
   const cluster = await TestCluster.start();
-  const client = clientOf(cluster.endpoints);
+  const client = connectTo(cluster.endpoints);
   await client.create('/node', 'data');
   const leader = await cluster.untilLeader();
   const member = cluster.members.find(({ name }) => name !== leader)!;
@@ -33,13 +33,13 @@ test('C11: a member whose row and digest were changed together is detected, fenc
   const { pid } = cluster.member(member.name);
   const log = () => cluster.member(member.name).log;
   await until(() => logEvents(log()).includes('member.fenced'), 'it is found');
-  const foundMs = performance.now() - startMs;
+  const detectedMs = performance.now() - startMs;
   await until(() => logEvents(log()).includes('member.restarted'), 'the member restarts');
   await cluster.untilReady(member.name);
   const readyMs = performance.now() - startMs;
   recordMeasurement(
     'a state that differs: from the start of the process to being fenced',
-    formatSeconds(foundMs),
+    formatSeconds(detectedMs),
   );
   recordMeasurement(
     'a state that differs: from the start of the process to serving',
@@ -56,16 +56,16 @@ test('C11: a member whose row and digest were changed together is detected, fenc
   expect(
     readdirSync(member.dataDir).filter((file) => file.startsWith('damaged-state-')),
   ).toHaveLength(1);
-  const own = clientOf([member.clientAddress]);
-  expect(await load.compare(own)).toEqual(NONE);
-  expect(await dataOf(own, path)).toEqual(await dataOf(client, path));
+  const memberClient = connectTo([member.clientAddress]);
+  expect(await load.compare(memberClient)).toEqual(NO_DISCREPANCIES);
+  expect(await readData(memberClient, path)).toEqual(await readData(client, path));
 }, 90_000);
 
-async function dataOf(client: Client, path: string): Promise<unknown> {
+async function readData(client: Client, path: string): Promise<unknown> {
   return (await client.get(path))?.data;
 }
 
-function clientOf(endpoints: readonly string[]): Client {
+function connectTo(endpoints: readonly string[]): Client {
   const client = connect([...endpoints], { learnMembers: endpoints.length > 1 });
   onTestFinished(() => client.close());
   return client;

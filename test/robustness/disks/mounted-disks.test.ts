@@ -20,18 +20,19 @@ const DISK_BYTES = 96 * 1024 * 1024;
  * Shell script that makes the parent directory of the mount point read-only and then runs its
  * arguments.
  */
-const WITHIN = 'mount --rbind "$0" "$0" && mount -o remount,bind,ro "$0" && exec "$@"';
+const READ_ONLY_PARENT_SCRIPT =
+  'mount --rbind "$0" "$0" && mount -o remount,bind,ro "$0" && exec "$@"';
 
-async function runBeside(disk: SmallDisk, ...args: readonly string[]): Promise<string> {
+async function runWithReadOnlyParent(disk: SmallDisk, ...args: readonly string[]): Promise<string> {
   const command = [process.execPath, MAIN, ...args];
-  const around = ['-m', 'sh', '-c', WITHIN, dirname(disk.path), ...command];
+  const unshareArgs = ['-m', 'sh', '-c', READ_ONLY_PARENT_SCRIPT, dirname(disk.path), ...command];
   const env = { ...process.env, NO_COLOR: '1' };
-  const { stdout } = await promisify(execFile)('unshare', around, { env });
+  const { stdout } = await promisify(execFile)('unshare', unshareArgs, { env });
   return stdout;
 }
 
 /** Returns the directory on `disk` that `output` names and that holds the previous data. */
-function setAsideIn(output: string, disk: SmallDisk): string | undefined {
+function findOldDataDir(output: string, disk: SmallDisk): string | undefined {
   return readdirSync(disk.path)
     .map((name) => join(disk.path, name))
     .find((path) => output.includes(path) && existsSync(join(path, 'identity.json')));
@@ -46,15 +47,19 @@ test('recover and backup restore work in place when the data directory is a moun
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   await client.put('/kept', 'value');
-  const former = readdirSync(disk.path).sort();
-  const others = ['lock', 'lost+found'];
-  expect(former.filter((name) => !isMemberDataFile(name) && !others.includes(name))).toEqual([]);
+  const originalFiles = readdirSync(disk.path).sort();
+  const nonDataFiles = ['lock', 'lost+found'];
+  expect(
+    originalFiles.filter((name) => !isMemberDataFile(name) && !nonDataFiles.includes(name)),
+  ).toEqual([]);
   await cluster.killAll();
 
   const command = ['recover', disk.path, '--to', disk.path];
-  expect(await runBeside(disk, ...command)).toContain('--accept-data-loss');
-  expect(readdirSync(disk.path).sort()).toEqual(former);
-  expect(setAsideIn(await runBeside(disk, ...command, '--accept-data-loss'), disk)).toBeDefined();
+  expect(await runWithReadOnlyParent(disk, ...command)).toContain('--accept-data-loss');
+  expect(readdirSync(disk.path).sort()).toEqual(originalFiles);
+  expect(
+    findOldDataDir(await runWithReadOnlyParent(disk, ...command, '--accept-data-loss'), disk),
+  ).toBeDefined();
   cluster.start('r1');
   await cluster.untilReady('r1');
   cluster.rejoinWithEmptyDisk('r2');
@@ -72,14 +77,16 @@ test('recover and backup restore work in place when the data directory is a moun
   ]);
   await cluster.killAll();
   const restore = ['backup', 'restore', file, '--to', disk.path, '--name', 'r1'];
-  await expect(runBeside(disk, ...restore)).rejects.toMatchObject({
+  await expect(runWithReadOnlyParent(disk, ...restore)).rejects.toMatchObject({
     stderr: mentioning('r1', 'rollcall recover'),
   });
-  expect(setAsideIn(await runBeside(disk, ...restore, '--keep-old-data'), disk)).toBeDefined();
+  expect(
+    findOldDataDir(await runWithReadOnlyParent(disk, ...restore, '--keep-old-data'), disk),
+  ).toBeDefined();
   cluster.start('r1');
   await cluster.untilReady('r1');
   // Use a new client. A restored cluster has a new identity, and existing clients switch to it only
   // after the old cluster has been unreachable for a while.
-  await using newcomer = connect(cluster.member('r1').clientAddress);
-  expect(String(Buffer.from((await newcomer.get('/kept'))!.data))).toBe('value');
+  await using newClient = connect(cluster.member('r1').clientAddress);
+  expect(String(Buffer.from((await newClient.get('/kept'))!.data))).toBe('value');
 }, 180_000);

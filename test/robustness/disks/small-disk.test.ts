@@ -12,11 +12,11 @@ test('a SmallDisk works again after a simulated power cut, even if another mount
   const disk = SmallDisk.mount('ext4', 16 * 1024 * 1024);
   const file = join(disk.path, 'kept');
   writeFileSync(file, 'synced', { flush: true });
-  const other = spawn('unshare', ['-m', 'sh', '-c', 'echo; exec sleep 60'], {
+  const otherProcess = spawn('unshare', ['-m', 'sh', '-c', 'echo; exec sleep 60'], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
-  onTestFinished(() => void other.kill('SIGKILL'));
-  await once(other.stdout, 'data');
+  onTestFinished(() => void otherProcess.kill('SIGKILL'));
+  await once(otherProcess.stdout, 'data');
   disk.cutPower();
   expect(() => readFileSync(file)).toThrow('EIO');
   disk.powerOn();

@@ -12,7 +12,7 @@ import { logEvents } from '../../support/process-output.js';
 import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/strace.js';
 import { WriteLoad } from '../../support/write-load.js';
 
-const NONE = { lost: [], twice: [], unwanted: [] };
+const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 const STALL_MS = 6_000;
 
 test('C2: a leader whose disk syncs stall gives up leadership, and no write is lost', async (context) => {
@@ -26,29 +26,41 @@ test('C2: a leader whose disk syncs stall gives up leadership, and no write is l
   const stalled = await cluster.untilLeader();
   const startMs = performance.now();
   const inject = `delay_enter=${STALL_MS * 1000}`;
-  const end = await injectFault(cluster.member(stalled).pid!, { calls: DISK_CALLS, inject });
+  const stopTampering = await injectFault(cluster.member(stalled).pid!, {
+    calls: DISK_CALLS,
+    inject,
+  });
 
-  const isOther = async () => (await cluster.untilLeader()) !== stalled;
-  await until(isOther, 'another leads', STALL_MS);
+  const hasNewLeader = async () => (await cluster.untilLeader()) !== stalled;
+  await until(hasNewLeader, 'another leads', STALL_MS);
   const count = load.count;
   await until(() => load.count > count + 50, 'writes are acknowledged again', STALL_MS);
   const servedMs = performance.now() - startMs;
   const { log } = cluster.member(stalled);
   expect(logEvents(log)).toContain('disk.stalled');
-  const disks = async () => (await client.members()).map(({ disk }) => disk);
-  await until(async () => (await disks()).includes('stalled'), 'the member list reports the stalled disk');
+  const diskStates = async () => (await client.members()).map(({ disk }) => disk);
+  await until(
+    async () => (await diskStates()).includes('stalled'),
+    'the member list reports the stalled disk',
+  );
   recordMeasurement(
     'a leader whose syncs do not end: to fifty writes under another',
     formatSeconds(servedMs),
   );
   recordMeasurement('… longest gap', formatSeconds(load.longestGapMs(startMs, performance.now())));
 
-  await end();
-  await until(async () => (await disks()).every((disk) => disk === 'ok'), 'the disk is healthy again', 30_000);
+  await stopTampering();
+  await until(
+    async () => (await diskStates()).every((disk) => disk === 'ok'),
+    'the disk is healthy again',
+    30_000,
+  );
   await cluster.untilReady(stalled);
   await load.stop();
   expect(load.failures).toEqual([]);
-  expect(await load.compare(connectTo(cluster.member(stalled).clientAddress))).toEqual(NONE);
+  expect(await load.compare(connectTo(cluster.member(stalled).clientAddress))).toEqual(
+    NO_DISCREPANCIES,
+  );
 }, 90_000);
 
 function connectTo(endpoint: string): ReturnType<typeof connect> {

@@ -3,6 +3,8 @@ import { test } from 'vitest';
 import { MINUTE_MS, runTool } from '../../support/tools.js';
 import { freshSeed } from '../../tiers.mjs';
 
-test('two minutes of coverage-guided fuzzing find no failure in any decoder', { timeout: 10 * MINUTE_MS }, async () => {
+test('two minutes of coverage-guided fuzzing find no failure in any decoder', {
+  timeout: 10 * MINUTE_MS,
+}, async () => {
   await runTool('test/tools/fuzz.mjs', '--minutes', 2, '--seed', freshSeed() || 1);
 });

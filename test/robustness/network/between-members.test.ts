@@ -18,10 +18,10 @@ import { LiveInstances } from '../../support/live-roll.js';
 import { createSeededRandom, FaultProxy } from '../../support/proxy.js';
 import { WriteLoad } from '../../support/write-load.js';
 
-const NONE = { lost: [], twice: [], unwanted: [] };
+const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 const ROUNDS = scaled(5, 40);
 /** Approximate number of bytes that the write load sends between two members in one round. */
-const REACH_BYTES = 30_000;
+const BYTES_PER_ROUND = 30_000;
 /**
  * One byte is corrupted per this many, which is a few per second under the write load. Corruption
  * closes a link, and this rate leaves time to reconnect.
@@ -32,11 +32,11 @@ const FLIP_BYTES = 200_000;
 const proxies = new Map<string, FaultProxy>();
 let cluster: TestCluster;
 let client: Client;
-let roll: LiveInstances;
-const closings: (() => Promise<void>)[] = [];
+let catalog: LiveInstances;
+const cleanups: (() => Promise<void>)[] = [];
 
 beforeAll(async () => {
-  const onEnd = (close: () => Promise<void>) => void closings.push(close);
+  const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
   const peerAddress = async (name: string, port: number): Promise<string> => {
     const proxy = await FaultProxy.start({ target: `127.0.0.1:${port}`, seed: seed + port });
     proxies.set(name, proxy);
@@ -47,34 +47,39 @@ beforeAll(async () => {
   const { endpoints } = cluster;
   client = connect(endpoints);
   onEnd(() => client.close());
-  roll = await LiveInstances.start({ endpoints, clients: 4, onEnd });
-  await until(() => roll.size === 4, 'the watcher sees everyone');
+  catalog = await LiveInstances.start({ endpoints, clients: 4, onEnd });
+  await until(() => catalog.size === 4, 'the watcher sees everyone');
 });
 
 afterAll(async () => {
-  for (const close of closings.reverse()) await close();
+  for (const close of cleanups.reverse()) await close();
 });
 
-const all = () => [...proxies.values()];
+const allProxies = () => [...proxies.values()];
 const healAll = () => {
-  for (const proxy of all()) proxy.heal();
+  for (const proxy of allProxies()) proxy.heal();
 };
 
-interface Harm {
+interface FaultScenario {
   readonly parent: string;
   readonly rounds?: number;
   readonly bytes?: number;
-  readonly act: (round: number) => Promise<void>;
+  readonly injectFault: (round: number) => Promise<void>;
 }
 
-async function writeThrough({ parent, rounds = ROUNDS, bytes = 0, act }: Harm): Promise<void> {
+async function writeDuringFaults({
+  parent,
+  rounds = ROUNDS,
+  bytes = 0,
+  injectFault,
+}: FaultScenario): Promise<void> {
   onTestFinished(healAll);
   const load = await WriteLoad.start(client, { parent, bytes });
   onTestFinished(() => load.stop());
   const startMs = performance.now();
   for (let round = 0; round < rounds; round++) {
     const count = load.count;
-    await act(round);
+    await injectFault(round);
     await until(() => load.count > count, 'writes are acknowledged', 15_000);
     printProgress(`${parent}, round ${round + 1} of ${rounds}`);
   }
@@ -84,8 +89,8 @@ async function writeThrough({ parent, rounds = ROUNDS, bytes = 0, act }: Harm): 
   await Promise.all(cluster.members.map(({ name }) => cluster.untilReady(name)));
   await expectSameEverywhere(load);
   expect(load.failures).toEqual([]);
-  expect(roll.leaves).toEqual([]);
-  expect(roll.disruptions).toEqual([]);
+  expect(catalog.leaves).toEqual([]);
+  expect(catalog.disruptions).toEqual([]);
   recordMeasurement(`${parent}: writes acknowledged in ${rounds} rounds`, load.count);
   recordMeasurement(`${parent}: longest gap`, formatSeconds(gapMs));
 }
@@ -97,28 +102,31 @@ async function writeThrough({ parent, rounds = ROUNDS, bytes = 0, act }: Harm): 
 async function expectSameEverywhere(load: WriteLoad): Promise<void> {
   await client.set(load.parent, 'the last word');
   for (const { clientAddress } of cluster.members) {
-    const one = connect(clientAddress, { learnMembers: false });
-    onTestFinished(() => one.close());
-    await one.get(load.parent);
-    expect(await load.compare(one, 'session')).toEqual(NONE);
+    const memberClient = connect(clientAddress, { learnMembers: false });
+    onTestFinished(() => memberClient.close());
+    await memberClient.get(load.parent);
+    expect(await load.compare(memberClient, 'session')).toEqual(NO_DISCREPANCIES);
   }
 }
 
 test('members stay consistent when peer links are cut in the middle of a message', async () => {
   const random = createSeededRandom(seed);
-  const act = async (round: number) => {
-    for (const proxy of all()) {
-      proxy.cutAt(Math.floor(random() * REACH_BYTES), round % 2 === 0 ? 'toTarget' : 'toClient');
+  const injectFault = async (round: number) => {
+    for (const proxy of allProxies()) {
+      proxy.cutAt(
+        Math.floor(random() * BYTES_PER_ROUND),
+        round % 2 === 0 ? 'toTarget' : 'toClient',
+      );
       proxy.closeConnections(round % 3 === 0 ? 'reset' : 'end');
     }
     await sleep(400);
   };
-  await writeThrough({ parent: '/cut', act });
+  await writeDuringFaults({ parent: '/cut', injectFault });
 }, 180_000);
 
 test('no member accepts corrupted data when bytes are flipped on peer links', async () => {
-  const act = async () => {
-    for (const proxy of all()) {
+  const injectFault = async () => {
+    for (const proxy of allProxies()) {
       proxy.flipWithinEvery(FLIP_BYTES);
       proxy.closeConnections();
     }
@@ -127,24 +135,24 @@ test('no member accepts corrupted data when bytes are flipped on peer links', as
   };
   // Use large values, so that most corrupted bytes are payload that the protocol's own parsing
   // would not notice.
-  await writeThrough({ parent: '/flip', act, rounds: scaled(6, 60), bytes: 500 });
+  await writeDuringFaults({ parent: '/flip', injectFault, rounds: scaled(6, 60), bytes: 500 });
 }, 180_000);
 
 test('members stay consistent when peer links are slow', async () => {
-  const act = async () => {
-    for (const proxy of all()) proxy.delay(1, 40);
+  const injectFault = async () => {
+    for (const proxy of allProxies()) proxy.delay(1, 40);
     await sleep(400);
   };
-  await writeThrough({ parent: '/slow', act, rounds: scaled(2, 20) });
+  await writeDuringFaults({ parent: '/slow', injectFault, rounds: scaled(2, 20) });
 }, 120_000);
 
 test('members stay consistent when the leader can send but receives nothing for 2 s', async () => {
-  const act = async () => {
+  const injectFault = async () => {
     const leader = await cluster.untilLeader();
     proxies.get(leader)!.blackhole();
     await sleep(2_000);
     healAll();
     await cluster.untilReady(leader);
   };
-  await writeThrough({ parent: '/deaf', act, rounds: scaled(1, 5) });
+  await writeDuringFaults({ parent: '/deaf', injectFault, rounds: scaled(1, 5) });
 }, 120_000);

@@ -25,7 +25,7 @@ const SERVERS = 5;
  */
 const STALE_MS_MAX = 2_000;
 /** Duration of the partition, which is shorter than the session timeouts. */
-const CUT_MS = 6_000;
+const PARTITION_MS = 6_000;
 
 /** Fault-injecting proxies in front of the members' peer ports, keyed by member name. */
 const links = new Map<string, FaultProxy>();
@@ -44,16 +44,16 @@ async function startCluster(): Promise<TestCluster> {
  * Partitions a member from all others by dropping its peer traffic, without closing connections.
  */
 function cutOff({ name, pid }: TestMember): void {
-  const isItsOwn = (port: number): boolean => holdsPort(pid!, port);
+  const belongsToMember = (port: number): boolean => holdsPort(pid!, port);
   for (const [target, link] of links)
     if (target === name) link.blackhole();
-    else link.blackhole(isItsOwn);
+    else link.blackhole(belongsToMember);
 }
 
-function client(endpoints: string | readonly string[], learnMembers = true): Client {
-  const made = connect(endpoints, { learnMembers });
-  onTestFinished(() => made.close());
-  return made;
+function connectClient(endpoints: string | readonly string[], learnMembers = true): Client {
+  const sdkClient = connect(endpoints, { learnMembers });
+  onTestFinished(() => sdkClient.close());
+  return sdkClient;
 }
 
 /** Records the size of every instance list that `discovery` reports, and its state transitions. */
@@ -68,68 +68,68 @@ function record(discovery: Discovery) {
 }
 
 /** Returns the milliseconds from now until `discovery` turns STALE. */
-async function staleAfter(discovery: Discovery): Promise<number> {
+async function measureTimeToStale(discovery: Discovery): Promise<number> {
   const startMs = performance.now();
   await until(() => discovery.state === 'STALE', 'the stream turns STALE');
   return performance.now() - startMs;
 }
 
-async function observe(states: AsyncIterable<SessionState>): Promise<SessionState[]> {
-  const seen: SessionState[] = [];
-  for await (const state of states) seen.push(state);
-  return seen;
+async function collectStates(states: AsyncIterable<SessionState>): Promise<SessionState[]> {
+  const sessionStates: SessionState[] = [];
+  for await (const state of states) sessionStates.push(state);
+  return sessionStates;
 }
 
 test('a follower partitioned from the leader turns its streams STALE, and its clients fail over or keep their lists', async () => {
   const cluster = await startCluster();
   const leader = await cluster.untilLeader();
-  const cut = cluster.members.find(({ name }) => name !== leader)!;
-  const others = cluster.endpoints.filter((endpoint) => endpoint !== cut.clientAddress);
-  const roll = await LiveInstances.start({
-    endpoints: [cut.clientAddress, ...others],
+  const partitioned = cluster.members.find(({ name }) => name !== leader)!;
+  const others = cluster.endpoints.filter((endpoint) => endpoint !== partitioned.clientAddress);
+  const catalog = await LiveInstances.start({
+    endpoints: [partitioned.clientAddress, ...others],
     watchEndpoints: others,
     clients: SERVERS,
     onEnd: onTestFinished,
   });
-  await until(() => roll.size === SERVERS, 'the watcher sees everyone');
+  await until(() => catalog.size === SERVERS, 'the watcher sees everyone');
 
   // Create one client that is pinned to the follower and one that may fail over. The short grace
   // period makes the session notice a fault quickly.
-  const pinned = client(cut.clientAddress, false);
+  const pinned = connectClient(partitioned.clientAddress, false);
   const session = await pinned.session({ timeoutMs: 20_000, graceMs: 2_000 });
-  const seen = observe(session.states());
-  const stuck = await pinned.discover('live').ready();
-  const stuckShows = record(stuck);
-  const mover = client(cut.clientAddress);
-  const moving = await mover.discover('live').ready();
-  const movingShows = record(moving);
+  const sessionStates = collectStates(session.states());
+  const pinnedDiscovery = await pinned.discover('live').ready();
+  const pinnedHistory = record(pinnedDiscovery);
+  const failoverClient = connectClient(partitioned.clientAddress);
+  const failoverDiscovery = await failoverClient.discover('live').ready();
+  const failoverHistory = record(failoverDiscovery);
 
-  cutOff(cut);
-  const cutMs = performance.now();
-  const staleMs = await staleAfter(stuck);
+  cutOff(partitioned);
+  const partitionedAtMs = performance.now();
+  const staleMs = await measureTimeToStale(pinnedDiscovery);
   // This read succeeds only on a member with a leader. On a busy machine the client may have failed
   // over before its stream turned STALE.
-  await mover.get('/', { timeoutMs: 20_000 });
-  await until(() => moving.state === 'LIVE', 'the other client moves and is LIVE');
-  const movedMs = performance.now() - cutMs;
+  await failoverClient.get('/', { timeoutMs: 20_000 });
+  await until(() => failoverDiscovery.state === 'LIVE', 'the other client moves and is LIVE');
+  const failoverMs = performance.now() - partitionedAtMs;
   await expect(pinned.get('/', { timeoutMs: 1_500 })).rejects.toMatchObject({
     code: expect.stringMatching(/NO_QUORUM|TIMEOUT|UNAVAILABLE/),
   });
   // The partitioned follower still serves reads with session consistency from its local state.
   expect(await pinned.get('/services', { consistency: 'session' })).toBeDefined();
-  await sleep(Math.max(0, cutMs + CUT_MS - performance.now()));
+  await sleep(Math.max(0, partitionedAtMs + PARTITION_MS - performance.now()));
   expect(session.state).toBe('SUSPENDED');
 
   for (const link of links.values()) link.heal();
   await until(() => session.state === 'CONNECTED', 'the session is confirmed again');
-  await until(() => stuck.state === 'LIVE', 'the stream is LIVE again');
+  await until(() => pinnedDiscovery.state === 'LIVE', 'the stream is LIVE again');
   await pinned.close();
-  expect(await seen).not.toContain('LOST');
-  for (const { sizes } of [stuckShows, movingShows]) expect([...sizes]).toEqual([SERVERS]);
-  expect(roll.leaves).toEqual([]);
-  expect(roll.disruptions).toEqual([]);
+  expect(await sessionStates).not.toContain('LOST');
+  for (const { sizes } of [pinnedHistory, failoverHistory]) expect([...sizes]).toEqual([SERVERS]);
+  expect(catalog.leaves).toEqual([]);
+  expect(catalog.disruptions).toEqual([]);
   recordMeasurement('follower cut off: its streams STALE after', formatSeconds(staleMs));
-  recordMeasurement('  clients that may move LIVE elsewhere after', formatSeconds(movedMs));
+  recordMeasurement('  clients that may move LIVE elsewhere after', formatSeconds(failoverMs));
   expect(staleMs).toBeGreaterThan(CONFIRMATION_AGE_MS_MAX - 500);
   expect(staleMs).toBeLessThan(STALE_MS_MAX);
 }, 90_000);

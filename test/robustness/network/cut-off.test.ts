@@ -18,15 +18,15 @@ import { LiveInstances } from '../../support/live-roll.js';
 import { createSeededRandom, FaultProxy } from '../../support/proxy.js';
 import { WriteLoad } from '../../support/write-load.js';
 
-const NONE = { lost: [], twice: [], unwanted: [] };
+const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 const CLIENTS = 20;
 const SESSIONS = scaled(200, 1_000);
-const CUT_MS = 3_000;
+const OUTAGE_MS = 3_000;
 /**
  * How long to observe after healing: longer than any grace period that the fault started and, in a
  * full-length run, longer than the 10 s session timeout.
  */
-const AFTERWARDS_MS = scaled(3_000, 12_000);
+const OBSERVE_MS = scaled(3_000, 12_000);
 
 let cluster: TestCluster;
 let proxies: FaultProxy[] = [];
@@ -49,7 +49,7 @@ afterAll(async () => {
   await closeCluster?.();
 });
 
-function throughProxies(): Client {
+function connectViaProxies(): Client {
   const client = connect(addresses(), { learnMembers: false });
   onTestFinished(() => client.close());
   return client;
@@ -60,9 +60,9 @@ const healAll = () => {
   for (const proxy of proxies) proxy.heal();
 };
 
-async function cutFor(ms: number, how: 'close' | 'blackhole'): Promise<void> {
+async function interruptLinks(ms: number, faultKind: 'close' | 'blackhole'): Promise<void> {
   for (const proxy of proxies) {
-    if (how === 'blackhole') proxy.blackhole();
+    if (faultKind === 'blackhole') proxy.blackhole();
     else {
       proxy.refuse();
       proxy.closeConnections('reset');
@@ -74,34 +74,40 @@ async function cutFor(ms: number, how: 'close' | 'blackhole'): Promise<void> {
 
 test.each(['close', 'blackhole'] as const)(
   'no session expires when all clients are disconnected for 3 s (%s)',
-  async (how) => {
+  async (faultKind) => {
     onTestFinished(healAll);
-    const roll = await LiveInstances.start({
+    const catalog = await LiveInstances.start({
       endpoints: addresses(),
       watchEndpoints: cluster.endpoints,
       clients: CLIENTS,
       perClient: SESSIONS / CLIENTS,
-      service: `cut-${how}`,
+      service: `cut-${faultKind}`,
       learnMembers: false,
       onEnd: onTestFinished,
     });
-    await until(() => roll.size === SESSIONS, 'the watcher sees everyone', 30_000);
-    printProgress(`${SESSIONS} sessions registered; cut: ${how}`);
+    await until(() => catalog.size === SESSIONS, 'the watcher sees everyone', 30_000);
+    printProgress(`${SESSIONS} sessions registered; cut: ${faultKind}`);
     await sleep(1_000);
-    await cutFor(CUT_MS, how);
-    const healedMs = performance.now();
-    const suspended = roll.suspended;
-    await until(() => roll.registered === SESSIONS, 'everyone is registered again', 30_000);
-    const recoveredMs = performance.now() - healedMs;
-    await sleep(AFTERWARDS_MS);
+    await interruptLinks(OUTAGE_MS, faultKind);
+    const healedAtMs = performance.now();
+    const suspended = catalog.suspended;
+    await until(() => catalog.registered === SESSIONS, 'everyone is registered again', 30_000);
+    const recoveredMs = performance.now() - healedAtMs;
+    await sleep(OBSERVE_MS);
     const { sessions } = await connectDirectly().status();
-    recordMeasurement(`sessions registered and cut off for 3 s (${how})`, SESSIONS);
-    recordMeasurement(`  SUSPENDED at the end of the cut (${how})`, suspended);
-    recordMeasurement(`  all confirmed after the cut, within (${how})`, formatSeconds(recoveredMs));
-    recordMeasurement(`  sessions expired, instances deregistered (${how})`, roll.leaves.length);
-    expect(roll.leaves).toEqual([]);
-    expect(roll.disruptions).toEqual([]);
-    expect(roll.size).toBe(SESSIONS);
+    recordMeasurement(`sessions registered and cut off for 3 s (${faultKind})`, SESSIONS);
+    recordMeasurement(`  SUSPENDED at the end of the cut (${faultKind})`, suspended);
+    recordMeasurement(
+      `  all confirmed after the cut, within (${faultKind})`,
+      formatSeconds(recoveredMs),
+    );
+    recordMeasurement(
+      `  sessions expired, instances deregistered (${faultKind})`,
+      catalog.leaves.length,
+    );
+    expect(catalog.leaves).toEqual([]);
+    expect(catalog.disruptions).toEqual([]);
+    expect(catalog.size).toBe(SESSIONS);
     expect(sessions).toBeGreaterThanOrEqual(SESSIONS);
   },
   180_000,
@@ -117,25 +123,28 @@ function connectDirectly(): Client {
  * Injects a series of connection faults under write load, and checks that every write is applied
  * exactly once.
  */
-async function writeThrough(parent: string, harm: (i: number) => Promise<void>): Promise<void> {
+async function writeDuringFaults(
+  parent: string,
+  injectFault: (i: number) => Promise<void>,
+): Promise<void> {
   onTestFinished(healAll);
-  const load = await WriteLoad.start(throughProxies(), { parent });
+  const load = await WriteLoad.start(connectViaProxies(), { parent });
   onTestFinished(() => load.stop());
   for (let i = 0; i < scaled(4, 20); i++) {
-    await harm(i);
+    await injectFault(i);
     const count = load.count;
     await until(() => load.count > count, 'writes are acknowledged', 15_000);
   }
   healAll();
   await load.stop();
-  expect(await load.compare(connectDirectly())).toEqual(NONE);
+  expect(await load.compare(connectDirectly())).toEqual(NO_DISCREPANCIES);
   expect(load.failures).toEqual([]);
   recordMeasurement(`writes acknowledged, none lost or doubled, ${parent}`, load.count);
 }
 
 test('no write is lost or duplicated when client connections are cut in the middle of a message', async () => {
   const random = createSeededRandom(seed);
-  await writeThrough('/cut', async (i) => {
+  await writeDuringFaults('/cut', async (i) => {
     const direction = i % 2 === 0 ? 'toTarget' : 'toClient';
     for (const proxy of proxies) {
       proxy.cutAt(100 + Math.floor(random() * 4_000), direction);
@@ -147,7 +156,7 @@ test('no write is lost or duplicated when client connections are cut in the midd
 
 test('no write is lost or duplicated when a byte is flipped on a client connection', async () => {
   const random = createSeededRandom(seed + 1);
-  await writeThrough('/framing', async () => {
+  await writeDuringFaults('/framing', async () => {
     for (const proxy of proxies) {
       proxy.flipByteAt(Math.floor(random() * 60), 'toTarget');
       proxy.closeConnections();
@@ -157,7 +166,7 @@ test('no write is lost or duplicated when a byte is flipped on a client connecti
 }, 120_000);
 
 test('no write is lost, duplicated or rejected on a slow client network', async () => {
-  await writeThrough('/slow', async () => {
+  await writeDuringFaults('/slow', async () => {
     for (const proxy of proxies) proxy.delay(5, 60);
     await sleep(150);
   });

@@ -11,41 +11,41 @@ import { lostSessions, runFaultScenario, startRig } from '../../support/rig-row.
 import { faultyMemberLaunch } from '../../support/strace.js';
 
 test('B1 client histories stay consistent when five members are repeatedly partitioned at random', async () => {
-  const rig = await startRig({ members: 5 });
-  await runFaultScenario(rig, async (run) => {
+  const fixture = await startRig({ members: 5 });
+  await runFaultScenario(fixture, async (run) => {
     for (let i = 0; i < 5; i++) {
-      const left = rig.names.filter(() => rig.random() < 0.5);
-      const right = rig.names.filter((name) => !left.includes(name));
-      const undo = rig.partition([left, right], i % 2 === 0 ? 'silent' : 'reset');
+      const left = fixture.names.filter(() => fixture.random() < 0.5);
+      const right = fixture.names.filter((name) => !left.includes(name));
+      const heal = fixture.partition([left, right], i % 2 === 0 ? 'silent' : 'reset');
       await sleep(2_000);
-      undo();
+      heal();
       await run.untilOperations(60);
     }
   });
 }, 120_000);
 
 test('B4 a follower link that flaps every 200 ms causes at most two elections and no session expiry', async () => {
-  const rig = await startRig();
-  const history = await runFaultScenario(rig, async (run) => {
-    const [flapping] = await rig.followers();
-    const before = await rig.term();
+  const fixture = await startRig();
+  const history = await runFaultScenario(fixture, async (run) => {
+    const [flappingMember] = await fixture.followers();
+    const before = await fixture.term();
     const untilMs = performance.now() + 20_000;
     while (performance.now() < untilMs) {
-      const undo = rig.isolate(flapping!, rig.random() < 0.5 ? 'silent' : 'reset');
+      const heal = fixture.isolate(flappingMember!, fixture.random() < 0.5 ? 'silent' : 'reset');
       await sleep(200);
-      undo();
+      heal();
       await sleep(200);
     }
     await run.untilOperations(60);
-    expect((await rig.term()) - before).toBeLessThanOrEqual(2);
+    expect((await fixture.term()) - before).toBeLessThanOrEqual(2);
   });
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
 
 test('B5 packet loss of 1 to 50 % and delays of 75 ± 50 ms or one second only slow the cluster down', async () => {
-  const rig = await startRig();
+  const fixture = await startRig();
   await runFaultScenario(
-    rig,
+    fixture,
     async (run) => {
       for (const rule of [
         { loss: 0.01 },
@@ -54,9 +54,9 @@ test('B5 packet loss of 1 to 50 % and delays of 75 ± 50 ms or one second only s
         { delayMs: [25, 125] as const },
         { delayMs: [1_000, 1_000] as const },
       ]) {
-        const undo = rig.applyToAllLinks(rule);
+        const heal = fixture.applyToAllLinks(rule);
         await sleep(4_000);
-        undo();
+        heal();
         await run.untilOperations(30);
       }
     },
@@ -65,19 +65,21 @@ test('B5 packet loss of 1 to 50 % and delays of 75 ± 50 ms or one second only s
 }, 120_000);
 
 test('B6 client histories stay consistent when links clog one after another and unclog in a different order', async () => {
-  const rig = await startRig({ members: 5 });
-  await runFaultScenario(rig, async (run) => {
+  const fixture = await startRig({ members: 5 });
+  await runFaultScenario(fixture, async (run) => {
     for (let i = 0; i < 3; i++) {
-      const pairs = rig.names.flatMap((a) => rig.names.map((b) => [a, b] as const));
-      const chosen = pairs.filter(([a, b]) => a !== b && rig.random() < 0.5);
-      const undos: (() => void)[] = [];
-      for (const pair of chosen) {
-        undos.push(rig.applyLinkRule([pair], { isHeld: true }, `clogged ${pair.join(' to ')}`));
-        await sleep(200 * rig.random());
+      const pairs = fixture.names.flatMap((a) => fixture.names.map((b) => [a, b] as const));
+      const cloggedPairs = pairs.filter(([a, b]) => a !== b && fixture.random() < 0.5);
+      const healers: (() => void)[] = [];
+      for (const pair of cloggedPairs) {
+        healers.push(
+          fixture.applyLinkRule([pair], { isHeld: true }, `clogged ${pair.join(' to ')}`),
+        );
+        await sleep(200 * fixture.random());
       }
-      for (const undo of undos.sort(() => rig.random() - 0.5)) {
-        undo();
-        await sleep(200 * rig.random());
+      for (const heal of healers.sort(() => fixture.random() - 0.5)) {
+        heal();
+        await sleep(200 * fixture.random());
       }
       await run.untilOperations(60);
     }
@@ -85,21 +87,23 @@ test('B6 client histories stay consistent when links clog one after another and 
 }, 120_000);
 
 test("B8 clients fail over and keep their sessions when the leader's connections go silent without closing", async () => {
-  const rig = await startRig();
-  const history = await runFaultScenario(rig, async (run) => {
-    const leader = await rig.untilLeader();
-    const pairs = rig.names.flatMap((name) => run.clients.map((client) => [client, name] as const));
+  const fixture = await startRig();
+  const history = await runFaultScenario(fixture, async (run) => {
+    const leader = await fixture.untilLeader();
+    const pairs = fixture.names.flatMap((name) =>
+      run.clients.map((client) => [client, name] as const),
+    );
     // One member drops all traffic but keeps running.
-    const undoClients = rig.breakLinks(
+    const healClientLinks = fixture.breakLinks(
       pairs.filter(([, name]) => name === leader),
       'silent',
       `${leader} from its clients`,
     );
-    const undo = rig.isolate(leader);
+    const heal = fixture.isolate(leader);
     const before = run.operations;
     await until(() => run.operations > before + 150, 'calls go on elsewhere', 10_000);
-    undoClients();
-    undo();
+    healClientLinks();
+    heal();
   });
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
@@ -117,54 +121,62 @@ const STATE_BYTES = 3_000_000;
  * Starts a cluster with a sizeable state and a stopped follower that will have to fetch it as a
  * snapshot.
  */
-async function startBehind(): Promise<{ rig: Rig; behind: string; leader: string }> {
-  const rig = await startRig({ launch: faultyMemberLaunch({ limits: LIMITS }) });
-  const client = rig.connectDirectly();
+async function startWithLaggingFollower(): Promise<{
+  fixture: Rig;
+  laggingFollower: string;
+  leader: string;
+}> {
+  const fixture = await startRig({ launch: faultyMemberLaunch({ limits: LIMITS }) });
+  const client = fixture.connectDirectly();
   await client.create('/big', '');
-  const [behind] = await rig.followers();
-  await rig.kill(behind!);
+  const [laggingFollower] = await fixture.followers();
+  await fixture.kill(laggingFollower!);
   const data = Buffer.alloc(50_000, 'state');
   for (let i = 0; i < STATE_BYTES / data.length; i++) await client.create(`/big/${i}`, data);
-  const leader = await rig.untilLeader();
-  const first = () => rig.metric(leader, 'raft_log_first_index');
+  const leader = await fixture.untilLeader();
+  const firstLogIndex = () => fixture.metric(leader, 'raft_log_first_index');
   await until(
     async () => {
       await client.set('/big', 'more');
-      return (await first()) > 50;
+      return (await firstLogIndex()) > 50;
     },
     'the log no longer reaches back',
     60_000,
   );
-  return { rig, behind: behind!, leader };
+  return { fixture, laggingFollower: laggingFollower!, leader };
 }
 
 test('B9 a snapshot transfer over a 1 Mbit/s link completes without starving heartbeats', async () => {
-  const { rig, behind } = await startBehind();
-  const before = await rig.term();
-  const history = await runFaultScenario(rig, async () => {
-    const others = rig.names.filter((name) => name !== behind);
-    const pairs = others.map((name) => [name, behind] as const);
-    const undo = rig.applyLinkRule(pairs, { bytesPerSecond: 125_000 }, `1 Mbit/s to ${behind}`);
-    rig.startMember(behind);
-    await rig.untilReady([behind], 90_000);
-    undo();
+  const { fixture, laggingFollower } = await startWithLaggingFollower();
+  const before = await fixture.term();
+  const history = await runFaultScenario(fixture, async () => {
+    const others = fixture.names.filter((name) => name !== laggingFollower);
+    const pairs = others.map((name) => [name, laggingFollower] as const);
+    const heal = fixture.applyLinkRule(
+      pairs,
+      { bytesPerSecond: 125_000 },
+      `1 Mbit/s to ${laggingFollower}`,
+    );
+    fixture.startMember(laggingFollower);
+    await fixture.untilReady([laggingFollower], 90_000);
+    heal();
   });
   expect(lostSessions(history)).toEqual([]);
-  expect(await rig.term()).toBe(before);
+  expect(await fixture.term()).toBe(before);
 }, 240_000);
 
 test('B10 a snapshot transfer that is repeatedly interrupted is installed completely or not at all', async () => {
-  const { rig, behind } = await startBehind();
-  await runFaultScenario(rig, async (run) => {
-    const others = rig.names.filter((name) => name !== behind);
-    const pairs = others.map((name) => [name, behind] as const);
-    rig.startMember(behind);
+  const { fixture, laggingFollower } = await startWithLaggingFollower();
+  await runFaultScenario(fixture, async (run) => {
+    const others = fixture.names.filter((name) => name !== laggingFollower);
+    const pairs = others.map((name) => [name, laggingFollower] as const);
+    fixture.startMember(laggingFollower);
     for (let i = 0; i < 8; i++) {
-      const cutAtByte = Math.floor(STATE_BYTES * 0.8 * rig.random());
-      const undo = rig.applyLinkRule(pairs, { cutAtByte }, `cut at byte ${cutAtByte}`);
+      const cutAtByte = Math.floor(STATE_BYTES * 0.8 * fixture.random());
+      const heal = fixture.applyLinkRule(pairs, { cutAtByte }, `cut at byte ${cutAtByte}`);
       await run.untilOperations(20);
-      undo();
+      heal();
     }
-    await rig.untilReady([behind], 60_000);
+    await fixture.untilReady([laggingFollower], 60_000);
   });
 }, 240_000);

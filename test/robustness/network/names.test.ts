@@ -17,32 +17,32 @@ const hostOf = (member: string): string => `${member}.test`;
  * Sets up a fake DNS for member processes. Returns the environment that enables it and a function
  * that replaces its records.
  */
-function startNames() {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-names-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, 'names.json');
-  const say = (names: Readonly<Record<string, string>>) =>
-    writeFileSync(file, JSON.stringify(names));
-  return { say, env: { ROLLCALL_TEST_NAMES: file, NODE_OPTIONS: `--import=${HOOK}` } };
+function startFakeDns() {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-names-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const file = join(dir, 'names.json');
+  const setRecords = (records: Readonly<Record<string, string>>) =>
+    writeFileSync(file, JSON.stringify(records));
+  return { setRecords, env: { ROLLCALL_TEST_NAMES: file, NODE_OPTIONS: `--import=${HOOK}` } };
 }
 
 test('B12 peer links recover after host names fail to resolve and then resolve to a new address', async () => {
-  const names = startNames();
-  const home = { 'r1.test': '127.0.0.1', 'r2.test': '127.0.0.1', 'r3.test': '127.0.0.1' };
-  names.say(home);
-  const rig = await startRig({ getPeerHost: hostOf, launch: { env: names.env } });
-  const run = await startRun(rig);
+  const dns = startFakeDns();
+  const initialRecords = { 'r1.test': '127.0.0.1', 'r2.test': '127.0.0.1', 'r3.test': '127.0.0.1' };
+  dns.setRecords(initialRecords);
+  const fixture = await startRig({ getPeerHost: hostOf, launch: { env: dns.env } });
+  const run = await startRun(fixture);
 
-  names.say({});
-  rig.logAction('names', 'none');
-  for (const a of rig.names) for (const b of rig.names) rig.links.cut(a, b);
+  dns.setRecords({});
+  fixture.logAction('names', 'none');
+  for (const a of fixture.names) for (const b of fixture.names) fixture.links.cut(a, b);
   await run.untilOperations(100);
-  await rig.untilReady();
+  await fixture.untilReady();
 
-  names.say({ ...home, 'r2.test': '127.0.0.2' });
-  await rig.move('r2', '127.0.0.2');
-  const isLinked = async () => (await rig.metric('r1', 'peer_connected{member="r2"}')) === 1;
+  dns.setRecords({ ...initialRecords, 'r2.test': '127.0.0.2' });
+  await fixture.move('r2', '127.0.0.2');
+  const isLinked = async () => (await fixture.metric('r1', 'peer_connected{member="r2"}')) === 1;
   await until(isLinked, 'r1 is linked to r2 where it is now');
-  await rig.untilReady();
-  await healAndVerify(rig, run);
+  await fixture.untilReady();
+  await healAndVerify(fixture, run);
 }, 120_000);

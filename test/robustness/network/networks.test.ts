@@ -9,64 +9,64 @@ import { Rig } from '../../support/rig.js';
 import { lostSessions, runFaultScenario } from '../../support/rig-row.js';
 
 /** Duration of a partition, long enough for several election timeouts. */
-const CUT_MS = 1_500;
-const closings: (() => Promise<void>)[] = [];
-let rig: Rig;
+const PARTITION_MS = 1_500;
+const cleanups: (() => Promise<void>)[] = [];
+let fixture: Rig;
 
 beforeAll(async () => {
-  rig = await Rig.start({ onEnd: (close) => void closings.push(close) });
+  fixture = await Rig.start({ onEnd: (close) => void cleanups.push(close) });
 }, 120_000);
 
 afterAll(async () => {
-  for (const close of closings) await close();
+  for (const close of cleanups) await close();
 });
 
 test('B1 an isolated leader is replaced, and an isolated follower rejoins without an election', async () => {
-  const history = await runFaultScenario(rig, async (run) => {
-    const leader = await rig.untilLeader();
-    const undo = rig.isolate(leader);
+  const history = await runFaultScenario(fixture, async (run) => {
+    const leader = await fixture.untilLeader();
+    const heal = fixture.isolate(leader);
     await run.untilOperations(80);
-    undo();
-    await rig.untilReady();
-    const [follower] = await rig.followers();
-    const before = await rig.term();
-    const undoFollower = rig.isolate(follower!);
-    await sleep(CUT_MS);
-    undoFollower();
-    await rig.untilReady();
-    expect(await rig.term()).toBe(before);
+    heal();
+    await fixture.untilReady();
+    const [follower] = await fixture.followers();
+    const before = await fixture.term();
+    const healFollower = fixture.isolate(follower!);
+    await sleep(PARTITION_MS);
+    healFollower();
+    await fixture.untilReady();
+    expect(await fixture.term()).toBe(before);
   });
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
 
 test('B2 a leader that can only send, or only receive, gives up leadership', async () => {
-  await runFaultScenario(rig, async (run) => {
-    for (const isDeaf of [true, false]) {
-      const leader = await rig.untilLeader();
-      const before = await rig.term();
-      const undo = isDeaf
-        ? rig.blockOneWay(rig.names, [leader])
-        : rig.blockOneWay([leader], rig.names);
+  await runFaultScenario(fixture, async (run) => {
+    for (const blocksInbound of [true, false]) {
+      const leader = await fixture.untilLeader();
+      const before = await fixture.term();
+      const heal = blocksInbound
+        ? fixture.blockOneWay(fixture.names, [leader])
+        : fixture.blockOneWay([leader], fixture.names);
       await run.untilOperations(60);
-      await sleep(CUT_MS);
-      undo();
-      await rig.untilReady();
+      await sleep(PARTITION_MS);
+      heal();
+      await fixture.untilReady();
       // Pre-vote prevents real elections without a quorum, however long the partition lasts.
-      expect((await rig.term()) - before).toBeLessThanOrEqual(4);
+      expect((await fixture.term()) - before).toBeLessThanOrEqual(4);
     }
   });
 }, 120_000);
 
 test('B3 leadership stays stable when two members cannot reach each other but both reach the third', async () => {
-  await runFaultScenario(rig, async (run) => {
-    const leader = await rig.untilLeader();
-    const [other] = await rig.followers();
-    const undo = rig.breakLinks([[leader, other!]], 'silent', 'a bridge');
-    await sleep(CUT_MS);
-    const before = await rig.term();
+  await runFaultScenario(fixture, async (run) => {
+    const leader = await fixture.untilLeader();
+    const [follower] = await fixture.followers();
+    const heal = fixture.breakLinks([[leader, follower!]], 'silent', 'a bridge');
+    await sleep(PARTITION_MS);
+    const before = await fixture.term();
     await run.untilOperations(60);
-    await sleep(CUT_MS);
-    expect((await rig.term()) - before).toBeLessThanOrEqual(1);
-    undo();
+    await sleep(PARTITION_MS);
+    expect((await fixture.term()) - before).toBeLessThanOrEqual(1);
+    heal();
   });
 }, 120_000);

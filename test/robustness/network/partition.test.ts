@@ -30,18 +30,18 @@ import { temporaryDirectory } from '../../support/temporary-directory.js';
 const CALLER = fileURLToPath(
   new URL('../../support/programs/partition-caller.mjs', import.meta.url),
 );
-const CUT_MS = scaled(30_000, 120_000);
+const PARTITION_MS = scaled(30_000, 120_000);
 const TIMEOUT_MS = 10_000;
 const DEADLINE_MS = 120_000;
 const MEMBERS = { r1: '10.81.0.1', r2: '10.81.0.2', r3: '10.81.0.3' };
 const HOSTS = { cut: '10.81.0.4', connected: '10.81.0.5', caller: '10.81.0.6' };
-const LARGE = 30;
+const LARGE_SERVICE_SIZE = 30;
 /**
  * Maximum multiple of its fair share of traffic that one instance of a large service may get in one
  * second.
  */
 const SHARE_FACTOR_MAX = 3;
-const SPLIT_AT_0 = toSplitFields({ tag: 'version', value: 'new', weight: 0, seed: 's' });
+const ZERO_WEIGHT_SPLIT = toSplitFields({ tag: 'version', value: 'new', weight: 0, seed: 's' });
 
 interface Service {
   readonly name: string;
@@ -65,32 +65,35 @@ const SERVICES: readonly Service[] = [
     cut: Math.round(size * share),
     minimumHealthy,
   });
-  const vias = ['sdk', 'eureka', 'consul-ttl', 'consul-http'] as const;
+  const registrationMethods = ['sdk', 'eureka', 'consul-ttl', 'consul-http'] as const;
   return [
-    ...vias.flatMap((via) => [service(via, via, 3), service(via, via, LARGE)]),
+    ...registrationMethods.flatMap((via) => [
+      service(via, via, 3),
+      service(via, via, LARGE_SERVICE_SIZE),
+    ]),
     { ...service('split', 'sdk', 3), idleOn: 'connected' },
     { ...service('split-cut', 'sdk', 3), idleOn: 'cut' },
   ];
 });
 
-interface Calls {
+interface CallResults {
   /** Number of responses, keyed by "<service>/<id>". */
   readonly responses: Readonly<Record<string, number>>;
   readonly errors: readonly string[];
 }
 
 /** Statistics of one service for one second, as the caller program prints them. */
-interface Second extends Readonly<Record<'sdk' | 'dns', Calls>> {
+interface SecondStats extends Readonly<Record<'sdk' | 'dns', CallResults>> {
   readonly healthy: number;
   readonly suspects: number;
 }
 
-const totalOf = ({ size, idleOn }: Service): number => size + (idleOn === undefined ? 0 : 3);
+const totalInstances = ({ size, idleOn }: Service): number => size + (idleOn === undefined ? 0 : 3);
 
 function instancesOn(host: 'cut' | 'connected'): FleetInstance[] {
   return SERVICES.flatMap((service) => {
     const { name, via, size, cut, idleOn } = service;
-    return Array.from({ length: totalOf(service) }, (_, i) => i)
+    return Array.from({ length: totalInstances(service) }, (_, i) => i)
       .filter((i) => host === (i >= size ? idleOn : i < cut ? 'cut' : 'connected'))
       .map((i) => {
         const version = i < size ? 'old' : 'new';
@@ -106,12 +109,14 @@ function instancesOn(host: 'cut' | 'connected'): FleetInstance[] {
 async function startAll(hosts: Hosts, directory: string): Promise<Program> {
   for (const [name, address] of Object.entries({ ...MEMBERS, ...HOSTS }))
     hosts.add(name, `${address}/24`);
-  const founders = Object.entries(MEMBERS).map(([name, address]) => `${name}=${address}:8656`);
+  const initialMembers = Object.entries(MEMBERS).map(
+    ([name, address]) => `${name}=${address}:8656`,
+  );
   for (const [name, address] of Object.entries(MEMBERS)) {
-    const identity = ['--name', name, '--initial-members', founders.join()];
-    const place = ['--data-dir', join(directory, name), '--listen', address, '--insecure'];
+    const identity = ['--name', name, '--initial-members', initialMembers.join()];
+    const listenArgs = ['--data-dir', join(directory, name), '--listen', address, '--insecure'];
     const adapters = ['--dns', '--eureka', '--consul', '--consul-checks', '10.81.0.0/24'];
-    hosts.run(name, MAIN, 'serve', ...identity, ...place, ...adapters);
+    hosts.run(name, MAIN, 'serve', ...identity, ...listenArgs, ...adapters);
   }
   const members = Object.values(MEMBERS).map((address) => ({
     grpc: `${address}:8655`,
@@ -129,9 +134,12 @@ async function startAll(hosts: Hosts, directory: string): Promise<Program> {
   }
   const services = SERVICES.map((service) => ({
     name: service.name,
-    size: totalOf(service),
-    settings: { minimumHealthy: service.minimumHealthy, fields: service.idleOn ? SPLIT_AT_0 : {} },
-    callsPerSecond: service.size === LARGE ? 60 : 8,
+    size: totalInstances(service),
+    settings: {
+      minimumHealthy: service.minimumHealthy,
+      fields: service.idleOn ? ZERO_WEIGHT_SPLIT : {},
+    },
+    callsPerSecond: service.size === LARGE_SERVICE_SIZE ? 60 : 8,
   }));
   const dns = Object.values(MEMBERS).map((address) => `${address}:8600`);
   const caller = hosts.run('caller', CALLER, JSON.stringify({ endpoints, dns, services }));
@@ -139,16 +147,16 @@ async function startAll(hosts: Hosts, directory: string): Promise<Program> {
   return caller;
 }
 
-function summarize(service: Service, history: readonly Second[], way: 'sdk' | 'dns') {
+function summarize(service: Service, history: readonly SecondStats[], callerKind: 'sdk' | 'dns') {
   const sum = (counts: readonly number[]) => counts.reduce((total, count) => total + count, 0);
-  const calls = history.map((second) => second[way]);
+  const calls = history.map((second) => second[callerKind]);
   const responses = calls.flatMap(({ responses }) => Object.entries(responses));
   const factors = calls.map(({ responses }) => {
     const counts = Object.values(responses);
     return (Math.max(0, ...counts) / Math.max(1, sum(counts))) * service.size;
   });
   return {
-    name: `${service.name} by ${way}`,
+    name: `${service.name} by ${callerKind}`,
     succeeded: sum(responses.map(([, count]) => count)),
     errors: calls.flatMap(({ errors }) => errors),
     idle: sum(responses.map(([id, count]) => (id.includes('-new-') ? count : 0))),
@@ -162,7 +170,7 @@ test('callers see no errors while instances are partitioned from the members', a
   const hosts = new Hosts();
   onTestFinished(() => hosts.close());
   const caller = await startAll(hosts, directory);
-  const history = () => caller.messages.map(({ services }) => services as Second[]);
+  const history = () => caller.messages.map(({ services }) => services as SecondStats[]);
   const setLinks = (action: 'drop' | 'stopDropping'): void => {
     for (const [name, address] of Object.entries(MEMBERS)) {
       hosts[action]('cut', address);
@@ -172,30 +180,35 @@ test('callers see no errors while instances are partitioned from the members', a
 
   setLinks('drop');
   printProgress('cut');
-  await sleep(CUT_MS);
-  const duringCut = history().at(-1)!;
+  await sleep(PARTITION_MS);
+  const duringPartition = history().at(-1)!;
   setLinks('stopDropping');
   printProgress('healed');
   const healedAtMs = performance.now();
-  const isWhole = ({ healthy }: Second, i: number) => healthy === totalOf(SERVICES[i]!);
-  await until(() => history().at(-1)!.every(isWhole), 'all are healthy again', DEADLINE_MS);
-  recordMeasurement('cut for', formatSeconds(CUT_MS));
+  const isFullyHealthy = ({ healthy }: SecondStats, i: number) =>
+    healthy === totalInstances(SERVICES[i]!);
+  await until(() => history().at(-1)!.every(isFullyHealthy), 'all are healthy again', DEADLINE_MS);
+  recordMeasurement('cut for', formatSeconds(PARTITION_MS));
   recordMeasurement('all healthy again after', formatSeconds(performance.now() - healedAtMs));
   await sleep(TIMEOUT_MS);
 
   for (const [i, service] of SERVICES.entries()) {
     // Confirm that the partition took effect.
-    expect.soft(duringCut[i]!.suspects, `suspects of ${service.name}`).toBe(service.cut);
-    const seconds = history().map((line) => line[i]!);
-    for (const way of ['sdk', 'dns'] as const) {
-      const { name, succeeded, errors, idle, shareFactor } = summarize(service, seconds, way);
+    expect.soft(duringPartition[i]!.suspects, `suspects of ${service.name}`).toBe(service.cut);
+    const serviceHistory = history().map((line) => line[i]!);
+    for (const callerKind of ['sdk', 'dns'] as const) {
+      const { name, succeeded, errors, idle, shareFactor } = summarize(
+        service,
+        serviceHistory,
+        callerKind,
+      );
       const failed = `${errors.length} of ${succeeded + errors.length} failed`;
       recordMeasurement(
         name,
         `${failed}, ${idle} at weight 0, largest share ${shareFactor.toFixed(1)} x`,
       );
       expect.soft({ errors: [...new Set(errors)], idle }, name).toEqual({ errors: [], idle: 0 });
-      if (service.size === LARGE)
+      if (service.size === LARGE_SERVICE_SIZE)
         expect.soft(shareFactor, name).toBeLessThanOrEqual(SHARE_FACTOR_MAX);
     }
   }

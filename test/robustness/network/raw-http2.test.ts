@@ -23,7 +23,7 @@ import {
 } from '../../support/raw-http2.js';
 import { WriteLoad } from '../../support/write-load.js';
 
-const NONE = { lost: [], twice: [], unwanted: [] };
+const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 const MIB = 1024 * 1024;
 /** Allowed memory growth, far below what any of the floods would take if it were buffered. */
 const GROWTH_BYTES_MAX = 96 * MIB;
@@ -36,12 +36,12 @@ let client: Client;
 let load: WriteLoad;
 let leader: string;
 let pid: number | undefined;
-const closings: (() => Promise<void>)[] = [];
+const cleanups: (() => Promise<void>)[] = [];
 
 beforeAll(async () => {
-  cluster = await TestCluster.start({ onEnd: (close) => void closings.push(close) });
+  cluster = await TestCluster.start({ onEnd: (close) => void cleanups.push(close) });
   client = connect(cluster.endpoints);
-  closings.push(() => client.close());
+  cleanups.push(() => client.close());
   load = await WriteLoad.start(client, { perSecond: 100 });
   leader = await cluster.untilLeader();
   pid = member().pid;
@@ -49,7 +49,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await load.stop();
-  for (const close of closings.reverse()) await close();
+  for (const close of cleanups.reverse()) await close();
 });
 
 const member = () => cluster.members.find(({ name }) => name === leader)!;
@@ -60,125 +60,150 @@ function residentBytes(): number {
 }
 
 /** Sends generated frames until the flood limit is reached or the connection is closed. */
-async function flood(to: RawConnection, frames: (i: number) => Buffer): Promise<void> {
+async function flood(connection: RawConnection, makeFrame: (i: number) => Buffer): Promise<void> {
   let sent = 0;
   for (let i = 0; sent < FLOOD_BYTES && i < 400 * CHUNK_FRAMES; ) {
-    const chunk = Buffer.concat(Array.from({ length: CHUNK_FRAMES }, () => frames(i++)));
+    const chunk = Buffer.concat(Array.from({ length: CHUNK_FRAMES }, () => makeFrame(i++)));
     sent += chunk.length;
-    if (!(await to.send(chunk))) return;
+    if (!(await connection.send(chunk))) return;
   }
 }
 
 const HEADERS = encodeHeaderBlock(GRPC_HEADERS);
-const open = (stream: number, flags = END_HEADERS) =>
+const openStreamFrame = (stream: number, flags = END_HEADERS) =>
   encodeRawFrame({ type: 'headers', flags, stream, payload: HEADERS });
-const number = (value: number): Buffer => {
+const uint32 = (value: number): Buffer => {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32BE(value);
   return bytes;
 };
 
-type Abuse = (to: RawConnection) => Promise<void>;
+type Attack = (connection: RawConnection) => Promise<void>;
 
-const ABUSES: readonly (readonly [string, Abuse])[] = [
+const ATTACKS: readonly (readonly [string, Attack])[] = [
   [
     'bad HPACK',
-    async (to) => {
+    async (connection) => {
       const payload = Buffer.alloc(64, 0xff);
-      await to.send(encodeRawFrame({ type: 'headers', flags: END_HEADERS, stream: 1, payload }));
+      await connection.send(
+        encodeRawFrame({ type: 'headers', flags: END_HEADERS, stream: 1, payload }),
+      );
     },
   ],
   [
     'an endless header in CONTINUATION frames',
-    async (to) => {
-      await to.send(encodeRawFrame({ type: 'headers', stream: 1, payload: HEADERS }));
+    async (connection) => {
+      await connection.send(encodeRawFrame({ type: 'headers', stream: 1, payload: HEADERS }));
       const filler = encodeHeaderBlock({ x: 'y'.repeat(8_000) });
-      await flood(to, () => encodeRawFrame({ type: 'continuation', stream: 1, payload: filler }));
-      await until(() => to.isClosed, 'it is closed');
+      await flood(connection, () =>
+        encodeRawFrame({ type: 'continuation', stream: 1, payload: filler }),
+      );
+      await until(() => connection.isClosed, 'it is closed');
     },
   ],
   [
     'empty CONTINUATION frames',
-    async (to) => {
-      await to.send(encodeRawFrame({ type: 'headers', stream: 1, payload: HEADERS }));
-      await flood(to, () => encodeRawFrame({ type: 'continuation', stream: 1 }));
-      await until(() => to.isClosed, 'it is closed');
+    async (connection) => {
+      await connection.send(encodeRawFrame({ type: 'headers', stream: 1, payload: HEADERS }));
+      await flood(connection, () => encodeRawFrame({ type: 'continuation', stream: 1 }));
+      await until(() => connection.isClosed, 'it is closed');
     },
   ],
   [
     'a flow-control window overflow',
-    async (to) => {
-      const update = encodeRawFrame({ type: 'windowUpdate', payload: number(0x7fff_ffff) });
-      await to.send(Buffer.concat([update, update]));
-      await until(() => to.isClosed, 'it is closed');
+    async (connection) => {
+      const update = encodeRawFrame({ type: 'windowUpdate', payload: uint32(0x7fff_ffff) });
+      await connection.send(Buffer.concat([update, update]));
+      await until(() => connection.isClosed, 'it is closed');
     },
   ],
-  ['streams opened and reset at once', (to) => flood(to, (i) => openAndReset(1 + 2 * i))],
-  ['a PING flood', (to) => flood(to, () => encodeRawFrame({ type: 'ping', payload: Buffer.alloc(8) }))],
-  ['a SETTINGS flood', (to) => flood(to, () => encodeRawFrame({ type: 'settings', payload: setting() }))],
+  [
+    'streams opened and reset at once',
+    (connection) => flood(connection, (i) => openAndReset(1 + 2 * i)),
+  ],
+  [
+    'a PING flood',
+    (connection) =>
+      flood(connection, () => encodeRawFrame({ type: 'ping', payload: Buffer.alloc(8) })),
+  ],
+  [
+    'a SETTINGS flood',
+    (connection) =>
+      flood(connection, () => encodeRawFrame({ type: 'settings', payload: headerTableSetting() })),
+  ],
   [
     'PRIORITY frames for unknown streams',
-    (to) =>
-      flood(to, (i) =>
+    (connection) =>
+      flood(connection, (i) =>
         encodeRawFrame({ type: 'priority', stream: 1 + 2 * i, payload: Buffer.alloc(5) }),
       ),
   ],
   [
     'DATA frames for streams that were never opened',
-    (to) =>
-      flood(to, (i) =>
+    (connection) =>
+      flood(connection, (i) =>
         encodeRawFrame({ type: 'data', stream: 1 + 2 * i, payload: Buffer.alloc(64) }),
       ),
   ],
   [
     'empty data on an open stream',
-    async (to) => {
-      await to.send(open(1));
-      await flood(to, () => encodeRawFrame({ type: 'data', stream: 1 }));
+    async (connection) => {
+      await connection.send(openStreamFrame(1));
+      await flood(connection, () => encodeRawFrame({ type: 'data', stream: 1 }));
     },
   ],
-  ['thousands of idle streams', (to) => flood(to, (i) => open(1 + 2 * i))],
+  [
+    'thousands of idle streams',
+    (connection) => flood(connection, (i) => openStreamFrame(1 + 2 * i)),
+  ],
   [
     'a frame longer than is allowed',
-    async (to) => {
-      await to.send(Buffer.from([0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1]));
+    async (connection) => {
+      await connection.send(Buffer.from([0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1]));
     },
   ],
   [
     'frames of no known type',
-    (to) => flood(to, () => Buffer.from([0, 0, 4, 0xbb, 0, 0, 0, 0, 0, 1, 2, 3, 4])),
+    (connection) =>
+      flood(connection, () => Buffer.from([0, 0, 4, 0xbb, 0, 0, 0, 0, 0, 1, 2, 3, 4])),
   ],
   [
     'a GOAWAY flood',
-    (to) => flood(to, () => encodeRawFrame({ type: 'goaway', payload: Buffer.alloc(8) })),
+    (connection) =>
+      flood(connection, () => encodeRawFrame({ type: 'goaway', payload: Buffer.alloc(8) })),
   ],
   [
     'an ORIGIN flood',
-    (to) => flood(to, () => encodeRawFrame({ type: 'origin', payload: Buffer.alloc(64) })),
+    (connection) =>
+      flood(connection, () => encodeRawFrame({ type: 'origin', payload: Buffer.alloc(64) })),
   ],
 ];
 
 /** Returns a SETTINGS_HEADER_TABLE_SIZE entry, which forces the peer to do some work. */
-const setting = () => Buffer.from([0, 1, 0, 0, 0x10, 0]);
+const headerTableSetting = () => Buffer.from([0, 1, 0, 0, 0x10, 0]);
 
 function openAndReset(stream: number): Buffer {
-  const reset = encodeRawFrame({ type: 'reset', stream, payload: number(8) });
-  return Buffer.concat([open(stream, END_HEADERS | END_STREAM), reset]);
+  const reset = encodeRawFrame({ type: 'reset', stream, payload: uint32(8) });
+  return Buffer.concat([openStreamFrame(stream, END_HEADERS | END_STREAM), reset]);
 }
 
 describe('F14: hostile HTTP/2 traffic sent to a member', () => {
-  it.each(ABUSES)('a member keeps serving other clients with bounded memory when one client sends %s', { timeout: 40_000 }, async (_, abuse) => {
-    const before = residentBytes();
-    const writes = load.count;
-    const connection = await openRawHttp2(member().clientAddress);
-    onTestFinished(() => void connection.socket.destroy());
-    await abuse(connection);
-    await until(() => load.count > writes + 20, 'others write on');
-    connection.socket.destroy();
-    expect(residentBytes() - before).toBeLessThan(GROWTH_BYTES_MAX);
-    expect(member().pid).toBe(pid);
-    expect(load.failures).toEqual([]);
-  });
+  it.each(ATTACKS)(
+    'a member keeps serving other clients with bounded memory when one client sends %s',
+    { timeout: 40_000 },
+    async (_, attack) => {
+      const before = residentBytes();
+      const initialWriteCount = load.count;
+      const connection = await openRawHttp2(member().clientAddress);
+      onTestFinished(() => void connection.socket.destroy());
+      await attack(connection);
+      await until(() => load.count > initialWriteCount + 20, 'others write on');
+      connection.socket.destroy();
+      expect(residentBytes() - before).toBeLessThan(GROWTH_BYTES_MAX);
+      expect(member().pid).toBe(pid);
+      expect(load.failures).toEqual([]);
+    },
+  );
 
   it("E16: 400 idle HTTP/2 connections do not block writes or exhaust the member's memory", async () => {
     const before = residentBytes();
@@ -186,8 +211,8 @@ describe('F14: hostile HTTP/2 traffic sent to a member', () => {
       Array.from({ length: 400 }, () => openRawHttp2(member().clientAddress)),
     );
     onTestFinished(() => connections.forEach(({ socket }) => void socket.destroy()));
-    const writes = load.count;
-    await until(() => load.count > writes + 50, 'others write on');
+    const initialWriteCount = load.count;
+    await until(() => load.count > initialWriteCount + 50, 'others write on');
     for (const { socket } of connections) socket.destroy();
     expect(residentBytes() - before).toBeLessThan(GROWTH_BYTES_MAX);
     expect(member().pid).toBe(pid);
@@ -195,7 +220,7 @@ describe('F14: hostile HTTP/2 traffic sent to a member', () => {
 
   it('every write acknowledged during the HTTP/2 attacks is stored exactly once', async () => {
     await load.stop();
-    expect(await load.compare(client)).toEqual(NONE);
+    expect(await load.compare(client)).toEqual(NO_DISCREPANCIES);
     expect(load.failures).toEqual([]);
   });
 });
@@ -204,13 +229,13 @@ describe('F14: hostile HTTP/2 traffic sent to a member', () => {
  * Starts a server that sends SETTINGS and then a flood of frames to every client. Returns its
  * address.
  */
-async function hostileServer(frames: (i: number) => Buffer): Promise<string> {
+async function startHostileServer(makeFrame: (i: number) => Buffer): Promise<string> {
   const sockets = new Set<Socket>();
   const server: Server = createServer((socket) => {
     sockets.add(socket);
     socket.on('error', () => {}).resume();
     socket.write(encodeRawFrame({ type: 'settings' }));
-    void pour(socket, frames);
+    void streamFrames(socket, makeFrame);
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => {
@@ -221,19 +246,19 @@ async function hostileServer(frames: (i: number) => Buffer): Promise<string> {
   return `127.0.0.1:${typeof address === 'object' && address !== null ? address.port : 0}`;
 }
 
-async function pour(socket: Socket, frames: (i: number) => Buffer): Promise<void> {
+async function streamFrames(socket: Socket, makeFrame: (i: number) => Buffer): Promise<void> {
   for (let i = 0; i < 100 * CHUNK_FRAMES && !socket.destroyed; ) {
-    const chunk = Buffer.concat(Array.from({ length: CHUNK_FRAMES }, () => frames(i++)));
+    const chunk = Buffer.concat(Array.from({ length: CHUNK_FRAMES }, () => makeFrame(i++)));
     if (!socket.write(chunk)) await sleep(5);
   }
 }
 
-const status = (code: string) => encodeHeaderBlock({ ':status': code });
+const statusHeaders = (code: string) => encodeHeaderBlock({ ':status': code });
 
 describe('F14: hostile HTTP/2 traffic sent to the SDK client', () => {
   it.each([
     ['ORIGIN frames', () => encodeRawFrame({ type: 'origin', payload: Buffer.alloc(64) })],
-    ['SETTINGS frames', () => encodeRawFrame({ type: 'settings', payload: setting() })],
+    ['SETTINGS frames', () => encodeRawFrame({ type: 'settings', payload: headerTableSetting() })],
     ['PING frames', () => encodeRawFrame({ type: 'ping', payload: Buffer.alloc(8) })],
     [
       'bad HPACK',
@@ -248,7 +273,12 @@ describe('F14: hostile HTTP/2 traffic sent to the SDK client', () => {
     [
       'informational responses',
       () =>
-        encodeRawFrame({ type: 'headers', flags: END_HEADERS, stream: 1, payload: status('103') }),
+        encodeRawFrame({
+          type: 'headers',
+          flags: END_HEADERS,
+          stream: 1,
+          payload: statusHeaders('103'),
+        }),
     ],
     [
       'PUSH_PROMISE frames',
@@ -257,16 +287,19 @@ describe('F14: hostile HTTP/2 traffic sent to the SDK client', () => {
           type: 'pushPromise',
           flags: END_HEADERS,
           stream: 1,
-          payload: Buffer.concat([number(2), HEADERS]),
+          payload: Buffer.concat([uint32(2), HEADERS]),
         }),
     ],
     ['HTTP/1.1 responses', () => Buffer.from('HTTP/1.1 200 OK\r\n\r\n')],
-  ])('an SDK call fails in time with an error code when the server floods it with %s', async (_, frames) => {
-    const hostile = connect([await hostileServer(frames)], { timeoutMs: 1_500 });
-    onTestFinished(() => hostile.close());
-    const before = process.memoryUsage.rss();
-    const failure = await hostile.get('/').catch((error: unknown) => error);
-    expect((failure as { code?: string }).code).toMatch(/^(UNAVAILABLE|TIMEOUT|PROTOCOL)$/);
-    expect(process.memoryUsage.rss() - before).toBeLessThan(GROWTH_BYTES_MAX);
-  });
+  ])(
+    'an SDK call fails in time with an error code when the server floods it with %s',
+    async (_, makeFrame) => {
+      const sdkClient = connect([await startHostileServer(makeFrame)], { timeoutMs: 1_500 });
+      onTestFinished(() => sdkClient.close());
+      const before = process.memoryUsage.rss();
+      const failure = await sdkClient.get('/').catch((error: unknown) => error);
+      expect((failure as { code?: string }).code).toMatch(/^(UNAVAILABLE|TIMEOUT|PROTOCOL)$/);
+      expect(process.memoryUsage.rss() - before).toBeLessThan(GROWTH_BYTES_MAX);
+    },
+  );
 });

@@ -9,100 +9,100 @@ import type { Rig } from '../../support/rig.js';
 import { lostSessions, runFaultScenario, startRig } from '../../support/rig-row.js';
 import { injectFaultFromStart, straceSkipReason } from '../../support/strace.js';
 
-function shuffled(rig: Rig): string[] {
-  return rig.names
-    .map((name) => ({ name, at: rig.random() }))
-    .sort((a, b) => a.at - b.at)
+function shuffledNames(fixture: Rig): string[] {
+  return fixture.names
+    .map((name) => ({ name, sortKey: fixture.random() }))
+    .sort((a, b) => a.sortKey - b.sortKey)
     .map(({ name }) => name);
 }
 
 test('A2 client histories stay consistent when one, three and all five members are killed and restart in random order', async () => {
-  const rig = await startRig({ members: 5 });
-  await runFaultScenario(rig, async (run) => {
-    for (const dead of [1, 3, 5]) {
-      const names = shuffled(rig).slice(0, dead);
-      await Promise.all(names.map((name) => rig.kill(name)));
+  const fixture = await startRig({ members: 5 });
+  await runFaultScenario(fixture, async (run) => {
+    for (const killCount of [1, 3, 5]) {
+      const names = shuffledNames(fixture).slice(0, killCount);
+      await Promise.all(names.map((name) => fixture.kill(name)));
       await sleep(1_000);
-      for (const name of shuffled(rig).filter((one) => names.includes(one))) {
-        rig.startMember(name);
-        await sleep(300 * rig.random());
+      for (const name of shuffledNames(fixture).filter((candidate) => names.includes(candidate))) {
+        fixture.startMember(name);
+        await sleep(300 * fixture.random());
       }
-      await rig.untilReady();
+      await fixture.untilReady();
       await run.untilOperations(100);
     }
   });
 }, 180_000);
 
-const CALLS = 'fsync,fdatasync,pwrite64,rename,unlink,ftruncate';
+const FILE_SYSCALLS = 'fsync,fdatasync,pwrite64,rename,unlink,ftruncate';
 
 test('A4 a member recovers when it is killed at its n-th file write, sync, rename or removal, for many n', async (context) => {
   if (straceSkipReason !== undefined) context.skip(straceSkipReason);
-  const rig = await startRig();
-  await runFaultScenario(rig, async (run) => {
+  const fixture = await startRig();
+  await runFaultScenario(fixture, async (run) => {
     for (let round = 0; round < 12; round++) {
-      const name = rig.names[round % 3]!;
-      const call = CALLS.split(',')[round % 6]!;
-      const at = 1 + Math.floor(rig.random() * (call === 'pwrite64' ? 60 : 12));
-      await rig.kill(name);
-      rig.logAction('killed at', `${name}, ${call} ${at}`);
-      rig.expectExit(name);
-      const tampering = { calls: call, inject: `signal=KILL:when=${at}` };
-      rig.startMember(name, { prefix: injectFaultFromStart(tampering) });
-      rig.expectExit(name);
-      await Promise.race([rig.exited(name), sleep(3_000)]);
-      await rig.kill(name);
-      rig.startMember(name);
-      await rig.untilReady([name]);
+      const name = fixture.names[round % 3]!;
+      const syscall = FILE_SYSCALLS.split(',')[round % 6]!;
+      const nth = 1 + Math.floor(fixture.random() * (syscall === 'pwrite64' ? 60 : 12));
+      await fixture.kill(name);
+      fixture.logAction('killed at', `${name}, ${syscall} ${nth}`);
+      fixture.expectExit(name);
+      const tampering = { calls: syscall, inject: `signal=KILL:when=${nth}` };
+      fixture.startMember(name, { prefix: injectFaultFromStart(tampering) });
+      fixture.expectExit(name);
+      await Promise.race([fixture.exited(name), sleep(3_000)]);
+      await fixture.kill(name);
+      fixture.startMember(name);
+      await fixture.untilReady([name]);
       await run.untilOperations(20);
     }
   });
 }, 180_000);
 
 test('A5 a follower that crashes every one to two seconds neither stops the others nor inflates the term', async () => {
-  const rig = await startRig();
-  const history = await runFaultScenario(rig, async (run) => {
-    const [looping] = await rig.followers();
-    const before = await rig.term();
+  const fixture = await startRig();
+  const history = await runFaultScenario(fixture, async (run) => {
+    const [crashingMember] = await fixture.followers();
+    const before = await fixture.term();
     for (let i = 0; i < 10; i++) {
-      await rig.kill(looping!);
-      rig.startMember(looping!);
-      await sleep(1_000 + 1_000 * rig.random());
+      await fixture.kill(crashingMember!);
+      fixture.startMember(crashingMember!);
+      await sleep(1_000 + 1_000 * fixture.random());
     }
-    await rig.untilReady();
+    await fixture.untilReady();
     await run.untilOperations(100);
-    expect((await rig.term()) - before).toBeLessThanOrEqual(1);
+    expect((await fixture.term()) - before).toBeLessThanOrEqual(1);
   });
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
 
 test('A7 no session expires when one and then both followers hang, and they catch up after resuming', async () => {
-  const rig = await startRig();
-  const history = await runFaultScenario(rig, async (run) => {
-    const followers = await rig.followers();
-    rig.pause(followers[0]!);
+  const fixture = await startRig();
+  const history = await runFaultScenario(fixture, async (run) => {
+    const followers = await fixture.followers();
+    fixture.pause(followers[0]!);
     await run.untilOperations(100);
-    rig.pause(followers[1]!);
+    fixture.pause(followers[1]!);
     await sleep(4_000);
-    for (const name of followers) rig.resume(name);
-    await rig.untilReady();
+    for (const name of followers) fixture.resume(name);
+    await fixture.untilReady();
     await run.untilOperations(100);
   });
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
 
 /** How long all members are suspended. The sessions must survive it. */
-const SLEEP_MS = 60_000;
+const SUSPEND_MS = 60_000;
 
 test('D3 sessions with a longer timeout survive when all members are suspended for a minute', async () => {
-  const rig = await startRig();
+  const fixture = await startRig();
   const history = await runFaultScenario(
-    rig,
+    fixture,
     async (run) => {
       await run.untilOperations(100);
-      for (const name of rig.names) rig.pause(name);
-      await sleep(SLEEP_MS);
-      for (const name of rig.names) rig.resume(name);
-      await rig.untilReady();
+      for (const name of fixture.names) fixture.pause(name);
+      await sleep(SUSPEND_MS);
+      for (const name of fixture.names) fixture.resume(name);
+      await fixture.untilReady();
       await run.untilOperations(100);
     },
     // The last touch before the suspension may already be a third of the session timeout old.

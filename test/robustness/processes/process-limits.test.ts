@@ -22,17 +22,17 @@ import { skipIfMissing } from '../../support/needs.js';
 import { faultyMemberLaunch } from '../../support/strace.js';
 
 let cluster: TestCluster;
-let close: (() => Promise<void>) | undefined;
+let closeCluster: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
   cluster = await TestCluster.start({
-    onEnd: (end) => {
-      close = end;
+    onEnd: (cleanup) => {
+      closeCluster = cleanup;
     },
   });
 });
 
-afterAll(() => close?.());
+afterAll(() => closeCluster?.());
 
 const prlimitMissing =
   spawnSync('prlimit', ['--version']).status === 0
@@ -51,13 +51,13 @@ test('A13: a member at its file descriptor limit refuses extra clients and keeps
   const { pid } = cluster.member(name);
   const checkpoint = () => readMetric(cluster.member(name), 'rollcall_checkpoint_index');
   const sockets = openSockets(clientAddress, 2 * FILES_MAX);
-  await until(async () => (await refused(name)) > 0, 'some are refused');
-  const rig = await startRigOn(cluster, { parent: '/descriptors' });
+  await until(async () => (await refusedConnectionCount(name)) > 0, 'some are refused');
+  const fixture = await startRigOn(cluster, { parent: '/descriptors' });
   const before = await checkpoint();
-  await waitForWrites(rig.load, 300);
+  await waitForWrites(fixture.load, 300);
   await until(async () => (await checkpoint()) > before, 'checkpoints are taken');
   for (const socket of sockets) socket.destroy();
-  await expectNoWritesLost(rig);
+  await expectNoWritesLost(fixture);
   expect(cluster.member(name).pid).toBe(pid);
   await cluster.restart(name);
 });
@@ -72,19 +72,21 @@ function openSockets(address: string, count: number): Socket[] {
   return sockets;
 }
 
-const refused = (name: string) =>
+const refusedConnectionCount = (name: string) =>
   readMetric(cluster.member(name), 'rollcall_connections_refused_total');
 
-const CPU = '/sys/fs/cgroup/cpu';
+const CPU_CGROUP = '/sys/fs/cgroup/cpu';
 const cpuMissing =
-  existsSync(join(CPU, 'cpu.cfs_quota_us')) && canMake(CPU) ? undefined : 'no cgroup v1 for cpu';
-const MEMORY = '/sys/fs/cgroup/memory';
+  existsSync(join(CPU_CGROUP, 'cpu.cfs_quota_us')) && canCreateCgroup(CPU_CGROUP)
+    ? undefined
+    : 'no cgroup v1 for cpu';
+const MEMORY_CGROUP = '/sys/fs/cgroup/memory';
 const memoryMissing =
-  existsSync(join(MEMORY, 'memory.limit_in_bytes')) && canMake(MEMORY)
+  existsSync(join(MEMORY_CGROUP, 'memory.limit_in_bytes')) && canCreateCgroup(MEMORY_CGROUP)
     ? undefined
     : 'no cgroup v1 for memory';
 
-function canMake(parent: string): boolean {
+function canCreateCgroup(parent: string): boolean {
   const path = join(parent, `rollcall-probe-${process.pid}`);
   try {
     mkdirSync(path);
@@ -99,15 +101,19 @@ function canMake(parent: string): boolean {
  * Moves a process into its own cgroup with the given limits. The cgroup is removed after the test,
  * once the process has exited.
  */
-function confine(parent: string, pid: number, limits: Readonly<Record<string, number>>): void {
+function confineToCgroup(
+  parent: string,
+  pid: number,
+  limits: Readonly<Record<string, number>>,
+): void {
   const path = join(parent, `rollcall-${pid}`);
   mkdirSync(path);
-  onTestFinished(() => until(() => removed(path), 'the group is empty').then(() => {}));
+  onTestFinished(() => until(() => tryRemoveCgroup(path), 'the group is empty').then(() => {}));
   for (const [file, value] of Object.entries(limits)) writeFileSync(join(path, file), `${value}`);
   writeFileSync(join(path, 'cgroup.procs'), `${pid}`);
 }
 
-function removed(path: string): boolean {
+function tryRemoveCgroup(path: string): boolean {
   try {
     rmdirSync(path);
     return true;
@@ -119,21 +125,21 @@ function removed(path: string): boolean {
 test('A9: no write is lost when the leader is throttled to a tenth of a CPU', async (context) => {
   skipIfMissing(context, cpuMissing);
   const { name, pid } = await findMemberByRole(cluster, 'leader');
-  const rig = await startRigOn(cluster, { parent: '/slow' });
-  confine(CPU, pid!, { 'cpu.cfs_period_us': 100_000, 'cpu.cfs_quota_us': 10_000 });
-  await waitForWrites(rig.load, 200);
+  const fixture = await startRigOn(cluster, { parent: '/slow' });
+  confineToCgroup(CPU_CGROUP, pid!, { 'cpu.cfs_period_us': 100_000, 'cpu.cfs_quota_us': 10_000 });
+  await waitForWrites(fixture.load, 200);
   await cluster.restart(name);
-  await expectNoWritesLost(rig);
+  await expectNoWritesLost(fixture);
 });
 
 test('A9: no acknowledged write is lost when the leader is killed for exceeding its memory limit', async (context) => {
   skipIfMissing(context, memoryMissing);
   const { name, pid } = await findMemberByRole(cluster, 'leader');
-  const rig = await startRigOn(cluster, { parent: '/memory', bytes: 50_000, perSecond: 20 });
-  confine(MEMORY, pid!, { 'memory.limit_in_bytes': 8 * 1024 * 1024 });
+  const fixture = await startRigOn(cluster, { parent: '/memory', bytes: 50_000, perSecond: 20 });
+  confineToCgroup(MEMORY_CGROUP, pid!, { 'memory.limit_in_bytes': 8 * 1024 * 1024 });
   expect((await waitForExit(cluster, name)).signal).toBe('SIGKILL');
-  await waitForWrites(rig.load, 20);
+  await waitForWrites(fixture.load, 20);
   cluster.start(name);
   await cluster.untilReady(name);
-  await expectAcknowledgedWritesKept(rig);
+  await expectAcknowledgedWritesKept(fixture);
 });

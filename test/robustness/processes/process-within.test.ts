@@ -21,23 +21,23 @@ import { LiveInstances } from '../../support/live-roll.js';
 import { faultyMemberLaunch } from '../../support/strace.js';
 
 let cluster: TestCluster;
-let close: (() => Promise<void>) | undefined;
+let closeCluster: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
   cluster = await TestCluster.start({
-    onEnd: (end) => {
-      close = end;
+    onEnd: (cleanup) => {
+      closeCluster = cleanup;
     },
   });
 });
 
-afterAll(() => close?.());
+afterAll(() => closeCluster?.());
 
 /**
  * Restarts a member with the given injected fault and returns it once it is ready. A one-shot fault
  * is gone after it has fired.
  */
-async function afflict(affliction: string, role: 'leader' | 'follower') {
+async function restartWithFault(affliction: string, role: 'leader' | 'follower') {
   const found = await findMemberByRole(cluster, role);
   await cluster.kill(found.name);
   cluster.start(found.name, faultyMemberLaunch({ affliction }));
@@ -63,19 +63,19 @@ async function makeLeader(name: string): Promise<void> {
 }
 
 test("A8: when the leader's event loop is blocked for five seconds, another member takes over and no session expires", async () => {
-  const { name } = await afflict('block', 'follower');
+  const { name } = await restartWithFault('block', 'follower');
   await makeLeader(name);
-  const rig = await startRigOn(cluster, { parent: '/blocked' });
+  const fixture = await startRigOn(cluster, { parent: '/blocked' });
   const { endpoints } = cluster;
-  const roll = await LiveInstances.start({ endpoints, clients: 2, onEnd: onTestFinished });
-  await until(() => roll.registered === 2, 'both are registered');
+  const catalog = await LiveInstances.start({ endpoints, clients: 2, onEnd: onTestFinished });
+  await until(() => catalog.registered === 2, 'both are registered');
   cluster.signal(name, 'SIGURG');
-  const isOther = async () => (await cluster.untilLeader()) !== name;
-  await until(isOther, 'another leads', 5_000);
-  await waitForWrites(rig.load, 50, 5_000);
+  const hasNewLeader = async () => (await cluster.untilLeader()) !== name;
+  await until(hasNewLeader, 'another leads', 5_000);
+  await waitForWrites(fixture.load, 50, 5_000);
   await cluster.untilReady(name);
-  expect(roll.leaves).toEqual([]);
-  await expectNoWritesLost(rig);
+  expect(catalog.leaves).toEqual([]);
+  await expectNoWritesLost(fixture);
   await heal(name);
 });
 
@@ -83,94 +83,97 @@ test("A8: when the leader's event loop is blocked for five seconds, another memb
  * Makes a unary `Tree.Get` call on a new connection, without the SDK, and returns the name of its
  * gRPC status.
  */
-function getOf(address: string, path: string): Promise<string> {
+function getStatusName(address: string, path: string): Promise<string> {
   const caller = new GrpcClient(address, credentials.createInsecure());
   const { path: method, requestSerialize, responseDeserialize } = services.Tree.Get;
   return new Promise<string>((resolve) => {
-    const answered = (error: ServiceError | null) => resolve(status[error?.code ?? status.OK]);
+    const onResponse = (error: ServiceError | null) => resolve(status[error?.code ?? status.OK]);
     const decode = responseDeserialize as (bytes: Buffer) => unknown;
     const request = requestSerialize({ path } as never);
-    caller.makeUnaryRequest(method, (bytes: Buffer) => bytes, decode, request, answered);
+    caller.makeUnaryRequest(method, (bytes: Buffer) => bytes, decode, request, onResponse);
   }).finally(() => caller.close());
 }
 
 test('A10: an exception in a unary handler fails that call with INTERNAL, and the next call succeeds', async () => {
-  const { name, clientAddress, pid } = await afflict('unary handler', 'follower');
-  const rig = await startRigOn(cluster, { parent: '/handler' });
-  expect(await getOf(clientAddress, '/handler')).toBe('OK');
+  const { name, clientAddress, pid } = await restartWithFault('unary handler', 'follower');
+  const fixture = await startRigOn(cluster, { parent: '/handler' });
+  expect(await getStatusName(clientAddress, '/handler')).toBe('OK');
   cluster.signal(name, 'SIGURG');
-  await until(async () => (await getOf(clientAddress, '/handler')) === 'INTERNAL', 'one fails');
-  expect(await getOf(clientAddress, '/handler')).toBe('OK');
+  await until(
+    async () => (await getStatusName(clientAddress, '/handler')) === 'INTERNAL',
+    'one fails',
+  );
+  expect(await getStatusName(clientAddress, '/handler')).toBe('OK');
   expect(cluster.member(name).log).toContain('afflicted');
-  await expectNoWritesLost(rig);
+  await expectNoWritesLost(fixture);
   expect(cluster.member(name).pid).toBe(pid);
 });
 
 test.each([
-  ['in a stream's request handler', 'stream handler'],
-  ['while writing a stream's response', 'delivery'],
+  ["in a stream's request handler", 'stream handler'],
+  ["while writing a stream's response", 'delivery'],
 ])(
   'A10: an exception %s closes only that stream, and the client and the member keep working',
-  async (_, what) => {
-    const { name, clientAddress, pid } = await afflict(what, 'follower');
-    const parent = `/${what.replace(' ', '-')}`;
-    const rig = await startRigOn(cluster, { parent, client: connectClient([clientAddress]) });
+  async (_, fault) => {
+    const { name, clientAddress, pid } = await restartWithFault(fault, 'follower');
+    const parent = `/${fault.replace(' ', '-')}`;
+    const fixture = await startRigOn(cluster, { parent, client: connectClient([clientAddress]) });
     cluster.signal(name, 'SIGURG');
     await until(() => cluster.member(name).log.includes('afflicted'), 'it says so');
-    await waitForWrites(rig.load, 50);
-    await rig.load.stop();
-    expect(await rig.load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });
+    await waitForWrites(fixture.load, 50);
+    await fixture.load.stop();
+    expect(await fixture.load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });
     expect(cluster.member(name).pid).toBe(pid);
   },
   60_000,
 );
 
 test('A10: an exception in the core stops the member, and the other members keep serving', async () => {
-  const { name } = await afflict('core', 'follower');
-  const rig = await startRigOn(cluster, { parent: '/core' });
+  const { name } = await restartWithFault('core', 'follower');
+  const fixture = await startRigOn(cluster, { parent: '/core' });
   cluster.signal(name, 'SIGURG');
   const { code, log } = await waitForExit(cluster, name);
   expect(code).toBe(1);
   expect(log).toContain('afflicted');
-  await waitForWrites(rig.load, 50);
+  await waitForWrites(fixture.load, 50);
   await heal(name);
-  await expectNoWritesLost(rig);
+  await expectNoWritesLost(fixture);
 });
 
 test('A12: a member that fails halfway through applying a write exits and applies it fully after a restart', async () => {
-  const { name } = await afflict('apply', 'follower');
-  const rig = await startRigOn(cluster, { parent: '/half' });
+  const { name } = await restartWithFault('apply', 'follower');
+  const fixture = await startRigOn(cluster, { parent: '/half' });
   const others = cluster.members.filter((member) => member.name !== name);
   const client = connectClient(others.map(({ clientAddress }) => clientAddress));
   await client.create('/poison', 'whole');
   const { code, log } = await waitForExit(cluster, name);
   expect(code).toBe(1);
   expect(log).toContain('afflicted');
-  await waitForWrites(rig.load, 50);
+  await waitForWrites(fixture.load, 50);
   await heal(name);
-  const own = connectClient([cluster.member(name).clientAddress]);
-  expect((await own.get('/poison'))?.data.toString()).toBe('whole');
-  await expectNoWritesLost(rig);
+  const memberClient = connectClient([cluster.member(name).clientAddress]);
+  expect((await memberClient.get('/poison'))?.data.toString()).toBe('whole');
+  await expectNoWritesLost(fixture);
 });
 
 test("D1: jumps of the leader's wall clock cause no expiry or election, and timestamps never decrease", async () => {
-  const { name } = await afflict('clock', 'follower');
+  const { name } = await restartWithFault('clock', 'follower');
   await makeLeader(name);
   const term = await readMetric(cluster.member(name), 'rollcall_raft_term');
   const { endpoints } = cluster;
-  const roll = await LiveInstances.start({ endpoints, clients: 3, onEnd: onTestFinished });
-  await until(() => roll.registered === 3, 'all are registered');
-  const rig = await startRigOn(cluster, { parent: '/clock' });
+  const catalog = await LiveInstances.start({ endpoints, clients: 3, onEnd: onTestFinished });
+  await until(() => catalog.registered === 3, 'all are registered');
+  const fixture = await startRigOn(cluster, { parent: '/clock' });
   cluster.signal(name, 'SIGURG');
-  await waitForWrites(rig.load, 500);
+  await waitForWrites(fixture.load, 500);
   expect(await readMetric(cluster.member(name), 'rollcall_raft_term')).toBe(term);
-  expect(roll.leaves).toEqual([]);
-  expect(roll.disruptions).toEqual([]);
-  const { nodes } = await rig.client.list('/clock');
+  expect(catalog.leaves).toEqual([]);
+  expect(catalog.disruptions).toEqual([]);
+  const { nodes } = await fixture.client.list('/clock');
   const stats = nodes.map(({ stat }) => stat).sort((a, b) => a.createRevision - b.createRevision);
-  const stamps = stats.map(({ createTime }) => Number(createTime));
-  expect(stamps).toEqual([...stamps].sort((a, b) => a - b));
-  expect(stamps.at(-1)! - stamps[0]!).toBeGreaterThan(1_800_000);
-  await expectNoWritesLost(rig);
+  const timestamps = stats.map(({ createTime }) => Number(createTime));
+  expect(timestamps).toEqual([...timestamps].sort((a, b) => a - b));
+  expect(timestamps.at(-1)! - timestamps[0]!).toBeGreaterThan(1_800_000);
+  await expectNoWritesLost(fixture);
   await heal(name);
 });

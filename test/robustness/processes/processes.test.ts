@@ -7,43 +7,43 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Rig } from '../../support/rig.js';
 import { lostSessions, runFaultScenario } from '../../support/rig-row.js';
 
-const closings: (() => Promise<void>)[] = [];
-let rig: Rig;
+const cleanups: (() => Promise<void>)[] = [];
+let fixture: Rig;
 
 beforeAll(async () => {
-  rig = await Rig.start({ onEnd: (close) => void closings.push(close) });
+  fixture = await Rig.start({ onEnd: (close) => void cleanups.push(close) });
 }, 120_000);
 
 afterAll(async () => {
-  for (const close of closings) await close();
+  for (const close of cleanups) await close();
 });
 
 test('A1 killing the leader under load loses no write and expires no session', async () => {
-  const history = await runFaultScenario(rig, async (run) => {
-    await rig.kill(await rig.untilLeader());
+  const history = await runFaultScenario(fixture, async (run) => {
+    await fixture.kill(await fixture.untilLeader());
     await run.untilOperations(80);
   });
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);
 
 test('A3 clients see no empty or stale state when all members are killed, and killed again during startup', async () => {
-  await runFaultScenario(rig, async () => {
-    await Promise.all(rig.names.map((name) => rig.kill(name)));
-    for (const name of rig.names) rig.startMember(name);
+  await runFaultScenario(fixture, async () => {
+    await Promise.all(fixture.names.map((name) => fixture.kill(name)));
+    for (const name of fixture.names) fixture.startMember(name);
     // Kill the members again in the middle of their startup.
-    await sleep(150 + 300 * rig.random());
-    await Promise.all(rig.names.map((name) => rig.kill(name)));
-    for (const name of [...rig.names].reverse()) rig.startMember(name);
+    await sleep(150 + 300 * fixture.random());
+    await Promise.all(fixture.names.map((name) => fixture.kill(name)));
+    for (const name of [...fixture.names].reverse()) fixture.startMember(name);
   });
 }, 120_000);
 
 test('A6 a leader that hangs past an election serves no stale read when it resumes, and no session expires', async () => {
-  const history = await runFaultScenario(rig, async (run) => {
-    const leader = await rig.untilLeader();
-    rig.pause(leader);
+  const history = await runFaultScenario(fixture, async (run) => {
+    const leader = await fixture.untilLeader();
+    fixture.pause(leader);
     await run.untilOperations(40);
     await sleep(500);
-    rig.resume(leader);
+    fixture.resume(leader);
   });
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);

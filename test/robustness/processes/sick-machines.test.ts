@@ -12,7 +12,7 @@ import { FaultProxy } from '../../support/proxy.js';
 import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
 import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/strace.js';
 
-interface Report {
+interface DoctorReport {
   readonly findings: readonly {
     readonly check: string;
     readonly level: string;
@@ -25,7 +25,7 @@ interface Report {
 /**
  * Checks to ignore. Other tests load this machine and its disk, which is not a fault of any member.
  */
-const OF_ALL = new Set(['load']);
+const IGNORED_CHECKS = new Set(['load']);
 const TIMEOUT_MS = 90_000;
 const MIB = 1024 * 1024;
 
@@ -34,26 +34,26 @@ const processes = new Processes();
 afterAll(() => processes.stopAll());
 
 /** Runs `rollcall doctor` and returns each finding as "check subject: message". */
-async function examine(cluster: TestCluster): Promise<string[]> {
+async function runDoctor(cluster: TestCluster): Promise<string[]> {
   processes.endpoints = cluster.endpoints;
   const { out, code } = await processes.run('doctor', '-o', 'json');
-  const { findings } = JSON.parse(out) as Report;
+  const { findings } = JSON.parse(out) as DoctorReport;
   // Exit code 3 means no quorum, which happens briefly if the faulty member was the leader.
   expect(findings.length === 0 ? [0] : [1, 3]).toContain(code);
   for (const { hint } of findings) expect(hint).not.toBe('');
   return findings
-    .filter(({ check }) => !OF_ALL.has(check))
+    .filter(({ check }) => !IGNORED_CHECKS.has(check))
     .map(({ check, who, what }) => `${check} ${who}: ${what}`);
 }
 
 /** Waits until every pattern matches one of the findings. */
-function finds(cluster: TestCluster, ...wanted: readonly RegExp[]): Promise<unknown> {
+function waitForFindings(cluster: TestCluster, ...patterns: readonly RegExp[]): Promise<unknown> {
   return until(
     async () => {
-      const found = await examine(cluster);
-      return wanted.every((one) => found.some((line) => one.test(line))) && found;
+      const found = await runDoctor(cluster);
+      return patterns.every((pattern) => found.some((line) => pattern.test(line))) && found;
     },
-    `the findings ${wanted.join(', ')}`,
+    `the findings ${patterns.join(', ')}`,
   );
 }
 
@@ -61,14 +61,14 @@ test(
   'doctor reports a low file descriptor limit, a clock that is a minute behind, and an old build',
   async () => {
     const cluster = await TestCluster.create();
-    const late = 'const now = Date.now; Date.now = () => now() - 60_000;';
+    const clockSkewScript = 'const now = Date.now; Date.now = () => now() - 60_000;';
     cluster.start('r1', { prefix: ['prlimit', '--nofile=1024'] });
     cluster.start('r2', {
-      env: { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(late)}` },
+      env: { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(clockSkewScript)}` },
     });
     cluster.start('r3', { changes: olderBuildPatches() });
     for (const name of ['r1', 'r2', 'r3']) await cluster.untilReady(name);
-    await finds(
+    await waitForFindings(
       cluster,
       /^files r1: .*\b1024\b/,
       /^clocks r2: .*\b(1m|59s|1m1s)\b.*behind/,
@@ -91,7 +91,7 @@ test(
     disk.fill(100 * MIB);
     await injectFault(cluster.member('r1').pid!, { calls: DISK_CALLS, inject: 'delay_exit=30000' });
     await cluster.kill('r3');
-    await finds(
+    await waitForFindings(
       cluster,
       /^disk r1: .*\b\d+ ms\b/,
       /^disk r2: .*\b1\d\d MiB.*\b400 MiB/,
@@ -113,7 +113,7 @@ test(
       },
     });
     await proxies.get('r2')!.close();
-    await finds(
+    await waitForFindings(
       cluster,
       /^ports r1: .*\br2\b.*127\.0\.0\.1:\d+.*ECONNREFUSED/,
       /^ports r3: .*\br2\b/,
@@ -128,8 +128,8 @@ test(
     const cluster = await TestCluster.start({ members: 1 });
     processes.endpoints = cluster.endpoints;
     await processes.run('services', 'set', 'web', '--expect', '10');
-    await finds(cluster, /^services web: \D*0\D+10\b/, /^quorum : /);
-    const found = await examine(cluster);
+    await waitForFindings(cluster, /^services web: \D*0\D+10\b/, /^quorum : /);
+    const found = await runDoctor(cluster);
     expect(found.filter((line) => /^(services|quorum) /.test(line))).toMatchInlineSnapshot(`
       [
         "services web: down, no instance is UP (0 of 10 UP)",

@@ -14,7 +14,7 @@ import { exitMessage, normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 import { WriteLoad } from '../../support/write-load.js';
 
-const NONE = { lost: [], twice: [], unwanted: [] };
+const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 
 async function startCluster(): Promise<{ cluster: TestCluster; client: Client }> {
   const cluster = await TestCluster.start({ logLevel: 'info' });
@@ -23,7 +23,7 @@ async function startCluster(): Promise<{ cluster: TestCluster; client: Client }>
   return { cluster, client };
 }
 
-function commands(cluster: TestCluster): Processes {
+function createCli(cluster: TestCluster): Processes {
   const processes = new Processes();
   processes.endpoints = cluster.endpoints;
   onTestFinished(() => processes.stopAll());
@@ -35,14 +35,14 @@ function commands(cluster: TestCluster): Processes {
  * to learn of a change.
  */
 function untilVoters(client: Client, count: number): Promise<string[]> {
-  const look = async () => {
-    const found = await voters(client);
+  const readVoters = async () => {
+    const found = await listVoters(client);
     return found.length === count && found;
   };
-  return until(look, `${count} voters`);
+  return until(readVoters, `${count} voters`);
 }
 
-async function voters(client: Client): Promise<string[]> {
+async function listVoters(client: Client): Promise<string[]> {
   const members = await client.members();
   return members.filter(({ voter }) => voter).map(({ name, id }) => `${name} ${id}`);
 }
@@ -54,10 +54,10 @@ test('a wiped disk is replaced with one command, restoring three voters without 
   const load = await WriteLoad.start(client);
   onTestFinished(() => load.stop());
   await until(() => load.count > 20, 'writes are acknowledged');
-  const before = await voters(client);
+  const before = await listVoters(client);
   await cluster.kill('r2');
-  const old = `${cluster.dir}/old`;
-  cpSync(cluster.member('r2').dataDir, old, { recursive: true });
+  const oldDataCopy = `${cluster.dir}/old`;
+  cpSync(cluster.member('r2').dataDir, oldDataCopy, { recursive: true });
   cluster.rejoinWithEmptyDisk('r2');
   await cluster.untilReady('r2', 30_000);
 
@@ -65,50 +65,66 @@ test('a wiped disk is replaced with one command, restoring three voters without 
   expect(cluster.member('r2').log).not.toContain('met its own id');
 
   const after = await untilVoters(client, 3);
-  expect(after.map((one) => one.split(' ')[0]).sort()).toEqual(['r1', 'r2', 'r3']);
-  expect(after.filter((one) => !before.includes(one))).toHaveLength(1);
+  expect(after.map((entry) => entry.split(' ')[0]).sort()).toEqual(['r1', 'r2', 'r3']);
+  expect(after.filter((entry) => !before.includes(entry))).toHaveLength(1);
   await load.stop();
-  expect(await load.compare()).toEqual(NONE);
+  expect(await load.compare()).toEqual(NO_DISCREPANCIES);
   expect(await client.get('/alive')).toBeDefined();
 
   // The replacement counts as a voter: together with one initial member it forms a quorum.
-  const gone = (await cluster.untilLeader()) === 'r3' ? 'r3' : 'r1';
-  await cluster.kill(gone);
+  const stoppedMember = (await cluster.untilLeader()) === 'r3' ? 'r3' : 'r1';
+  await cluster.kill(stoppedMember);
   await client.put('/decided', 'by two');
-  cluster.start(gone);
-  await cluster.untilReady(gone);
+  cluster.start(stoppedMember);
+  await cluster.untilReady(stoppedMember);
 
   // Start the member on its old disk, as a supervisor might. It is told that it was removed, and
   // the membership does not change.
   await cluster.kill('r2');
   const { dataDir } = cluster.member('r2');
-  const present = `${cluster.dir}/present`;
-  cpSync(dataDir, present, { recursive: true });
+  const currentDataCopy = `${cluster.dir}/present`;
+  cpSync(dataDir, currentDataCopy, { recursive: true });
   rmSync(dataDir, { recursive: true });
-  cpSync(old, dataDir, { recursive: true });
+  cpSync(oldDataCopy, dataDir, { recursive: true });
   cluster.start('r2');
   expect((await cluster.exited('r2')).code).toBe(4);
   expect(normalizeOutput(exitMessage(cluster.member('r2').log))).toMatchInlineSnapshot(`
     "error: REMOVED: r2 was removed from the cluster, or replaced by another member
       hint: if it is to come back: empty <tmp>/r2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
   `);
-  expect((await voters(client)).sort()).toEqual([...after].sort());
+  expect((await listVoters(client)).sort()).toEqual([...after].sort());
   rmSync(dataDir, { recursive: true });
-  cpSync(present, dataDir, { recursive: true });
+  cpSync(currentDataCopy, dataDir, { recursive: true });
   cluster.start('r2');
   await cluster.untilReady('r2');
 
   // The replacement's address is not in any initial member list. A copy of its data directory that
   // starts next to it must still detect it there.
-  rmSync(present, { recursive: true });
-  cpSync(dataDir, present, { recursive: true, filter: (at) => !/lock/i.test(at) });
-  const [own, peer, http] = await freePorts(3);
-  const ports = ['--client-port', `${own}`, '--peer-port', `${peer}`, '--http-port', `${http}`];
-  const via = `127.0.0.1:${cluster.member('r1').peerPort}`;
-  const serve = ['serve', '--name', 'r2', '--data-dir', present, '--join', via, ...ports];
-  const twin = await commands(cluster).run(...serve);
-  expect(twin).toMatchObject({ code: 4 });
-  expect(normalizeOutput(exitMessage(twin.err))).toMatchInlineSnapshot(`
+  rmSync(currentDataCopy, { recursive: true });
+  cpSync(dataDir, currentDataCopy, { recursive: true, filter: (path) => !/lock/i.test(path) });
+  const [clientPort, peer, http] = await freePorts(3);
+  const ports = [
+    '--client-port',
+    `${clientPort}`,
+    '--peer-port',
+    `${peer}`,
+    '--http-port',
+    `${http}`,
+  ];
+  const joinAddress = `127.0.0.1:${cluster.member('r1').peerPort}`;
+  const serve = [
+    'serve',
+    '--name',
+    'r2',
+    '--data-dir',
+    currentDataCopy,
+    '--join',
+    joinAddress,
+    ...ports,
+  ];
+  const duplicate = await createCli(cluster).run(...serve);
+  expect(duplicate).toMatchObject({ code: 4 });
+  expect(normalizeOutput(exitMessage(duplicate.err))).toMatchInlineSnapshot(`
     "error: WRONG_MEMBER: another process is already running as r2 at 127.0.0.1:<port>
       hint: if <tmp>/present is not its directory, name that with --data-dir"
   `);
@@ -118,9 +134,9 @@ test('when two of three disks are wiped at once, both members wait and suggest r
   const { cluster } = await startCluster();
   await Promise.all(['r2', 'r3'].map((name) => cluster.kill(name)));
   for (const name of ['r2', 'r3']) cluster.rejoinWithEmptyDisk(name);
-  const helps = 'rollcall recover --help';
+  const hint = 'rollcall recover --help';
   for (const name of ['r2', 'r3'])
-    await until(() => cluster.member(name).log.includes(helps), `${name} suggests recovery`);
+    await until(() => cluster.member(name).log.includes(hint), `${name} suggests recovery`);
   for (const name of ['r2', 'r3'])
     expect(cluster.member(name).log).toMatch(/r2, r3.*rollcall recover/);
   expect(cluster.member('r2').pid).toBeDefined();
@@ -128,16 +144,16 @@ test('when two of three disks are wiped at once, both members wait and suggest r
 
 test('a member that an operator removed cannot rejoin until it is added again', async () => {
   const { cluster, client } = await startCluster();
-  const processes = commands(cluster);
-  const dry = await processes.run('members', 'remove', 'r3', '--dry-run');
-  expect(normalizeOutput(dry.out)).toMatchInlineSnapshot(
+  const processes = createCli(cluster);
+  const dryRun = await processes.run('members', 'remove', 'r3', '--dry-run');
+  expect(normalizeOutput(dryRun.out)).toMatchInlineSnapshot(
     `"dry run, nothing was changed; the result would be: r3 is removed, and its name is barred until it is added again: 2 voters with a quorum of 2; one more failure stops writes"`,
   );
-  expect(await voters(client)).toHaveLength(3);
+  expect(await listVoters(client)).toHaveLength(3);
 
   // Send the request to r3 itself, which must respond before it exits.
-  const asked = ['--endpoints', cluster.member('r3').clientAddress];
-  const removed = await processes.run(...asked, 'members', 'remove', 'r3');
+  const endpointFlags = ['--endpoints', cluster.member('r3').clientAddress];
+  const removed = await processes.run(...endpointFlags, 'members', 'remove', 'r3');
   expect(removed).toMatchObject({ code: 0, err: '' });
   expect((await cluster.exited('r3')).code).toBe(4);
   expect(cluster.member('r3').log).not.toContain('    at ');
@@ -146,16 +162,19 @@ test('a member that an operator removed cannot rejoin until it is added again', 
   await untilVoters(client, 2);
 
   cluster.rejoinWithEmptyDisk('r3');
-  const barred = 'rollcall members add r3';
-  await until(() => cluster.member('r3').log.includes(barred), 'r3 waits, and names the command');
+  const addCommand = 'rollcall members add r3';
+  await until(
+    () => cluster.member('r3').log.includes(addCommand),
+    'r3 waits, and names the command',
+  );
   await sleep(300);
-  expect(await voters(client)).toHaveLength(2);
+  expect(await listVoters(client)).toHaveLength(2);
   expect(await processes.run('members', 'add', 'r3')).toMatchObject({ code: 0 });
   await cluster.untilReady('r3');
   await untilVoters(client, 3);
 
-  const lead = await processes.run('members', 'transfer-leader', 'r3', '--timeout', '9s');
-  expect(lead).toMatchObject({ code: 0 });
+  const transferResult = await processes.run('members', 'transfer-leader', 'r3', '--timeout', '9s');
+  expect(transferResult).toMatchObject({ code: 0 });
   expect(await cluster.untilLeader()).toBe('r3');
   expect(await processes.run('members', 'remove', 'r3')).toMatchObject({ code: 0 });
   expect((await cluster.exited('r3')).code).toBe(4);

@@ -19,25 +19,25 @@ test('H16: a cluster recovers from one disk, regains three voters, and rejects a
   await client.put('/kept', 'value');
   const server = await client.register('web', { address: '127.0.0.1', port: 1 }, { id: 'one' });
   const view = await client.discover('web').ready({ min: 1 });
-  const marked: boolean[] = [];
+  const resyncFlags: boolean[] = [];
   client.watch('/kept').subscribe((event) => {
-    if (event.type === 'snapshot') marked.push(event.resync);
+    if (event.type === 'snapshot') resyncFlags.push(event.resync);
   });
-  await until(() => marked.length === 1, 'it is watched');
+  await until(() => resyncFlags.length === 1, 'it is watched');
   await cluster.killAll();
 
   const { dataDir } = cluster.member('r1');
-  const [survivor, old] = [`${cluster.dir}/survivor`, `${cluster.dir}/old`];
-  renameSync(dataDir, survivor);
-  cpSync(cluster.member('r3').dataDir, old, { recursive: true });
+  const [survivorDir, oldDataCopy] = [`${cluster.dir}/survivor`, `${cluster.dir}/old`];
+  renameSync(dataDir, survivorDir);
+  cpSync(cluster.member('r3').dataDir, oldDataCopy, { recursive: true });
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
-  const command = ['recover', survivor, '--to', dataDir];
-  const dry = await processes.run(...command);
-  expect(dry).toMatchObject({ code: 0, out: mentioning('--accept-data-loss') });
+  const command = ['recover', survivorDir, '--to', dataDir];
+  const dryRun = await processes.run(...command);
+  expect(dryRun).toMatchObject({ code: 0, out: mentioning('--accept-data-loss') });
   expect(
     normalizeOutput(
-      dry.out
+      dryRun.out
         .split('\n')
         .filter((line) => /r2.*r3/.test(line))
         .join('\n'),
@@ -46,8 +46,8 @@ test('H16: a cluster recovers from one disk, regains three voters, and rejects a
   ).toMatchInlineSnapshot(
     `"possibly lost: writes after <n> that r2 and r3 acknowledged without r1"`,
   );
-  const done = await processes.run(...command, '--accept-data-loss');
-  expect(done).toMatchObject({ code: 0, out: mentioning('r1') });
+  const recovered = await processes.run(...command, '--accept-data-loss');
+  expect(recovered).toMatchObject({ code: 0, out: mentioning('r1') });
 
   cluster.start('r1');
   await cluster.untilReady('r1');
@@ -60,12 +60,12 @@ test('H16: a cluster recovers from one disk, regains three voters, and rejects a
   expect(String(Buffer.from((await client.get('/kept'))!.data))).toBe('value');
   await until(() => view.state === 'LIVE' && server.state === 'REGISTERED', 'callers go on');
   expect(view.instances.map(({ id }) => id)).toEqual(['one']);
-  await until(() => marked.length === 2, 'the watch resyncs');
-  expect(marked).toEqual([false, true]);
+  await until(() => resyncFlags.length === 2, 'the watch resyncs');
+  expect(resyncFlags).toEqual([false, true]);
 
   await cluster.kill('r3');
   rmSync(cluster.member('r3').dataDir, { recursive: true });
-  cpSync(old, cluster.member('r3').dataDir, { recursive: true });
+  cpSync(oldDataCopy, cluster.member('r3').dataDir, { recursive: true });
   for (const _ of ['told by the others', 'knows it by itself']) {
     cluster.start('r3');
     expect((await cluster.exited('r3')).code).toBe(4);

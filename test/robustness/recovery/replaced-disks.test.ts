@@ -25,14 +25,14 @@ import { createSeededRandom } from '../../support/proxy.js';
 import { TreeMirror } from '../../support/tree-mirror.js';
 import { WriteLoad } from '../../support/write-load.js';
 
-const NONE = { lost: [], twice: [], unwanted: [] };
-const FOUNDERS = ['r1', 'r2', 'r3'];
-const NEWCOMERS = ['r4', 'r5'];
+const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
+const INITIAL_MEMBERS = ['r1', 'r2', 'r3'];
+const JOINING_MEMBERS = ['r4', 'r5'];
 
 const WRITES_PER_SECOND = scaled(100, 1_000);
 const WATCHES = scaled(50, 1_000);
-const WATCHES_A_CLIENT = 50;
-const SESSIONS_A_CLIENT = 10;
+const WATCHES_PER_CLIENT = 50;
+const SESSIONS_PER_CLIENT = 10;
 const SESSION_CLIENTS = scaled(3, 30);
 /**
  * Approximate duration of a join: the new member catches up as a learner, and waits until its
@@ -42,7 +42,7 @@ const JOINING_MS = 6_000;
 const REST_MS = scaled(200, 2_000);
 const CHANGE_MS_MAX = 120_000;
 
-interface Pause {
+interface WritePause {
   readonly change: string;
   readonly gapMs: number;
   readonly isLeaderKilled: boolean;
@@ -52,9 +52,9 @@ interface Drill {
   readonly cluster: TestCluster;
   readonly client: Client;
   readonly load: WriteLoad;
-  readonly roll: LiveInstances;
+  readonly catalog: LiveInstances;
   readonly mirrors: readonly TreeMirror[];
-  readonly pauses: Pause[];
+  readonly pauses: WritePause[];
 }
 
 const random = createSeededRandom(seed);
@@ -62,54 +62,57 @@ const random = createSeededRandom(seed);
 test('H5 growing to five members, replacing every disk and shrinking to three loses no write, session or watch event', async () => {
   const drill = await startDrill();
   const { client } = drill;
-  await change(drill, 'voters 5, r4 and r5 join', async () => {
+  await measureChange(drill, 'voters 5, r4 and r5 join', async () => {
     await client.admin.setVoters(5);
     await Promise.all(
-      NEWCOMERS.map((name) => killedOnce(drill, name, () => drill.cluster.start(name))),
+      JOINING_MEMBERS.map((name) => startAndKillOnce(drill, name, () => drill.cluster.start(name))),
     );
     await untilVoters(client, 5);
   });
-  for (const name of [...FOUNDERS, ...NEWCOMERS]) await replaceDisk(drill, name);
-  await change(drill, 'voters 3', async () => {
+  for (const name of [...INITIAL_MEMBERS, ...JOINING_MEMBERS]) await replaceDisk(drill, name);
+  await measureChange(drill, 'voters 3', async () => {
     await client.admin.setVoters(3);
     await untilVoters(client, 3);
   });
-  for (const name of NEWCOMERS)
-    await change(drill, `remove ${name}`, async () => {
+  for (const name of JOINING_MEMBERS)
+    await measureChange(drill, `remove ${name}`, async () => {
       await client.admin.changeMember('remove', name);
       expect((await drill.cluster.exited(name)).code).toBe(EXIT.cannotRestart);
       await untilVoters(client, 3);
     });
-  await prove(drill);
+  await verifyDrill(drill);
   report(drill);
 }, 900_000);
 
 async function startDrill(): Promise<Drill> {
   const cluster = await TestCluster.create({ members: 5, initialMembers: 3, logLevel: 'info' });
-  for (const name of FOUNDERS) cluster.start(name);
-  await Promise.all(FOUNDERS.map((name) => cluster.untilReady(name)));
+  for (const name of INITIAL_MEMBERS) cluster.start(name);
+  await Promise.all(INITIAL_MEMBERS.map((name) => cluster.untilReady(name)));
   const { endpoints } = cluster;
   const client = connectClient(endpoints);
   const onEnd = onTestFinished;
-  const roll = await LiveInstances.start({
+  const catalog = await LiveInstances.start({
     endpoints,
     clients: SESSION_CLIENTS,
-    perClient: SESSIONS_A_CLIENT,
+    perClient: SESSIONS_PER_CLIENT,
     onEnd,
   });
-  await until(() => roll.size === SESSION_CLIENTS * SESSIONS_A_CLIENT, 'everyone is registered');
+  await until(
+    () => catalog.size === SESSION_CLIENTS * SESSIONS_PER_CLIENT,
+    'everyone is registered',
+  );
   const load = await WriteLoad.start(client, { perSecond: WRITES_PER_SECOND, folders: WATCHES });
   onEnd(() => load.stop());
   const mirrors = watchEach(load.folders, endpoints);
   await until(() => mirrors.every(({ isLive }) => isLive), 'every watch is live', 60_000);
   await sleep(REST_MS);
-  return { cluster, client, load, roll, mirrors, pauses: [] };
+  return { cluster, client, load, catalog, mirrors, pauses: [] };
 }
 
-function watchEach(folders: readonly string[], endpoints: readonly string[]): TreeMirror[] {
+function watchEach(parentPaths: readonly string[], endpoints: readonly string[]): TreeMirror[] {
   let client: Client;
-  return folders.map((path, i) => {
-    if (i % WATCHES_A_CLIENT === 0) client = connectClient(endpoints);
+  return parentPaths.map((path, i) => {
+    if (i % WATCHES_PER_CLIENT === 0) client = connectClient(endpoints);
     return TreeMirror.withClient({ client, path });
   });
 }
@@ -117,26 +120,30 @@ function watchEach(folders: readonly string[], endpoints: readonly string[]): Tr
 async function replaceDisk(drill: Drill, name: string): Promise<void> {
   const { cluster, client } = drill;
   const isLeaderKilled = (await cluster.untilLeader()) === name;
-  const before = await idOf(client, name);
-  const what = `disk of ${name} replaced${isLeaderKilled ? ', the leader' : ''}`;
-  await change(
+  const before = await fetchMemberId(client, name);
+  const description = `disk of ${name} replaced${isLeaderKilled ? ', the leader' : ''}`;
+  await measureChange(
     drill,
-    what,
+    description,
     async () => {
       await cluster.kill(name);
-      await killedOnce(drill, name, () => cluster.rejoinWithEmptyDisk(name));
+      await startAndKillOnce(drill, name, () => cluster.rejoinWithEmptyDisk(name));
       await untilVoters(client, 5);
     },
     isLeaderKilled,
   );
-  expect(await idOf(client, name)).not.toBe(before);
+  expect(await fetchMemberId(client, name)).not.toBe(before);
 }
 
 /**
  * Starts a member, kills it at a random moment of its join, and restarts it on the data that it had
  * by then.
  */
-async function killedOnce({ cluster }: Drill, name: string, start: () => void): Promise<void> {
+async function startAndKillOnce(
+  { cluster }: Drill,
+  name: string,
+  start: () => void,
+): Promise<void> {
   start();
   const atMs = random() * JOINING_MS;
   await sleep(atMs);
@@ -150,26 +157,26 @@ async function killedOnce({ cluster }: Drill, name: string, start: () => void): 
  * Performs a membership change under write load. Records the longest write pause, and logs it next
  * to this process's own event-loop delay, which affects the measurement.
  */
-async function change(
+async function measureChange(
   { load, pauses }: Drill,
-  what: string,
-  act: () => Promise<void>,
+  description: string,
+  action: () => Promise<void>,
   isLeaderKilled = false,
 ): Promise<void> {
-  const own = monitorEventLoopDelay({ resolution: 5 });
-  own.enable();
+  const eventLoopDelay = monitorEventLoopDelay({ resolution: 5 });
+  eventLoopDelay.enable();
   const startMs = performance.now();
-  await act();
-  const tookMs = performance.now() - startMs;
+  await action();
+  const durationMs = performance.now() - startMs;
   const count = load.count;
   await until(() => load.count > count + 20, 'writes go on');
   await sleep(REST_MS);
   const gapMs = load.longestGapMs(startMs, performance.now());
-  own.disable();
-  pauses.push({ change: what, gapMs, isLeaderKilled });
+  eventLoopDelay.disable();
+  pauses.push({ change: description, gapMs, isLeaderKilled });
   const text = `longest pause of writes ${formatSeconds(gapMs)}`;
   printProgress(
-    `${what}: ${text}, of this process ${formatSeconds(own.max / 1e6)}; took ${formatSeconds(tookMs)}`,
+    `${description}: ${text}, of this process ${formatSeconds(eventLoopDelay.max / 1e6)}; took ${formatSeconds(durationMs)}`,
   );
 }
 
@@ -178,33 +185,41 @@ async function change(
  * to learn of a change.
  */
 function untilVoters(client: Client, count: number): Promise<unknown> {
-  const look = async () => {
+  const hasVoterCount = async () => {
     const members = await client.members();
     return members.filter(({ voter }) => voter).length === count;
   };
-  return until(look, `${count} voters`, CHANGE_MS_MAX);
+  return until(hasVoterCount, `${count} voters`, CHANGE_MS_MAX);
 }
 
-async function idOf(client: Client, name: string): Promise<string | undefined> {
+async function fetchMemberId(client: Client, name: string): Promise<string | undefined> {
   return (await client.members()).find((member) => member.name === name)?.id;
 }
 
-async function prove({ cluster, client, load, roll, mirrors }: Drill): Promise<void> {
+async function verifyDrill({ cluster, client, load, catalog, mirrors }: Drill): Promise<void> {
   await load.stop();
   expect(load.failures).toEqual([]);
-  expect((await client.members()).map(({ name }) => name).sort()).toEqual(FOUNDERS);
-  for (const name of FOUNDERS)
-    expect(await load.compare(connectClient([cluster.member(name).clientAddress]))).toEqual(NONE);
-  expect({ leaves: roll.leaves, upsets: roll.disruptions }).toEqual({ leaves: [], upsets: [] });
-  const seen = () => mirrors.reduce((sum, { nodes }) => sum + nodes.size, 0);
+  expect((await client.members()).map(({ name }) => name).sort()).toEqual(INITIAL_MEMBERS);
+  for (const name of INITIAL_MEMBERS)
+    expect(await load.compare(connectClient([cluster.member(name).clientAddress]))).toEqual(
+      NO_DISCREPANCIES,
+    );
+  expect({ leaves: catalog.leaves, upsets: catalog.disruptions }).toEqual({
+    leaves: [],
+    upsets: [],
+  });
+  const watchedNodeCount = () => mirrors.reduce((sum, { nodes }) => sum + nodes.size, 0);
   // Each watch also contains its parent node.
-  await until(() => seen() === load.count + mirrors.length, 'the watches have shown every write');
+  await until(
+    () => watchedNodeCount() === load.count + mirrors.length,
+    'the watches have shown every write',
+  );
   expect(mirrors.flatMap(({ faults }) => faults)).toEqual([]);
 }
 
-function report({ load, roll, mirrors, pauses }: Drill): void {
+function report({ load, catalog, mirrors, pauses }: Drill): void {
   recordMeasurement(`writes acknowledged, ${WRITES_PER_SECOND} a second`, load.count);
-  recordMeasurement('sessions, none ended', roll.size);
+  recordMeasurement('sessions, none ended', catalog.size);
   recordMeasurement('watches, notified of every write in order', mirrors.length);
   const resyncs = mirrors.reduce((sum, mirror) => sum + mirror.resyncs, 0);
   recordMeasurement('  snapshots marked as replacing what was missed', resyncs);

@@ -45,18 +45,18 @@ test('H14: connected clients keep working through two restores, and members of t
   processes.endpoints = endpoints;
   const client = connect(endpoints);
   onTestFinished(() => client.close());
-  const gone = connect(endpoints);
-  await gone.register('web', { address: '127.0.0.1', port: 2 }, { id: 'gone' });
+  const departingClient = connect(endpoints);
+  await departingClient.register('web', { address: '127.0.0.1', port: 2 }, { id: 'gone' });
   const server = await client.register('web', { address: '127.0.0.1', port: 1 }, { id: 'one' });
   const view = await client.discover('web').ready({ min: 2 });
   const sizes = new Set<number>();
   view.subscribe(({ instances }) => sizes.add(instances.length));
-  const marked: boolean[] = [];
+  const resyncFlags: boolean[] = [];
   client.watch('/load').subscribe((event) => {
-    if (event.type === 'snapshot') marked.push(event.resync);
+    if (event.type === 'snapshot') resyncFlags.push(event.resync);
   });
   const load = await WriteLoad.start(client);
-  await until(() => load.count > 50 && marked.length === 1, 'it is written to');
+  await until(() => load.count > 50 && resyncFlags.length === 1, 'it is written to');
 
   const acknowledged = load.count;
   const file = `${dir}/roll.backup`;
@@ -66,16 +66,16 @@ test('H14: connected clients keep working through two restores, and members of t
     out: mentioning('rollcall', file),
   });
   await load.stop();
-  const shown = JSON.parse((await processes.run('backup', 'inspect', file, '-o', 'json')).out);
-  expect(shown).toMatchObject({ cluster: 'rollcall', generation: 1, instances: 2 });
-  expect(shown.nodes).toBeGreaterThan(acknowledged);
+  const backupInfo = JSON.parse((await processes.run('backup', 'inspect', file, '-o', 'json')).out);
+  expect(backupInfo).toMatchObject({ cluster: 'rollcall', generation: 1, instances: 2 });
+  expect(backupInfo.nodes).toBeGreaterThan(acknowledged);
 
   await cluster.killAll();
-  await gone.close();
+  await departingClient.close();
   const { dataDir } = cluster.member('r1');
   renameSync(dataDir, `${dir}/old`);
-  let last: number = shown.revision;
-  for (const [i, more] of [[], ['--replace', 'rollcall']].entries()) {
+  let lastRevision: number = backupInfo.revision;
+  for (const [i, extraFlags] of [[], ['--replace', 'rollcall']].entries()) {
     const restored = await processes.run(
       'backup',
       'restore',
@@ -84,16 +84,16 @@ test('H14: connected clients keep working through two restores, and members of t
       dataDir,
       '--name',
       'r1',
-      ...more,
+      ...extraFlags,
     );
     expect(restored).toMatchObject({ code: 0, out: mentioning('r1') });
     cluster.start('r1');
     await cluster.untilReady('r1');
-    await until(() => marked.length === 2 + i, 'the watch resyncs');
+    await until(() => resyncFlags.length === 2 + i, 'the watch resyncs');
     await until(() => view.state === 'LIVE' && server.state === 'REGISTERED', 'callers go on');
     const { revision } = await client.create(`/after-${i}`, '');
-    expect(revision).toBeGreaterThan(last);
-    last = revision;
+    expect(revision).toBeGreaterThan(lastRevision);
+    lastRevision = revision;
     expect(view.instances.map(({ id }) => id)).toEqual(['gone', 'one']);
     // The restored member knows only the backup's contents and the registrations that were
     // reclaimed since.
@@ -107,8 +107,8 @@ test('H14: connected clients keep working through two restores, and members of t
     // Start a member of the old cluster. After the first restore it belongs to a different cluster,
     // and after the second to an earlier epoch of this one.
     cluster.start('r2');
-    const isStranger = () => logEvents(cluster.member('r2').log).includes('peer.refused');
-    if (more.length === 0) await until(isStranger, 'it is refused');
+    const isRejected = () => logEvents(cluster.member('r2').log).includes('peer.refused');
+    if (extraFlags.length === 0) await until(isRejected, 'it is refused');
     else {
       expect((await cluster.exited('r2')).code).toBe(4);
       cluster.rejoinWithEmptyDisk('r2');
@@ -117,6 +117,6 @@ test('H14: connected clients keep working through two restores, and members of t
     await cluster.killAll();
     rmSync(dataDir, { recursive: true });
   }
-  expect(marked).toEqual([false, true, true]);
+  expect(resyncFlags).toEqual([false, true, true]);
   expect([...sizes]).toEqual([2]);
 }, 180_000);

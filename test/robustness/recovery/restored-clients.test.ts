@@ -17,10 +17,10 @@ import { Program } from '../../support/languages.js';
 import { Processes } from '../../support/processes.js';
 import { connectRaw } from '../../support/raw-stream.js';
 
-const ZOOKEEPER = fileURLToPath(
+const ZOOKEEPER_WRITER = fileURLToPath(
   new URL('../../support/programs/zookeeper/writes.mjs', import.meta.url),
 );
-const PACE_MS = 10;
+const INTERVAL_MS = 10;
 /**
  * Minimum number of revisions, zxids and fencing tokens that each client must receive between two
  * faults.
@@ -31,35 +31,35 @@ const NUMBERS_MIN = 5;
  * Repeats the operation until the test ends and collects its results. Failures, which occur while
  * the cluster is down, are ignored and retried.
  */
-function keep(act: () => Promise<number>): number[] {
-  const numbers: number[] = [];
-  let isOver = false;
+function collectContinuously(operation: () => Promise<number>): number[] {
+  const issued: number[] = [];
+  let isStopped = false;
   onTestFinished(() => {
-    isOver = true;
+    isStopped = true;
   });
   void (async () => {
-    while (!isOver) {
-      await act().then(
-        (number) => numbers.push(number),
+    while (!isStopped) {
+      await operation().then(
+        (number) => issued.push(number),
         () => undefined,
       );
-      await sleep(PACE_MS);
+      await sleep(INTERVAL_MS);
     }
   })();
-  return numbers;
+  return issued;
 }
 
-function client(endpoints: readonly string[]): Client {
-  const made = connect(endpoints);
-  onTestFinished(() => made.close());
-  return made;
+function createClient(endpoints: readonly string[]): Client {
+  const newClient = connect(endpoints);
+  onTestFinished(() => newClient.close());
+  return newClient;
 }
 
 async function register(endpoints: readonly string[], name: string) {
   const server = await startServer(name);
   onTestFinished(() => server[Symbol.asyncDispose]());
-  const place = { address: '127.0.0.1', port: server.port };
-  const registration = await client(endpoints).register('web', place, { id: name });
+  const serverAddress = { address: '127.0.0.1', port: server.port };
+  const registration = await createClient(endpoints).register('web', serverAddress, { id: name });
   return { server, registration };
 }
 
@@ -67,13 +67,13 @@ async function register(endpoints: readonly string[], name: string) {
  * Calls the service continuously through a discovery. Every failed call is recorded, and none is
  * repeated.
  */
-async function callAll(endpoints: readonly string[]) {
-  const view = await client(endpoints).discover('web').ready({ min: 2 });
+async function callContinuously(endpoints: readonly string[]) {
+  const view = await createClient(endpoints).discover('web').ready({ min: 2 });
   const failures: string[] = [];
-  const calls = keep(async () => {
+  const calls = collectContinuously(async () => {
     try {
-      const answer = await view.run(async ({ url }) => (await fetch(url)).text());
-      return answer.length;
+      const response = await view.run(async ({ url }) => (await fetch(url)).text());
+      return response.length;
     } catch (error) {
       failures.push(String(error));
       throw error;
@@ -89,14 +89,14 @@ function setOverGrpc(address: string): () => Promise<number> {
   const options = () => ({ deadline: Date.now() + 1_000 });
   return () =>
     new Promise((resolve, reject) => {
-      const same = (encoded: Buffer) => encoded;
+      const identity = (encoded: Buffer) => encoded;
       channel.makeUnaryRequest(
         path,
-        same,
+        identity,
         responseDeserialize,
         bytes,
         options(),
-        (error, answer) => (error ? reject(error) : resolve(Number(answer!.revision))),
+        (error, response) => (error ? reject(error) : resolve(Number(response!.revision))),
       );
     });
 }
@@ -107,33 +107,43 @@ test('H14: across two restores of one backup, no revision, zxid or fencing token
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
   processes.endpoints = endpoints;
-  const { registration: stays } = await register(endpoints, 'stays');
-  const { server: goes, registration } = await register(endpoints, 'goes');
-  const { failures, calls, view } = await callAll(endpoints);
-  const sdk = client(endpoints);
+  const { registration: stayingRegistration } = await register(endpoints, 'stays');
+  const { server: leavingServer, registration } = await register(endpoints, 'goes');
+  const { failures, calls, view } = await callContinuously(endpoints);
+  const sdk = createClient(endpoints);
   await sdk.create('/grpc', '');
-  const connectString = cluster.members.map((each) => `127.0.0.1:${each.zookeeperPort}`).join();
-  const zookeeper = new Program([process.execPath, ZOOKEEPER, connectString, '/zk'], dir);
+  const connectString = cluster.members.map((member) => `127.0.0.1:${member.zookeeperPort}`).join();
+  const zookeeper = new Program([process.execPath, ZOOKEEPER_WRITER, connectString, '/zk'], dir);
   onTestFinished(() => zookeeper.kill());
-  const given = {
-    revision: keep(async () => (await sdk.create('/n-', '', { sequential: true })).revision),
-    fencingToken: keep(() => sdk.lock('/lock').run(async (held) => held.fencingToken)),
-    grpc: keep(setOverGrpc(cluster.member('r1').clientAddress)),
+  const issuedNumbers = {
+    revision: collectContinuously(
+      async () => (await sdk.create('/n-', '', { sequential: true })).revision,
+    ),
+    fencingToken: collectContinuously(() =>
+      sdk.lock('/lock').run(async (held) => held.fencingToken),
+    ),
+    grpc: collectContinuously(setOverGrpc(cluster.member('r1').clientAddress)),
   };
-  const numbers = () => {
+  const getIssuedNumbers = () => {
     const zxid = zookeeper.lines.filter((line) => line !== 'expired').map(Number);
-    return { ...given, zxid };
+    return { ...issuedNumbers, zxid };
   };
-  const untilMore = async (what: string): Promise<void> => {
-    const called = calls.length;
-    const before = Object.entries(numbers()).map(([name, { length }]) => [name, length] as const);
-    const hasMore = ([name, length]: (typeof before)[number]) =>
-      numbers()[name as keyof typeof given].length >= length + NUMBERS_MIN;
-    await until(() => before.every(hasMore), `every client receives new numbers ${what}`, 60_000);
-    await until(() => calls.length >= called + NUMBERS_MIN, `callers make new calls ${what}`);
+  const waitForProgress = async (phase: string): Promise<void> => {
+    const callsBefore = calls.length;
+    const countsBefore = Object.entries(getIssuedNumbers()).map(
+      ([name, { length }]) => [name, length] as const,
+    );
+    const hasMore = ([name, length]: (typeof countsBefore)[number]) =>
+      getIssuedNumbers()[name as keyof typeof issuedNumbers].length >= length + NUMBERS_MIN;
+    await until(
+      () => countsBefore.every(hasMore),
+      `every client receives new numbers ${phase}`,
+      60_000,
+    );
+    await until(() => calls.length >= callsBefore + NUMBERS_MIN, `callers make new calls ${phase}`);
   };
 
-  await untilMore('before the backup');
+  await waitForProgress('before the backup');
   const file = `${dir}/roll.backup`;
   expect(await processes.run('backup', 'save', file)).toMatchObject({ code: 0 });
   // Make the backup outdated: it contains an instance that has since left, and lacks one that has
@@ -141,12 +151,12 @@ test('H14: across two restores of one backup, no revision, zxid or fencing token
   await registration.close();
   await register(endpoints, 'comes');
   await until(() => view.instances.length === 2, 'callers see the new instance list');
-  await goes[Symbol.asyncDispose]();
-  await untilMore('after the backup');
+  await leavingServer[Symbol.asyncDispose]();
+  await waitForProgress('after the backup');
 
-  const incarnations = [stays.instance!.incarnation];
+  const incarnations = [stayingRegistration.instance!.incarnation];
   const { dataDir } = cluster.member('r1');
-  for (const more of [[], ['--replace', 'rollcall']]) {
+  for (const extraArgs of [[], ['--replace', 'rollcall']]) {
     await cluster.killAll();
     rmSync(dataDir, { recursive: true });
     const restored = await processes.run(
@@ -157,22 +167,25 @@ test('H14: across two restores of one backup, no revision, zxid or fencing token
       dataDir,
       '--name',
       'r1',
-      ...more,
+      ...extraArgs,
     );
     expect(restored).toMatchObject({ code: 0 });
     cluster.start('r1');
     await cluster.untilReady('r1');
-    await untilMore('after the restore');
-    await until(() => stays.state === 'REGISTERED', 'the server has registered again');
-    incarnations.push(stays.instance!.incarnation);
+    await waitForProgress('after the restore');
+    await until(
+      () => stayingRegistration.state === 'REGISTERED',
+      'the server has registered again',
+    );
+    incarnations.push(stayingRegistration.instance!.incarnation);
     expect(view.instances.map(({ id }) => id).sort()).toEqual(['comes', 'stays']);
   }
 
-  for (const [name, all] of Object.entries({ ...numbers(), incarnations }))
-    for (const [i, number] of all.entries())
-      if (i > 0) expect(number, `${name} ${i}`).toBeGreaterThan(all[i - 1]!);
-  const { zxid, ...others } = numbers();
-  const writes = [...zxid, ...others.revision, ...others.grpc];
+  for (const [name, sequence] of Object.entries({ ...getIssuedNumbers(), incarnations }))
+    for (const [i, number] of sequence.entries())
+      if (i > 0) expect(number, `${name} ${i}`).toBeGreaterThan(sequence[i - 1]!);
+  const { zxid, ...otherNumbers } = getIssuedNumbers();
+  const writes = [...zxid, ...otherNumbers.revision, ...otherNumbers.grpc];
   expect(new Set(writes).size).toBe(writes.length);
   expect(zookeeper.lines).toContain('expired');
   expect(failures).toEqual([]);

@@ -21,11 +21,11 @@ import { lostSessions, runFaultScenario, startRig } from '../../support/rig-row.
  * shares the machine with the clients.
  */
 const LOAD = { clients: 4, perSecond: 60, timeoutMs: 20_000 };
-const WHOLE_MS = 120_000;
+const HEALTHY_TIMEOUT_MS = 120_000;
 const [OLD, NEW] = [MAX_SUPPORTED_VERSION, MAX_SUPPORTED_VERSION + 1];
-const TODAY: LaunchOptions = {};
-const TOMORROW: LaunchOptions = { changes: newerBuildPatches() };
-const QUOTA = ['tree', 'quota', '/', '--nodes', '1000000'];
+const CURRENT_BUILD: LaunchOptions = {};
+const NEXT_BUILD: LaunchOptions = { changes: newerBuildPatches() };
+const QUOTA_COMMAND = ['tree', 'quota', '/', '--nodes', '1000000'];
 
 /** Performs the operator's steps of a rolling upgrade. */
 class Upgrader {
@@ -37,12 +37,12 @@ class Upgrader {
     this.#client = rig.connectDirectly();
   }
 
-  async exchange(name: string, launch: LaunchOptions): Promise<void> {
+  async restartWith(name: string, launch: LaunchOptions): Promise<void> {
     expect((await this.#rig.terminate(name)).code).toBe(0);
     await this.start(name, launch);
   }
 
-  async crashInto(name: string, launch: LaunchOptions): Promise<void> {
+  async crashAndStartWith(name: string, launch: LaunchOptions): Promise<void> {
     await this.#rig.kill(name);
     await this.start(name, launch);
   }
@@ -50,17 +50,17 @@ class Upgrader {
   /** Starts the member and waits until the cluster is healthy enough to stop the next one. */
   async start(name: string, launch: LaunchOptions): Promise<void> {
     this.#rig.startMember(name, launch);
-    await waitUntilSafeToRestart(this.#client, WHOLE_MS, () => {});
+    await waitUntilSafeToRestart(this.#client, HEALTHY_TIMEOUT_MS, () => {});
   }
 
   async run(...args: string[]): Promise<string> {
     const endpoints = this.#rig.members.map(({ clientAddress }) => clientAddress).join(',');
-    const line = [MAIN, '--endpoints', endpoints, ...args];
-    return (await promisify(execFile)(process.execPath, line)).stdout;
+    const argv = [MAIN, '--endpoints', endpoints, ...args];
+    return (await promisify(execFile)(process.execPath, argv)).stdout;
   }
 }
 
-function failures({ operations }: History): string[] {
+function listFailures({ operations }: History): string[] {
   return operations
     .filter(({ result }) => result === undefined || result.type === 'failure')
     .map(({ client, session, request, result }) =>
@@ -71,39 +71,39 @@ function failures({ operations }: History): string[] {
 test('H11, H12: a rolling upgrade and rollback lose no request, and rollback is refused after `rollcall upgrade`', async () => {
   const rig = await startRig();
   const upgrader = new Upgrader(rig);
-  const harm = async () => {
-    const [one, two] = (await rig.followers()) as [string, string];
+  const scenario = async () => {
+    const [firstFollower, secondFollower] = (await rig.followers()) as [string, string];
     const leader = await rig.untilLeader();
-    await upgrader.exchange(one, TOMORROW);
+    await upgrader.restartWith(firstFollower, NEXT_BUILD);
     // Make the upgraded member the leader of members with the older build, and crash it later.
-    await upgrader.run('members', 'transfer-leader', one);
-    await upgrader.exchange(leader, TOMORROW);
-    await upgrader.crashInto(one, TOMORROW);
-    await upgrader.exchange(two, TOMORROW);
+    await upgrader.run('members', 'transfer-leader', firstFollower);
+    await upgrader.restartWith(leader, NEXT_BUILD);
+    await upgrader.crashAndStartWith(firstFollower, NEXT_BUILD);
+    await upgrader.restartWith(secondFollower, NEXT_BUILD);
     expect(await upgrader.run('status', '--wait')).toContain(
       `cluster version ${OLD}; all know the next`,
     );
 
-    await upgrader.exchange(one, TODAY);
-    await upgrader.crashInto(leader, TODAY);
+    await upgrader.restartWith(firstFollower, CURRENT_BUILD);
+    await upgrader.crashAndStartWith(leader, CURRENT_BUILD);
 
-    for (const name of [one, leader]) await upgrader.exchange(name, TOMORROW);
+    for (const name of [firstFollower, leader]) await upgrader.restartWith(name, NEXT_BUILD);
     // Features of the next cluster version stay disabled until the operator runs
     // `rollcall upgrade`.
-    await expect(upgrader.run(...QUOTA)).rejects.toMatchObject({
+    await expect(upgrader.run(...QUOTA_COMMAND)).rejects.toMatchObject({
       stderr: expect.stringMatching(new RegExp(`version ${NEW}\\b`)),
     });
     expect(await upgrader.run('upgrade')).toMatch(new RegExp(`\\b${OLD}\\b.*\\b${NEW}\\b`));
-    await upgrader.run(...QUOTA);
-    await rig.terminate(one);
-    rig.startMember(one, TODAY);
-    rig.expectExit(one);
-    await rig.exited(one);
-    const message = exitMessage(rig.member(one).log);
+    await upgrader.run(...QUOTA_COMMAND);
+    await rig.terminate(firstFollower);
+    rig.startMember(firstFollower, CURRENT_BUILD);
+    rig.expectExit(firstFollower);
+    await rig.exited(firstFollower);
+    const message = exitMessage(rig.member(firstFollower).log);
     expect(extractNumbers(message)).toEqual(expect.arrayContaining([NEW, OLD]));
-    await upgrader.start(one, TOMORROW);
+    await upgrader.start(firstFollower, NEXT_BUILD);
   };
-  const history = await runFaultScenario(rig, harm, LOAD);
-  expect(failures(history)).toEqual([]);
+  const history = await runFaultScenario(rig, scenario, LOAD);
+  expect(listFailures(history)).toEqual([]);
   expect(lostSessions(history)).toEqual([]);
 }, 600_000);

@@ -3,8 +3,8 @@ import { test } from 'vitest';
 import { MINUTE_MS, runTool } from '../../support/tools.js';
 import { freshSeed } from '../../tiers.mjs';
 
-const SEEDS = 200;
+const SEED_COUNT = 200;
 
-test(`${SEEDS} fresh seeds violate no guarantee`, { timeout: 30 * MINUTE_MS }, async () => {
-  await runTool('test/tools/simulate.mjs', '--first', freshSeed() + 100, '--seeds', SEEDS);
+test(`${SEED_COUNT} fresh seeds violate no guarantee`, { timeout: 30 * MINUTE_MS }, async () => {
+  await runTool('test/tools/simulate.mjs', '--first', freshSeed() + 100, '--seeds', SEED_COUNT);
 });

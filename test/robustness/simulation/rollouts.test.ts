@@ -23,12 +23,14 @@ function measure(scenario: Scenario, runs: number) {
   return outcomes;
 }
 
-test('simulated rollouts roll back at most one correct version in 500', { timeout: TIMEOUT_MS }, () => {
+test('simulated rollouts roll back at most one correct version in 500', {
+  timeout: TIMEOUT_MS,
+}, () => {
   const runs = scaled(500, 5_000);
-  const all = CORRECT_SCENARIOS.map((scenario) =>
+  const results = CORRECT_SCENARIOS.map((scenario) =>
     measure(scenario, runs / CORRECT_SCENARIOS.length),
   );
-  const rolledBack = all.reduce((sum, each) => sum + each.rolledBack, 0);
+  const rolledBack = results.reduce((sum, result) => sum + result.rolledBack, 0);
   recordMeasurement('correct versions rolled back', `${rolledBack} of ${runs}`);
   expect(rolledBack).toBeLessThanOrEqual(runs / 500);
 });

@@ -26,9 +26,9 @@ interface Model {
 }
 
 const EMPTY: Model = { base: 0, entries: [], term: 0 };
-const TINY = { segmentBytes: 3072, allocateBytes: 1024 };
+const TINY_SEGMENTS = { segmentBytes: 3072, allocateBytes: 1024 };
 
-const lastOf = (model: Model): number => model.base + model.entries.length;
+const getLastIndex = (model: Model): number => model.base + model.entries.length;
 const termAt = (model: Model, index: number): number =>
   Number(model.entries[index - model.base - 1]!.split(':')[1]);
 
@@ -44,15 +44,15 @@ function nextStep(model: Model, random: Random): Step {
   return appendStep(model, { cut: choice === 2 && model.entries.length > 0, random });
 }
 
-function appendStep(model: Model, by: { cut: boolean; random: Random }): Step {
-  const { random } = by;
-  const kept = by.cut ? random.below(model.entries.length) : model.entries.length;
-  const term = Math.max(1, model.term + (by.cut ? 1 : random.below(2)));
-  const first = model.base + kept + 1;
+function appendStep(model: Model, options: { cut: boolean; random: Random }): Step {
+  const { random } = options;
+  const retainedCount = options.cut ? random.below(model.entries.length) : model.entries.length;
+  const term = Math.max(1, model.term + (options.cut ? 1 : random.below(2)));
+  const first = model.base + retainedCount + 1;
   const added = makeBatch(first, 1 + random.below(random.below(4) === 0 ? 900 : 3), term);
-  const entries = [...model.entries.slice(0, kept), ...formatEntries([added])];
+  const entries = [...model.entries.slice(0, retainedCount), ...formatEntries([added])];
   const write: LogWrite = {
-    ...(by.cut ? { truncateFrom: asIndex(first) } : {}),
+    ...(options.cut ? { truncateFrom: asIndex(first) } : {}),
     runs: [added],
     hardState: makeHardState(term),
   };
@@ -61,18 +61,18 @@ function appendStep(model: Model, by: { cut: boolean; random: Random }): Step {
 
 function trimStep(model: Model, random: Random): Step {
   const index = model.base + 1 + random.below(model.entries.length);
-  const to = makeSnapshotMeta(index, termAt(model, index));
+  const snapshotMeta = makeSnapshotMeta(index, termAt(model, index));
   const entries = model.entries.slice(index - model.base);
-  return { after: { ...model, base: index, entries }, perform: (log) => log.trim(to) };
+  return { after: { ...model, base: index, entries }, perform: (log) => log.trim(snapshotMeta) };
 }
 
 function resetStep(model: Model, random: Random): Step {
-  const index = lastOf(model) + 1 + random.below(5);
+  const index = getLastIndex(model) + 1 + random.below(5);
   const term = Math.max(1, model.term);
-  const to: SnapshotMeta = makeSnapshotMeta(index, term);
+  const snapshotMeta: SnapshotMeta = makeSnapshotMeta(index, term);
   return {
     after: { ...model, base: index, entries: [] },
-    perform: (log) => log.reset(to, `state-${index}`),
+    perform: (log) => log.reset(snapshotMeta, `state-${index}`),
   };
 }
 
@@ -107,26 +107,32 @@ describe('the log after a power loss', () => {
       const random = createRandom(seed);
       const { disk, stopAfter } = createStoppingDisk();
       let model = EMPTY;
-      for (let life = 0; life < 60; life++) {
+      for (let boot = 0; boot < 60; boot++) {
         stopAfter(Number.POSITIVE_INFINITY);
-        const { log, recovered } = await openTestWal(disk, { ...TINY, random });
+        const { log, recovered } = await openTestWal(disk, { ...TINY_SEGMENTS, random });
         expect(recovered.damage).toBe(undefined);
         stopAfter(1 + random.below(40));
-        const possible = await runUntilStopped(log, model, random);
+        const possibleModels = await runUntilStopped(log, model, random);
         disk.crash(random);
         // Also simulate a power loss during recovery itself.
         stopAfter(random.below(20));
-        void openTestWal(disk, { ...TINY, random }).catch(() => {});
+        void openTestWal(disk, { ...TINY_SEGMENTS, random }).catch(() => {});
         await settleAll();
         disk.crash(random);
         stopAfter(Number.POSITIVE_INFINITY);
-        const found = (await openTestWal(disk, { ...TINY, random })).recovered;
+        const recoveredLog = (await openTestWal(disk, { ...TINY_SEGMENTS, random })).recovered;
         disk.kill();
-        expect(found.damage).toBe(undefined);
-        const seen = describeLog(found.base.index, formatEntries(found.runs), found.hardState.term);
-        const models = possible.map((one) => describeLog(one.base, one.entries, one.term));
-        expect(models).toContain(seen);
-        model = possible[models.indexOf(seen)]!;
+        expect(recoveredLog.damage).toBe(undefined);
+        const actual = describeLog(
+          recoveredLog.base.index,
+          formatEntries(recoveredLog.runs),
+          recoveredLog.hardState.term,
+        );
+        const models = possibleModels.map((candidate) =>
+          describeLog(candidate.base, candidate.entries, candidate.term),
+        );
+        expect(models).toContain(actual);
+        model = possibleModels[models.indexOf(actual)]!;
       }
     },
   );
@@ -134,7 +140,7 @@ describe('the log after a power loss', () => {
 
 describe('an unsynced frame left by a killed process', () => {
   it('an unsynced log frame is recovered completely or not at all, wherever the next start is interrupted', async () => {
-    const seen = new Set<string>();
+    const outcomes = new Set<string>();
     for (let trial = 0; trial < 400; trial++) {
       const random = createRandom(trial);
       const { disk, stopAfter } = createStoppingDisk();
@@ -149,33 +155,33 @@ describe('an unsynced frame left by a killed process', () => {
       disk.crash(random);
       stopAfter(Number.POSITIVE_INFINITY);
       const { recovered } = await openTestWal(disk, { random });
-      seen.add(`${recovered.damage} ${formatEntries(recovered.runs).length}`);
+      outcomes.add(`${recovered.damage} ${formatEntries(recovered.runs).length}`);
     }
-    expect([...seen].sort()).toEqual(['undefined 0', 'undefined 1200']);
+    expect([...outcomes].sort()).toEqual(['undefined 0', 'undefined 1200']);
   });
 });
 
 describe('an unsynced segment left by a killed process', () => {
   it('an unsynced log segment is recovered completely or not at all, wherever the next start is interrupted', async () => {
-    const seen = new Set<string>();
+    const outcomes = new Set<string>();
     for (let trial = 0; trial < 900; trial++) {
       const random = createRandom(trial);
       const { disk, stopAfter } = createStoppingDisk();
-      const { log } = await openTestWal(disk, { ...TINY, random });
+      const { log } = await openTestWal(disk, { ...TINY_SEGMENTS, random });
       await log.append({ runs: [makeBatch(1, 800)], hardState: makeHardState(1) });
       stopAfter(trial % 12);
       void log.append({ runs: [makeBatch(801, 800)], hardState: makeHardState(2) }).catch(() => {});
       await settleAll();
       disk.kill();
       stopAfter(Math.floor(trial / 12) % 25);
-      void openTestWal(disk, { ...TINY, random }).catch(() => {});
+      void openTestWal(disk, { ...TINY_SEGMENTS, random }).catch(() => {});
       await settleAll();
       disk.crash(random);
       stopAfter(Number.POSITIVE_INFINITY);
-      const { recovered } = await openTestWal(disk, { ...TINY, random });
-      seen.add(`${recovered.damage} ${formatEntries(recovered.runs).length}`);
+      const { recovered } = await openTestWal(disk, { ...TINY_SEGMENTS, random });
+      outcomes.add(`${recovered.damage} ${formatEntries(recovered.runs).length}`);
     }
-    expect([...seen].sort()).toEqual(['undefined 1600', 'undefined 800']);
+    expect([...outcomes].sort()).toEqual(['undefined 1600', 'undefined 800']);
   });
 });
 

@@ -34,8 +34,8 @@ test('a member recovers from a flipped bit in the middle of its log', async () =
   const cluster = await startCluster({ onEnd });
   const { config } = await stopFollower(cluster);
   const name = readdirSync(config.dataDir).find((file) => file.endsWith('.wal'))!;
-  flip(join(config.dataDir, name), 0.5);
-  await comesBack(cluster, config);
+  flipBit(join(config.dataDir, name), 0.5);
+  await expectRecovery(cluster, config);
 });
 
 test('a member recovers from flipped bits throughout its LevelDB tables', async () => {
@@ -43,45 +43,48 @@ test('a member recovers from flipped bits throughout its LevelDB tables', async 
   const { config } = await stopFollower(cluster);
   // LevelDB moves the contents of its own log into sorted tables when it is opened.
   await (await startMember(config)).close();
-  const state = join(config.dataDir, stateOf(config));
+  const state = join(config.dataDir, findStateDir(config));
   const tables = readdirSync(state).filter((file) => file.endsWith('.ldb'));
   expect(tables.length).toBeGreaterThan(0);
   for (const table of tables)
-    for (let share = 0.02; share < 1; share += 0.02) flip(join(state, table), share);
-  await comesBack(cluster, config);
+    for (let fraction = 0.02; fraction < 1; fraction += 0.02) flipBit(join(state, table), fraction);
+  await expectRecovery(cluster, config);
 });
 
 test('a member recovers from a LevelDB CURRENT file that names no manifest', async () => {
   const cluster = await startCluster({ onEnd });
   const { config } = await stopFollower(cluster);
-  writeFileSync(join(config.dataDir, stateOf(config), 'CURRENT'), 'nothing that LevelDB wrote');
-  await comesBack(cluster, config);
+  writeFileSync(
+    join(config.dataDir, findStateDir(config), 'CURRENT'),
+    'nothing that LevelDB wrote',
+  );
+  await expectRecovery(cluster, config);
 });
 
 test('a member recovers from a missing state directory', async () => {
   const cluster = await startCluster({ onEnd });
   const { config } = await stopFollower(cluster);
-  await rm(join(config.dataDir, stateOf(config)), { recursive: true });
-  await comesBack(cluster, config);
+  await rm(join(config.dataDir, findStateDir(config)), { recursive: true });
+  await expectRecovery(cluster, config);
 });
 
 test('a member whose state row and digest were changed together is fenced and resynced', async () => {
-  const listens: string[] = [];
+  const listenAddresses: string[] = [];
   const open: ProtocolServerFactory = async ({ listen }) => {
-    listens.push(listen);
+    listenAddresses.push(listen);
     return { address: '127.0.0.1:1', close: async () => {} };
   };
   const cluster = await startCluster({ onEnd, protocols: [{ listen: '127.0.0.1:0', open }] });
   const { config } = await stopFollower(cluster);
-  const name = stateOf(config);
+  const name = findStateDir(config);
   const path = await diverge(config);
-  listens.length = 0;
+  listenAddresses.length = 0;
   const member = await startMember(config);
   cluster.running.set(config.name, member);
-  const damaged = getCore(member);
-  const ownData = () => getCore(member).tree.get(path)?.data;
-  const other = [...cluster.running.values()].find((one) => one !== member)!;
-  expect(ownData()).not.toEqual(getCore(other).tree.get(path)!.data);
+  const damagedCore = getCore(member);
+  const readLocalData = () => getCore(member).tree.get(path)?.data;
+  const healthyMember = [...cluster.running.values()].find((candidate) => candidate !== member)!;
+  expect(readLocalData()).not.toEqual(getCore(healthyMember).tree.get(path)!.data);
 
   await until(() => countLogged(cluster, config.name, 'member.fenced') > 0);
   const fenced = cluster.logLines.find(({ event }) => event === 'member.fenced')!;
@@ -89,14 +92,14 @@ test('a member whose state row and digest were changed together is fenced and re
     `"fenced: the state differs from the majority's at revision <revision>"`,
   );
   // The member exposes the damaged core until its replacement is serving.
-  const hasSuccessor = () => getCore(member) !== damaged;
+  const hasSuccessor = () => getCore(member) !== damagedCore;
   await until(() => hasSuccessor() && !member.service.status().isQuarantined);
   expect(countLogged(cluster, config.name, 'quarantine.started')).toBeGreaterThan(0);
-  expect(ownData()).toEqual(getCore(other).tree.get(path)!.data);
-  expect(listens).toEqual(['127.0.0.1:0', '127.0.0.1:1']);
+  expect(readLocalData()).toEqual(getCore(healthyMember).tree.get(path)!.data);
+  expect(listenAddresses).toEqual(['127.0.0.1:0', '127.0.0.1:1']);
   expect(readdirSync(config.dataDir).filter((file) => file === `damaged-${name}`)).toHaveLength(1);
   await write(member, '/after');
-  await until(() => getCore(other).tree.digest() === getCore(member).tree.digest());
+  await until(() => getCore(healthyMember).tree.digest() === getCore(member).tree.digest());
 });
 
 test('a member that is stopped while it restarts after fencing recovers at its next start', async () => {
@@ -106,16 +109,16 @@ test('a member that is stopped while it restarts after fencing recovers at its n
   const member = await startMember(config);
   await until(() => countLogged(cluster, config.name, 'member.fenced') > 0);
   await Promise.all([member.close(), member.close()]);
-  const again = await startMember(config);
-  cluster.running.set(config.name, again);
-  const [other] = cluster.running.values();
-  await until(() => !again.service.status().isQuarantined);
-  await until(() => getCore(other!).tree.digest() === getCore(again).tree.digest());
+  const restarted = await startMember(config);
+  cluster.running.set(config.name, restarted);
+  const [healthyMember] = cluster.running.values();
+  await until(() => !restarted.service.status().isQuarantined);
+  await until(() => getCore(healthyMember!).tree.digest() === getCore(restarted).tree.digest());
 });
 
 async function diverge(config: MemberConfig): Promise<string> {
   const databases = createLevelDatabases(config.dataDir);
-  const database = await databases.open(stateOf(config), 'existing');
+  const database = await databases.open(findStateDir(config), 'existing');
   try {
     return await divergeState(database);
   } finally {
@@ -123,14 +126,14 @@ async function diverge(config: MemberConfig): Promise<string> {
   }
 }
 
-async function comesBack(cluster: Cluster, config: MemberConfig): Promise<void> {
+async function expectRecovery(cluster: Cluster, config: MemberConfig): Promise<void> {
   const { running } = cluster;
   const others = [...running.values()];
   await write(others[0]!, '/meanwhile');
-  const again = await startMember(config);
-  running.set(config.name, again);
+  const restarted = await startMember(config);
+  running.set(config.name, restarted);
   expect(countLogged(cluster, config.name, 'quarantine.started')).toBe(1);
-  await until(() => !again.service.status().isQuarantined);
+  await until(() => !restarted.service.status().isQuarantined);
   expect(existsSync(join(config.dataDir, 'quarantine.json'))).toBe(false);
   expect(readdirSync(config.dataDir).some((file) => file.startsWith('damaged-'))).toBe(true);
   // Stop the leader, so that the recovered member must vote and acknowledge to form a majority with
@@ -138,23 +141,23 @@ async function comesBack(cluster: Cluster, config: MemberConfig): Promise<void> 
   const leader =
     others.find(({ service }) => service.status().self.role === 'leader') ?? others[0]!;
   await leader.close();
-  await write(again, '/after');
-  const both = [again, ...others.filter((one) => one !== leader)];
-  const digestOf = (member: RunningMember) => getCore(member).tree.digest();
-  await until(() => new Set(both.map(digestOf)).size === 1);
+  await write(restarted, '/after');
+  const remainingMembers = [restarted, ...others.filter((candidate) => candidate !== leader)];
+  const getDigest = (member: RunningMember) => getCore(member).tree.digest();
+  await until(() => new Set(remainingMembers.map(getDigest)).size === 1);
   for (const path of ['/before-0', '/before-79', '/meanwhile', '/after'])
-    expect([path, getCore(again).tree.get(path)?.path]).toEqual([path, path]);
+    expect([path, getCore(restarted).tree.get(path)?.path]).toEqual([path, path]);
 }
 
-function flip(path: string, share: number): void {
+function flipBit(path: string, fraction: number): void {
   const bytes = readFileSync(path);
   const used = bytes.findLastIndex((byte) => byte !== 0);
   // Skip zero bytes, because frame padding is not covered by any checksum.
-  const at = bytes.findIndex((byte, i) => byte !== 0 && i >= used * share);
-  bytes[at]! ^= 4;
+  const offset = bytes.findIndex((byte, i) => byte !== 0 && i >= used * fraction);
+  bytes[offset]! ^= 4;
   writeFileSync(path, bytes);
 }
 
-function stateOf({ dataDir }: MemberConfig): string {
+function findStateDir({ dataDir }: MemberConfig): string {
   return readdirSync(dataDir).find((name) => /^state-\d+$/.test(name))!;
 }

@@ -30,11 +30,11 @@ const MEGABYTES_MAX = 400;
 
 test('damage to any LevelDB file at any offset is detected, or leaves the state readable and correct', async () => {
   const script = new URL('../../support/programs/damaged-state.mjs', import.meta.url).pathname;
-  const folder = await mkdtemp(join(tmpdir(), 'rollcall-damaged-'));
-  const child = spawn(process.execPath, [script, folder, '1', String(SEEDS + 1)]);
+  const dir = await mkdtemp(join(tmpdir(), 'rollcall-damaged-'));
+  const child = spawn(process.execPath, [script, dir, '1', String(SEEDS + 1)]);
   onTestFinished(async () => {
     child.kill('SIGKILL');
-    await rm(folder, { recursive: true, force: true });
+    await rm(dir, { recursive: true, force: true });
   });
   const [output, errors] = await Promise.all([
     text(child.stdout),
@@ -45,84 +45,87 @@ test('damage to any LevelDB file at any offset is detected, or leaves the state 
   expect(errors).toBe('');
   expect(files!.match(/\.ldb/g)).toHaveLength(3);
   const memory = Number(/^megabytes (\d+)$/.exec(lines.pop()!)?.[1]);
-  const bad: string[] = [];
-  const seen = new Set<string>();
+  const unexpected: string[] = [];
+  const outcomes = new Set<string>();
   for (let i = 0; i < lines.length; i += 2) {
-    const [what, outcome] = [lines[i]!, lines[i + 1]!];
-    seen.add(outcome);
-    const isLog = /\d+\.log: /.test(what);
+    const [mutation, outcome] = [lines[i]!, lines[i + 1]!];
+    outcomes.add(outcome);
+    const isLog = /\d+\.log: /.test(mutation);
     if (!['damage', 'mismatch', 'whole', ...(isLog ? ['older'] : [])].includes(outcome))
-      bad.push(`${what}: ${outcome}`);
+      unexpected.push(`${mutation}: ${outcome}`);
   }
-  expect(bad).toEqual([]);
+  expect(unexpected).toEqual([]);
   expect(lines).toHaveLength(2 * SEEDS);
-  expect([...seen]).toEqual(expect.arrayContaining(['damage', 'whole', 'older']));
+  expect([...outcomes]).toEqual(expect.arrayContaining(['damage', 'whole', 'older']));
   expect(memory).toBeLessThan(MEGABYTES_MAX);
 });
 
 describe('LevelDB table verification', () => {
   let directory: string;
-  const at = (name: string) => join(directory, 'state-1', name);
+  const pathOf = (name: string) => join(directory, 'state-1', name);
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'rollcall-tables-'));
   });
   afterEach(() => rm(directory, { recursive: true }));
 
-  const keyOf = (i: number) => Buffer.from(`/a/rather/long/path/of/a/node/number-${i}`);
+  const makeKey = (i: number) => Buffer.from(`/a/rather/long/path/of/a/node/number-${i}`);
 
-  async function store(rows: number, options: { readonly compression: boolean }): Promise<string> {
+  async function writeTable(
+    rows: number,
+    options: { readonly compression: boolean },
+  ): Promise<string> {
     const coding = { keyEncoding: 'view', valueEncoding: 'view' } as const;
-    const level = new Level<Uint8Array, Uint8Array>(at(''), { ...coding, ...options });
+    const level = new Level<Uint8Array, Uint8Array>(pathOf(''), { ...coding, ...options });
     const value = Buffer.alloc(200, 'value');
     await level.batch(
-      Array.from({ length: rows }, (_, i) => ({ type: 'put', key: keyOf(i), value })),
+      Array.from({ length: rows }, (_, i) => ({ type: 'put', key: makeKey(i), value })),
     );
     await level.close();
     // Reopening makes LevelDB convert its log into a table.
     await level.open(options);
     await level.close();
-    return (await readdir(at(''))).find((name) => name.endsWith('.ldb'))!;
+    return (await readdir(pathOf(''))).find((name) => name.endsWith('.ldb'))!;
   }
 
-  async function count(): Promise<number> {
+  async function countRows(): Promise<number> {
     const state = await createLevelDatabases(directory).open('state-1', 'existing');
     const rows = await collectRows(state.rows());
     await state.close();
     return rows.length;
   }
 
-  async function flip(name: string, place: (bytes: Buffer) => number): Promise<void> {
-    const bytes = await readFile(at(name));
-    bytes[place(bytes)]! ^= 1;
-    await writeFile(at(name), bytes);
+  async function flipBit(name: string, pickOffset: (bytes: Buffer) => number): Promise<void> {
+    const bytes = await readFile(pathOf(name));
+    bytes[pickOffset(bytes)]! ^= 1;
+    await writeFile(pathOf(name), bytes);
   }
 
   it('a corrupt LevelDB table is reported with its name and the offset of the damaged block', async () => {
-    const table = await store(100, { compression: false });
-    expect(await count()).toBe(100);
-    await flip(table, () => 5_000);
-    const failure = await count().then(() => '', String);
+    const table = await writeTable(100, { compression: false });
+    expect(await countRows()).toBe(100);
+    await flipBit(table, () => 5_000);
+    const failure = await countRows().then(() => '', String);
     expect(redact(failure, { table, offset: /\d+/g })).toMatchInlineSnapshot(
       `"StateDamage: <table>: the block at <offset> does not match its checksum"`,
     );
   });
 
   it('compressed LevelDB tables from an earlier version are readable, and their checksums are verified', async () => {
-    const table = await store(1_000, { compression: true });
-    expect(await count()).toBe(1_000);
-    const footer = (await readFile(at(table))).subarray(-48 - 5);
+    const table = await writeTable(1_000, { compression: true });
+    expect(await countRows()).toBe(1_000);
+    const footer = (await readFile(pathOf(table))).subarray(-48 - 5);
     expect(footer[0]).toBe(1); // The index block's type byte: compressed.
-    await flip(table, (bytes) => bytes.length - 60);
-    await expect(count()).rejects.toMatchObject({ name: 'StateDamage' });
+    await flipBit(table, (bytes) => bytes.length - 60);
+    await expect(countRows()).rejects.toMatchObject({ name: 'StateDamage' });
   });
 
   it('only LevelDB tables listed in the manifest are verified, since a crash can leave others half written', async () => {
-    const table = await store(100, { compression: false });
-    const bytes = await readFile(at(table));
-    await writeFile(at('000999.ldb'), bytes.subarray(0, 1_000));
-    expect(await count()).toBe(100);
-    await rm(at(table));
-    const failure = await count().then(() => '', String);
+    const table = await writeTable(100, { compression: false });
+    const bytes = await readFile(pathOf(table));
+    await writeFile(pathOf('000999.ldb'), bytes.subarray(0, 1_000));
+    expect(await countRows()).toBe(100);
+    await rm(pathOf(table));
+    const failure = await countRows().then(() => '', String);
     expect(redact(failure, { table })).toMatchInlineSnapshot(`"StateDamage: <table> is missing"`);
   });
 });
@@ -130,28 +133,33 @@ describe('LevelDB table verification', () => {
 describe('the LevelDB manifest parser', () => {
   it('the manifest parser reassembles a record that spans several blocks', () => {
     const record = encodeAddedTables(128, 128 + 9_000);
-    const room = LOG_BLOCK_BYTES - 7;
+    const payloadBytes = LOG_BLOCK_BYTES - 7;
     const manifest = new Manifest();
-    manifest.add(encodeFragment(FIRST, record.subarray(0, room)));
-    manifest.add(encodeFragment(MIDDLE, record.subarray(room, 2 * room)));
-    manifest.add(encodeFragment(LAST, record.subarray(2 * room)));
+    manifest.add(encodeFragment(FIRST, record.subarray(0, payloadBytes)));
+    manifest.add(encodeFragment(MIDDLE, record.subarray(payloadBytes, 2 * payloadBytes)));
+    manifest.add(encodeFragment(LAST, record.subarray(2 * payloadBytes)));
     expect(manifest.tables.size).toBe(9_000);
   });
 
   it('the manifest parser tolerates a truncated last record but rejects incomplete records elsewhere', () => {
-    const whole = encodeFragment(FULL, encodeAddedTables(128, 130));
-    const more = encodeFragment(FULL, encodeAddedTables(130, 131));
-    for (let length = 0; length < more.length; length++) {
+    const completeRecord = encodeFragment(FULL, encodeAddedTables(128, 130));
+    const nextRecord = encodeFragment(FULL, encodeAddedTables(130, 131));
+    for (let length = 0; length < nextRecord.length; length++) {
       const manifest = new Manifest();
-      manifest.add(Buffer.concat([whole, more.subarray(0, length)]));
+      manifest.add(Buffer.concat([completeRecord, nextRecord.subarray(0, length)]));
       expect(manifest.tables.size).toBe(2);
     }
-    const lost = Buffer.concat([encodeFragment(LAST, encodeAddedTables(128, 129)), whole]);
-    expect(() => new Manifest().add(lost)).toThrowErrorMatchingInlineSnapshot(
+    const orphanedFragment = Buffer.concat([
+      encodeFragment(LAST, encodeAddedTables(128, 129)),
+      completeRecord,
+    ]);
+    expect(() => new Manifest().add(orphanedFragment)).toThrowErrorMatchingInlineSnapshot(
       `[DecodeError: a record is incomplete]`,
     );
     expect(() =>
-      new Manifest().add(Buffer.concat([encodeFragment(FIRST, encodeAddedTables(1, 2)), whole])),
+      new Manifest().add(
+        Buffer.concat([encodeFragment(FIRST, encodeAddedTables(1, 2)), completeRecord]),
+      ),
     ).toThrow();
   });
 });

@@ -37,7 +37,7 @@ const SIZES = { segmentBytes: 2_048, allocateBytes: 1_024 };
 /**
  * Returns a description of what is wrong with the outcome of a start, or undefined if it is valid.
  */
-function problem(start: StartResult): string | undefined {
+function validateStart(start: StartResult): string | undefined {
   if (start.bad !== undefined) return start.bad;
   const isShort = start.kind === 'whole' && start.index < LAST_INDEX;
   // A tail that looks torn is truncated, which must be logged. No other entry may be missing.
@@ -50,35 +50,36 @@ function problem(start: StartResult): string | undefined {
  * Starts the member twice in a row. Returns the outcome of the first start, or a description of the
  * violation.
  */
-async function live(
+async function startTwice(
   open: Parameters<typeof startMember>[0],
   stored: StoredHistory,
 ): Promise<string> {
   const first = await startMember(open, stored);
   const second = await startMember(open, stored);
-  const found =
-    problem(first) ?? problem({ ...second, reason: `${second.reason} ${first.reason}` });
-  if (found !== undefined) return `${first.kind}, then ${second.kind}: ${found}`;
+  const error =
+    validateStart(first) ??
+    validateStart({ ...second, reason: `${second.reason} ${first.reason}` });
+  if (error !== undefined) return `${first.kind}, then ${second.kind}: ${error}`;
   // Restarting must not turn a refusal or a quarantine into a normal start.
   if (first.kind !== 'whole' && second.kind === 'whole') return `${first.kind}, then whole`;
   return `${first.kind}`;
 }
 
-const KINDS = ['whole', 'quarantine', 'refused'];
+const VALID_OUTCOMES = ['whole', 'quarantine', 'refused'];
 
 /**
  * Asserts that every seed had a valid outcome and that each outcome occurred, since otherwise the
  * mutations prove nothing.
  */
-function judge(seen: ReadonlyMap<string, string>): void {
-  const bad = [...seen].filter(([, outcome]) => !KINDS.includes(outcome));
-  expect(bad).toEqual([]);
-  expect(new Set(seen.values())).toEqual(new Set(KINDS));
+function expectValidOutcomes(outcomes: ReadonlyMap<string, string>): void {
+  const unexpected = [...outcomes].filter(([, outcome]) => !VALID_OUTCOMES.includes(outcome));
+  expect(unexpected).toEqual([]);
+  expect(new Set(outcomes.values())).toEqual(new Set(VALID_OUTCOMES));
 }
 
 describe('with in-memory storage', () => {
   test('a member starts intact, quarantines itself or refuses to start after any mutation of an in-memory file', async () => {
-    const seen = new Map<string, string>();
+    const outcomes = new Map<string, string>();
     for (let seed = 1; seed <= MEMORY_SEEDS; seed++) {
       const random = createRandom(seed);
       const disk = new MemoryDisk();
@@ -87,12 +88,12 @@ describe('with in-memory storage', () => {
       const stored = await storeMember(await open(), { trim: seed % 2 === 0 });
       const names = await disk.list();
       const name = names[random.below(names.length)]!;
-      const { name: what, bytes } = mutate(disk.contents(name), random);
+      const { name: mutation, bytes } = mutate(disk.contents(name), random);
       if (bytes === undefined) disk.deleteOutOfBand(name);
       else disk.overwrite(name, bytes);
-      seen.set(`${seed}: ${name}, ${what}`, await live(open, stored).catch(String));
+      outcomes.set(`${seed}: ${name}, ${mutation}`, await startTwice(open, stored).catch(String));
     }
-    judge(seen);
+    expectValidOutcomes(outcomes);
   });
 
   test.each([
@@ -104,7 +105,7 @@ describe('with in-memory storage', () => {
     ['log-000000000002.wal', 'gone', 'quarantine'],
     ['quarantine.json', 'damaged', 'refused'],
     ['the state', 'damaged', 'quarantine'],
-  ])('when %s is %s, the outcome of the next start is %s', async (name, how, expected) => {
+  ])('when %s is %s, the outcome of the next start is %s', async (name, damageKind, expected) => {
     const disk = new MemoryDisk();
     const databases = new MemoryStateDatabases();
     const open = () => openMemoryStorage({ disk, databases, random: createRandom(1), ...SIZES });
@@ -112,11 +113,13 @@ describe('with in-memory storage', () => {
     const names = await disk.list();
     // Choose the log segment by position, because its number depends on how much of the log was
     // trimmed.
-    const wanted = name.endsWith('.wal') ? names.filter((file) => file.endsWith('.wal'))[1]! : name;
+    const fileName = name.endsWith('.wal')
+      ? names.filter((file) => file.endsWith('.wal'))[1]!
+      : name;
     if (name === 'the state') databases.damage('state-1');
-    else if (how === 'gone') disk.deleteOutOfBand(wanted);
-    else disk.overwrite(wanted, new Uint8Array(600).fill(7));
-    expect(await live(open, stored)).toBe(expected);
+    else if (damageKind === 'gone') disk.deleteOutOfBand(fileName);
+    else disk.overwrite(fileName, new Uint8Array(600).fill(7));
+    expect(await startTwice(open, stored)).toBe(expected);
   });
 
   test('a changed or deleted state row is detected by the digest at startup and causes quarantine', async () => {
@@ -135,44 +138,46 @@ describe('with in-memory storage', () => {
       const puts = changed === undefined ? [] : [[key, changed] as const];
       const deletes = changed === undefined ? [key] : [];
       await database.write([{ puts, deletes }], { durable: true });
-      expect([seed, await live(open, stored)]).toEqual([seed, 'quarantine']);
+      expect([seed, await startTwice(open, stored)]).toEqual([seed, 'quarantine']);
     }
   });
 });
 
 describe('with a real data directory', () => {
-  let folder: string;
+  let dir: string;
   let stored: StoredHistory;
 
   beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'rollcall-mutated-'));
-    stored = await storeMember(await openStorage(join(folder, 'whole'), SIZES), { trim: true });
+    dir = mkdtempSync(join(tmpdir(), 'rollcall-mutated-'));
+    stored = await storeMember(await openStorage(join(dir, 'whole'), SIZES), { trim: true });
   });
-  afterAll(() => rmSync(folder, { recursive: true, force: true }));
+  afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
   test('a member starts intact, quarantines itself or refuses to start after any mutation of a file on disk', async () => {
-    const seen = new Map<string, string>();
+    const outcomes = new Map<string, string>();
     for (let seed = 1; seed <= DIRECTORY_SEEDS; seed++) {
       const random = createRandom(seed);
-      const directory = join(folder, `s${seed}`);
-      cpSync(join(folder, 'whole'), directory, { recursive: true });
-      const files = filesBelow(directory);
-      const isAny = random.below(5) === 0;
-      const worth = isAny ? files : files.filter((file) => !file.startsWith('lock'));
-      const name = worth[random.below(worth.length)]!;
+      const directory = join(dir, `s${seed}`);
+      cpSync(join(dir, 'whole'), directory, { recursive: true });
+      const files = listFilesRecursively(directory);
+      const includesLockFiles = random.below(5) === 0;
+      const candidates = includesLockFiles
+        ? files
+        : files.filter((file) => !file.startsWith('lock'));
+      const name = candidates[random.below(candidates.length)]!;
       const path = join(directory, name);
-      const { name: what, bytes } = mutate(readFileSync(path), random);
+      const { name: mutation, bytes } = mutate(readFileSync(path), random);
       if (bytes === undefined) rmSync(path);
       else writeFileSync(path, bytes);
       const open = () => openStorage(directory, SIZES);
-      seen.set(`${seed}: ${name}, ${what}`, await live(open, stored).catch(String));
+      outcomes.set(`${seed}: ${name}, ${mutation}`, await startTwice(open, stored).catch(String));
       rmSync(directory, { recursive: true });
     }
-    judge(seen);
+    expectValidOutcomes(outcomes);
   });
 });
 
-function filesBelow(directory: string): string[] {
+function listFilesRecursively(directory: string): string[] {
   const names = readdirSync(directory, { recursive: true, encoding: 'utf8' });
   return names.filter((name) => statSync(join(directory, name)).isFile()).sort();
 }

@@ -6,8 +6,8 @@
  */
 import type { AppliedEntry, Checker, History, OperationRecord, Violation } from './history.js';
 import { outcomeDifference } from './model/equal.js';
-import { keyOf } from './model/model.js';
-import { type Replay, replayOf, revisionOf } from './model/replay.js';
+import { commandKey } from './model/model.js';
+import { getOperationRevision, getReplay, type Replay } from './model/replay.js';
 
 const LOST_WRITE_RULE = 'I7 acknowledged';
 const DUPLICATE_WRITE_RULE = 'C6 at most once';
@@ -28,7 +28,7 @@ class AcknowledgedWriteCheck {
 
   constructor(history: History, entries: readonly AppliedEntry[]) {
     this.#history = history;
-    this.#replay = replayOf(history);
+    this.#replay = getReplay(history);
     for (const entry of entries)
       if (this.#replay.decided.has(entry.revision)) this.#indexEntry(entry);
   }
@@ -59,7 +59,7 @@ class AcknowledgedWriteCheck {
   }
 
   #checkAcknowledged(operation: OperationRecord): void {
-    const revision = revisionOf(operation);
+    const revision = getOperationRevision(operation);
     if (revision === 0 || revision <= this.#history.truth.from) return;
     const label = `operation ${operation.id} of ${operation.client}`;
     const entry = this.#replay.entryAt.get(revision);
@@ -145,13 +145,13 @@ class AcknowledgedWriteCheck {
  */
 function contentKey({ body, session }: Pick<AppliedEntry, 'body' | 'session'>): string {
   const hasNoPayload = body.kind === 'closeSession' || body.kind === 'skip';
-  return hasNoPayload ? `${body.kind} of ${session}` : keyOf(body);
+  return hasNoPayload ? `${body.kind} of ${session}` : commandKey(body);
 }
 
 function matchesEntry(operation: OperationRecord, entry: AppliedEntry): boolean {
   const { request, session, seq } = operation;
   if (seq > 0 && (entry.session !== session || entry.seq !== seq)) return false;
-  return request.type === 'change' && keyOf(request.body) === keyOf(entry.body);
+  return request.type === 'change' && commandKey(request.body) === commandKey(entry.body);
 }
 
 /** Returns a key that is the same for a request and its retries. */

@@ -5,7 +5,7 @@
  * counted as undecided.
  */
 import type { Checker, History, Violation } from './history.js';
-import { partsOf } from './wgl/partitions.js';
+import { partitionHistory } from './wgl/partitions.js';
 import { search } from './wgl/search.js';
 
 const RULE = 'I20 black box';
@@ -27,12 +27,12 @@ export function checkLinearizability(
   stepsMax = SEARCH_STEPS_MAX,
 ): LinearizabilityReport {
   const violations: Violation[] = [];
-  const parts = partsOf(history);
+  const parts = partitionHistory(history);
   let undecided = 0;
   let operations = 0;
-  for (const { steps, directories, begin } of parts) {
+  for (const { steps, directories, createModel } of parts) {
     const verdict =
-      steps.length > PARTITION_OPERATIONS_MAX ? undefined : search(steps, begin(), stepsMax);
+      steps.length > PARTITION_OPERATIONS_MAX ? undefined : search(steps, createModel(), stepsMax);
     if (verdict === undefined || verdict.type === 'undecided') undecided++;
     else operations += steps.length;
     if (verdict?.type !== 'violation') continue;

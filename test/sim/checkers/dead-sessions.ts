@@ -3,7 +3,7 @@
  * I13).
  */
 import type { Checker, SessionRecord } from './history.js';
-import { replayOf } from './model/replay.js';
+import { getReplay } from './model/replay.js';
 import { RATE_ERROR } from './session-ends.js';
 
 /**
@@ -15,7 +15,7 @@ const SLACK_MS = 3_000;
 export const deadSessions: Checker = (history) => {
   const { healedMs, endMs } = history;
   if (healedMs === undefined) return [];
-  const { alive } = replayOf(history);
+  const { alive } = getReplay(history);
   return history.sessions.flatMap((session) => {
     const { client, session: id, timeoutMs } = session;
     if (!alive.has(id)) return [];

@@ -5,7 +5,7 @@
  */
 import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
 import type { Checker, Violation } from './history.js';
-import { replayOf, type SessionEnd } from './model/replay.js';
+import { getReplay, type SessionEnd } from './model/replay.js';
 
 const ALLOWED_DELETE_CAUSES: ReadonlySet<TreeEvent['cause']> = new Set([
   'client',
@@ -21,7 +21,7 @@ const ALLOWED_DELETE_CAUSES: ReadonlySet<TreeEvent['cause']> = new Set([
 ]);
 
 export const ephemerals: Checker = (history) => {
-  const { ended } = replayOf(history);
+  const { ended } = getReplay(history);
   const owners = new OwnershipTracker(ended);
   for (const { path, stat } of history.truth.base) owners.setOwner(path, stat.owner);
   for (const batch of history.truth.batches) owners.applyBatch(batch);

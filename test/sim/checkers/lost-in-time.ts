@@ -4,52 +4,52 @@
  * checked.
  */
 import type { Checker, History, SessionRecord } from './history.js';
-import { replayOf, type SessionEnd } from './model/replay.js';
+import { getReplay, type SessionEnd } from './model/replay.js';
 
 /** Time that a resumed process needs to run its overdue timers and read its pending messages. */
-const WAKING_MS = 200;
+const RESUME_GRACE_MS = 200;
 
 export const lostInTime: Checker = (history) => {
-  const { ended } = replayOf(history);
+  const { ended } = getReplay(history);
   return history.sessions.flatMap((session) => {
     const end = ended.get(session.session);
-    const problem = end?.cause === 'expiry' ? problemOf(session, end, history) : undefined;
-    const text = `session ${session.session} of ${session.client} ${problem}`;
-    return problem === undefined ? [] : [{ rule: 'S13 lost in time', text }];
+    const violation = end?.cause === 'expiry' ? findViolation(session, end, history) : undefined;
+    const text = `session ${session.session} of ${session.client} ${violation}`;
+    return violation === undefined ? [] : [{ rule: 'S13 lost in time', text }];
   });
 };
 
-function problemOf(
+function findViolation(
   session: SessionRecord,
   { revision, appliedMs }: SessionEnd,
   history: History,
 ): string | undefined {
   const { states, endNotice, diedMs, closeRequestedMs } = session;
-  const atMs = appliedMs ?? seenMs(revision, history);
+  const atMs = appliedMs ?? getFirstObservedMs(revision, history);
   if (atMs === undefined || states.length === 0) return undefined;
-  const dueMs = awakeMs(atMs, session);
+  const dueMs = getAwarenessDeadline(atMs, session);
   if ((diedMs ?? Infinity) <= dueMs) return undefined;
   const lost = states.find(({ state }) => state === 'LOST');
-  const knewMs = Math.min(lost?.atMs ?? Infinity, endNotice?.atMs ?? Infinity);
+  const awareAtMs = Math.min(lost?.atMs ?? Infinity, endNotice?.atMs ?? Infinity);
   // A client that asked to close its session no longer relies on it.
-  if (Math.min(knewMs, closeRequestedMs ?? Infinity) <= dueMs) return undefined;
-  return `expired at ${atMs.toFixed(1)}, but its client noticed only at ${knewMs.toFixed(1)}`;
+  if (Math.min(awareAtMs, closeRequestedMs ?? Infinity) <= dueMs) return undefined;
+  return `expired at ${atMs.toFixed(1)}, but its client noticed only at ${awareAtMs.toFixed(1)}`;
 }
 
 /**
  * Returns the time by which the client must have noticed. If it was paused then, it gets a grace
  * period after it resumes.
  */
-function awakeMs(atMs: number, { pauses = [] }: SessionRecord): number {
-  const still = pauses.find(({ fromMs, toMs }) => fromMs <= atMs && atMs <= toMs + WAKING_MS);
-  return still === undefined ? atMs : still.toMs + WAKING_MS;
+function getAwarenessDeadline(atMs: number, { pauses = [] }: SessionRecord): number {
+  const pause = pauses.find(({ fromMs, toMs }) => fromMs <= atMs && atMs <= toMs + RESUME_GRACE_MS);
+  return pause === undefined ? atMs : pause.toMs + RESUME_GRACE_MS;
 }
 
 /**
  * Returns when a client first observed a revision. It is the fallback when the time at which the
  * revision was applied is unknown.
  */
-function seenMs(revision: number, { watches }: History): number | undefined {
+function getFirstObservedMs(revision: number, { watches }: History): number | undefined {
   let first: number | undefined;
   for (const { items } of watches)
     for (const item of items)

@@ -9,14 +9,14 @@
 import type { Command } from '../../../src/model/command.js';
 import type { TreeEvent } from '../../../src/model/event.js';
 import type { Tree } from '../../../src/state/state-machine.js';
-import type { Problem } from '../parts.js';
+import type { ReportViolation } from '../parts.js';
 
-const STOOD_MS = 10_000;
+const STABLE_AFTER_MS = 10_000;
 /**
  * Minimum number of old values that the history retains per path, however many others are replaced
  * there.
  */
-const KEPT_MIN = 10;
+const RETAINED_MIN = 10;
 
 interface Value {
   readonly data: Uint8Array;
@@ -25,61 +25,74 @@ interface Value {
   readonly who: string;
 }
 
-interface Ended extends Value {
+interface ReplacedValue extends Value {
   readonly endedAt: number;
   readonly endedBy: string;
   readonly hadStood: boolean;
 }
 
-export class Past {
+export class ValueHistoryChecker {
   readonly #tree: Pick<Tree, 'listOldValues'>;
-  readonly #problem: Problem;
-  readonly #present = new Map<string, Value>();
-  readonly #ended = new Map<string, Ended[]>();
+  readonly #reportViolation: ReportViolation;
+  readonly #currentValues = new Map<string, Value>();
+  readonly #replacedValues = new Map<string, ReplacedValue[]>();
 
-  constructor(tree: Pick<Tree, 'listOldValues'>, problem: Problem) {
+  constructor(tree: Pick<Tree, 'listOldValues'>, reportViolation: ReportViolation) {
     this.#tree = tree;
-    this.#problem = problem;
+    this.#reportViolation = reportViolation;
   }
 
   /**
    * Updates the expected history after an entry was applied, and compares it with the state
    * machine's.
    */
-  look({ envelope, body }: Command, time: number, events: readonly TreeEvent[]): void {
-    const said = 'by' in body ? (body.by?.actor ?? '') : '';
-    const who = nameOf(said, envelope.identities);
-    for (const event of events) this.#follow(event, who, time);
+  onEntryApplied({ envelope, body }: Command, time: number, events: readonly TreeEvent[]): void {
+    const declaredActor = 'by' in body ? (body.by?.actor ?? '') : '';
+    const actor = formatActor(declaredActor, envelope.identities);
+    for (const event of events) this.#trackEvent(event, actor, time);
     for (const path of new Set(events.map((event) => event.path))) this.#compare(path);
   }
 
-  #follow(event: TreeEvent, who: string, time: number): void {
+  #trackEvent(event: TreeEvent, actor: string, time: number): void {
     const { type, path, data, stat, revision } = event;
     if (type === 'overridden') return;
-    const before = this.#present.get(path);
-    const isSame = type === 'changed' && before !== undefined && isEqual(before.data, data);
-    if (before !== undefined && before.data.length > 0 && !isSame) {
-      const hadStood = time - before.time >= STOOD_MS;
-      const ended = { ...before, endedAt: revision, endedBy: who, hadStood };
-      const isKept = hadStood || before.who !== who;
-      if (isKept) this.#ended.set(path, [...(this.#ended.get(path) ?? []), ended]);
+    const previous = this.#currentValues.get(path);
+    const isSame = type === 'changed' && previous !== undefined && isEqual(previous.data, data);
+    if (previous !== undefined && previous.data.length > 0 && !isSame) {
+      const hadStood = time - previous.time >= STABLE_AFTER_MS;
+      const replaced = { ...previous, endedAt: revision, endedBy: actor, hadStood };
+      const isRetained = hadStood || previous.who !== actor;
+      if (isRetained)
+        this.#replacedValues.set(path, [...(this.#replacedValues.get(path) ?? []), replaced]);
     }
-    if (type === 'deleted') this.#present.delete(path);
-    else if (before !== undefined || isKept(event))
-      this.#present.set(path, { data, revision, time: stat.modifyTime, who });
+    if (type === 'deleted') this.#currentValues.delete(path);
+    else if (previous !== undefined || hasValueHistory(event))
+      this.#currentValues.set(path, { data, revision, time: stat.modifyTime, who: actor });
   }
 
   #compare(path: string): void {
-    const expected = this.#ended.get(path) ?? [];
-    const kept = this.#tree.listOldValues(path).map(({ revision, actor, end, data }) => {
-      return textOf({ revision, who: actor, endedAt: end!.revision, endedBy: end!.actor, data });
+    const expected = this.#replacedValues.get(path) ?? [];
+    const retained = this.#tree.listOldValues(path).map(({ revision, actor, end, data }) => {
+      return formatValue({
+        revision,
+        who: actor,
+        endedAt: end!.revision,
+        endedBy: end!.actor,
+        data,
+      });
     });
-    const wrong = kept.find((text) => !expected.some((value) => textOf(value) === text));
-    if (wrong !== undefined) this.#problem(`V1: the value history of ${path} contains a value that was never written: ${wrong}`);
-    const hadStood = expected.filter((value) => value.hadStood).slice(-KEPT_MIN);
-    const due = expected.length <= KEPT_MIN ? expected : hadStood;
-    const missing = due.find((value) => !kept.includes(textOf(value)));
-    if (missing !== undefined) this.#problem(`V1: the value history of ${path} is missing ${textOf(missing)}`);
+    const unexpected = retained.find(
+      (text) => !expected.some((value) => formatValue(value) === text),
+    );
+    if (unexpected !== undefined)
+      this.#reportViolation(
+        `V1: the value history of ${path} contains a value that was never written: ${unexpected}`,
+      );
+    const stableValues = expected.filter((value) => value.hadStood).slice(-RETAINED_MIN);
+    const required = expected.length <= RETAINED_MIN ? expected : stableValues;
+    const missing = required.find((value) => !retained.includes(formatValue(value)));
+    if (missing !== undefined)
+      this.#reportViolation(`V1: the value history of ${path} is missing ${formatValue(missing)}`);
   }
 }
 
@@ -87,24 +100,28 @@ export class Past {
  * Formats the actor: the self-declared name plus the authenticated identity, or the IP address if
  * there is none. Never includes any part of a password.
  */
-function nameOf(said: string, identities: readonly string[]): string {
-  const shown = identities.filter((identity) => !identity.startsWith('member:'));
-  const [proven = shown[0] ?? ''] = shown.filter((identity) => !identity.startsWith('ip:'));
-  const name = proven.startsWith('digest:') ? proven.split(':').slice(0, 2).join(':') : proven;
-  return [said, name].filter((text) => text !== '').join(' as ');
+function formatActor(declaredActor: string, identities: readonly string[]): string {
+  const clientIdentities = identities.filter((identity) => !identity.startsWith('member:'));
+  const [authenticated = clientIdentities[0] ?? ''] = clientIdentities.filter(
+    (identity) => !identity.startsWith('ip:'),
+  );
+  const name = authenticated.startsWith('digest:')
+    ? authenticated.split(':').slice(0, 2).join(':')
+    : authenticated;
+  return [declaredActor, name].filter((text) => text !== '').join(' as ');
 }
 
 /**
  * Returns true if the node has a value history. Ephemeral, TTL and sequential nodes and services
  * have none.
  */
-function isKept({ path, stat }: TreeEvent): boolean {
-  const isNumbered = path.endsWith(String(stat.sequence).padStart(10, '0'));
-  const isLasting = stat.kind === 'persistent' || stat.kind === 'container';
-  return isLasting && !isNumbered && !path.startsWith('/services');
+function hasValueHistory({ path, stat }: TreeEvent): boolean {
+  const isSequential = path.endsWith(String(stat.sequence).padStart(10, '0'));
+  const isPersistent = stat.kind === 'persistent' || stat.kind === 'container';
+  return isPersistent && !isSequential && !path.startsWith('/services');
 }
 
-function textOf(value: Omit<Ended, 'time' | 'hadStood'>): string {
+function formatValue(value: Omit<ReplacedValue, 'time' | 'hadStood'>): string {
   const { revision, who, endedAt, endedBy, data } = value;
   const text = Buffer.from(data).toString('base64');
   return `${revision} by "${who}", ended at ${endedAt} by "${endedBy}": ${text}`;

@@ -7,84 +7,91 @@
 import type { CommandBody } from '../../../src/model/command.js';
 import { parentPath } from '../../../src/model/path.js';
 import type { Checker, History, OperationRecord, RecordedResult, Violation } from './history.js';
-import { answerDifference, topOf } from './model/answers.js';
-import { operate, transact } from './model/operations.js';
-import { type Replay, replayOf, revisionOf } from './model/replay.js';
-import { type ModelState, Work } from './model/work.js';
-import { Windows } from './windows.js';
+import { diffReadResult, getQueryRoot } from './model/answers.js';
+import { applyOperation, transact } from './model/operations.js';
+import { getOperationRevision, getReplay, type Replay } from './model/replay.js';
+import { ModelApplyContext, type ModelState } from './model/work.js';
+import { RevisionWindows } from './windows.js';
 
 const RULE = 'I20 read';
-const REFUSED = 'I20 refusal';
+const REJECTION_RULE = 'I20 refusal';
 
 export const reads: Checker = (history) => {
-  const judge = new Judge(history);
-  return history.operations.flatMap((operation) => judge.problemOf(operation) ?? []);
+  const checker = new ReadChecker(history);
+  return history.operations.flatMap((operation) => checker.checkOperation(operation) ?? []);
 };
 
 /**
  * Returns undefined if the response matches the state at the revision, otherwise a description of
  * the mismatch.
  */
-type Test = (revision: number) => string | undefined;
+type RevisionCheck = (revision: number) => string | undefined;
 
-class Judge {
+class ReadChecker {
   readonly #history: History;
   readonly #replay: Replay;
-  readonly #windows: Windows;
+  readonly #windows: RevisionWindows;
 
   constructor(history: History) {
     this.#history = history;
-    this.#replay = replayOf(history);
-    this.#windows = new Windows(history);
+    this.#replay = getReplay(history);
+    this.#windows = new RevisionWindows(history);
   }
 
-  problemOf(operation: OperationRecord): Violation | undefined {
+  checkOperation(operation: OperationRecord): Violation | undefined {
     const { request, result, id, client } = operation;
     if (result === undefined) return undefined;
-    const text = (problem: string) => `operation ${id} of ${client} ${problem}`;
+    const text = (mismatch: string) => `operation ${id} of ${client} ${mismatch}`;
     if (request.type === 'read') {
-      const problem = this.#readProblem(operation, result);
-      return problem === undefined ? undefined : { rule: RULE, text: text(`read ${problem}`) };
+      const mismatch = this.#checkRead(operation, result);
+      return mismatch === undefined ? undefined : { rule: RULE, text: text(`read ${mismatch}`) };
     }
-    const code = refusalOf(result);
-    if (code === undefined || revisionOf(operation) > 0) return undefined;
-    const problem = this.#refusalProblem(operation, request.body, code);
-    return problem === undefined ? undefined : { rule: REFUSED, text: text(problem) };
+    const code = getRejectionCode(result);
+    if (code === undefined || getOperationRevision(operation) > 0) return undefined;
+    const mismatch = this.#checkRejection(operation, request.body, code);
+    return mismatch === undefined ? undefined : { rule: REJECTION_RULE, text: text(mismatch) };
   }
 
-  #readProblem(operation: OperationRecord, seen: RecordedResult): string | undefined {
-    if (operation.request.type !== 'read' || seen.type !== 'answer') return undefined;
+  #checkRead(operation: OperationRecord, observed: RecordedResult): string | undefined {
+    if (operation.request.type !== 'read' || observed.type !== 'answer') return undefined;
     const { session } = operation;
     const { query } = operation.request;
-    if (seen.answer.type === 'denied')
+    if (observed.answer.type === 'denied')
       return this.#replay.isClosed ? undefined : 'DENIED, although no ACL is restrictive';
     const { versions } = this.#replay;
-    const test: Test = (revision) =>
-      answerDifference(query, seen.answer, { versions, revision, session });
-    const revision = revisionOf(operation);
+    const checkAt: RevisionCheck = (revision) =>
+      diffReadResult(query, observed.answer, { versions, revision, session });
+    const revision = getOperationRevision(operation);
     if (revision > 0) {
       if (revision < this.#history.truth.from) return undefined;
-      const problem = test(revision);
-      return problem && `at ${revision}: ${problem}`;
+      const mismatch = checkAt(revision);
+      return mismatch && `at ${revision}: ${mismatch}`;
     }
-    const top = topOf(query);
-    return top && this.#somewhere(operation, [top], test);
+    const queryRoot = getQueryRoot(query);
+    return queryRoot && this.#checkAnyRevisionInWindow(operation, [queryRoot], checkAt);
   }
 
-  #refusalProblem(operation: OperationRecord, body: CommandBody, code: string): string | undefined {
-    if (!JUDGED.has(code) || !isOperation(body)) return undefined;
-    const test: Test = (revision) => {
-      const found = this.#refusalAt(operation, body, revision);
-      return found === code ? undefined : `the model returns ${found ?? 'success'} at revision ${revision}`;
+  #checkRejection(operation: OperationRecord, body: CommandBody, code: string): string | undefined {
+    if (!CHECKED_CODES.has(code) || !isNodeCommand(body)) return undefined;
+    const checkAt: RevisionCheck = (revision) => {
+      const modelCode = this.#rejectionCodeAt(operation, body, revision);
+      return modelCode === code
+        ? undefined
+        : `the model returns ${modelCode ?? 'success'} at revision ${revision}`;
     };
-    const problem = this.#somewhere(operation, pathsOf(body), test);
-    return problem && `was rejected with ${code}, but ${problem}`;
+    const mismatch = this.#checkAnyRevisionInWindow(operation, getAffectedPaths(body), checkAt);
+    return mismatch && `was rejected with ${code}, but ${mismatch}`;
   }
 
-  #refusalAt({ session }: OperationRecord, body: Judged, revision: number): string | undefined {
-    const state: ModelState = { ...EMPTY, versions: this.#replay.versions.asOf(revision) };
-    const work = new Work(state, { revision, term: 0, time: 0, session });
-    const outcome = body.kind === 'transact' ? transact(body, work).outcome : operate(body, work);
+  #rejectionCodeAt(
+    { session }: OperationRecord,
+    body: NodeCommand,
+    revision: number,
+  ): string | undefined {
+    const state: ModelState = { ...EMPTY_STATE, versions: this.#replay.versions.asOf(revision) };
+    const context = new ModelApplyContext(state, { revision, term: 0, time: 0, session });
+    const outcome =
+      body.kind === 'transact' ? transact(body, context).outcome : applyOperation(body, context);
     return outcome.type === 'refused' ? outcome.code : undefined;
   }
 
@@ -92,27 +99,31 @@ class Judge {
    * Searches the operation's revision window for a matching state, trying both ends and every
    * revision at which one of the paths changed.
    */
-  #somewhere(operation: OperationRecord, paths: readonly string[], test: Test): string | undefined {
-    const window = this.#windows.of(operation);
-    let newest: string | undefined;
-    for (const revision of this.#windows.looks(paths, window)) {
-      const problem = test(revision);
-      if (problem === undefined) return undefined;
-      newest ??= problem;
+  #checkAnyRevisionInWindow(
+    operation: OperationRecord,
+    paths: readonly string[],
+    checkAt: RevisionCheck,
+  ): string | undefined {
+    const window = this.#windows.getWindow(operation);
+    let firstMismatch: string | undefined;
+    for (const revision of this.#windows.listCandidateRevisions(paths, window)) {
+      const mismatch = checkAt(revision);
+      if (mismatch === undefined) return undefined;
+      firstMismatch ??= mismatch;
     }
-    return `${newest} (no revision from ${window.join(' to ')} matches)`;
+    return `${firstMismatch} (no revision from ${window.join(' to ')} matches)`;
   }
 }
 
-type Judged = Extract<CommandBody, { kind: 'create' | 'set' | 'delete' | 'transact' }>;
+type NodeCommand = Extract<CommandBody, { kind: 'create' | 'set' | 'delete' | 'transact' }>;
 
-function isOperation(body: CommandBody): body is Judged {
+function isNodeCommand(body: CommandBody): body is NodeCommand {
   const { kind } = body;
   return kind === 'create' || kind === 'set' || kind === 'delete' || kind === 'transact';
 }
 
 /** Rejection codes that depend only on the state of the nodes. */
-const JUDGED: ReadonlySet<string> = new Set([
+const CHECKED_CODES: ReadonlySet<string> = new Set([
   'NO_NODE',
   'NODE_EXISTS',
   'NO_PARENT',
@@ -122,7 +133,7 @@ const JUDGED: ReadonlySet<string> = new Set([
   'GUARD_FAILED',
 ]);
 
-const EMPTY: Omit<ModelState, 'versions'> = {
+const EMPTY_STATE: Omit<ModelState, 'versions'> = {
   sessions: undefined,
   ephemerals: new Map(),
   overrides: new Map(),
@@ -131,13 +142,15 @@ const EMPTY: Omit<ModelState, 'versions'> = {
   isClosed: false,
 };
 
-function refusalOf(seen: RecordedResult): string | undefined {
-  if (seen.type === 'outcome')
-    return seen.outcome.type === 'refused' ? seen.outcome.code : undefined;
-  return seen.type === 'failure' && seen.outcome === 'not-applied' ? seen.code : undefined;
+function getRejectionCode(observed: RecordedResult): string | undefined {
+  if (observed.type === 'outcome')
+    return observed.outcome.type === 'refused' ? observed.outcome.code : undefined;
+  return observed.type === 'failure' && observed.outcome === 'not-applied'
+    ? observed.code
+    : undefined;
 }
 
-function pathsOf(body: Judged): readonly string[] {
+function getAffectedPaths(body: NodeCommand): readonly string[] {
   if (body.kind !== 'transact') return withParent(body.path);
   const paths = [...body.guards, ...body.operations].map(({ path }) => path);
   return paths.flatMap(withParent);

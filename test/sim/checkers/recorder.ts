@@ -34,9 +34,12 @@ export class Recorder {
    * Creates the recorder of one client. `getClusterEpoch` returns the client's current cluster
    * epoch, in runs that can have several.
    */
-  client(name: string, whose: Shared['whose'] = () => undefined): ClientRecorder {
+  client(
+    name: string,
+    getClusterEpoch: SharedRecords['getClusterEpoch'] = () => undefined,
+  ): ClientRecorder {
     return new ClientRecorder(name, {
-      whose,
+      getClusterEpoch,
       nowMs: this.#nowMs,
       operations: this.#operations,
       watches: this.#watches,
@@ -72,9 +75,9 @@ export class Recorder {
   }
 }
 
-interface Shared {
+interface SharedRecords {
   readonly nowMs: () => number;
-  readonly whose: () => string | undefined;
+  readonly getClusterEpoch: () => string | undefined;
   readonly operations: OperationRecord[];
   readonly watches: WatchRecord[];
   readonly sessions: SessionRecord[];
@@ -82,17 +85,17 @@ interface Shared {
   readonly deaths: Map<string, number>;
 }
 
-export type OperationTerms = Pick<OperationRecord, 'session' | 'seq' | 'timeoutMs'>;
-export type WatchTerms = Pick<WatchRecord, 'session' | 'path' | 'scope' | 'start'>;
-export type SessionTerms = Pick<SessionRecord, 'session' | 'timeoutMs' | 'graceMs' | 'history'>;
+export type OperationParams = Pick<OperationRecord, 'session' | 'seq' | 'timeoutMs'>;
+export type WatchParams = Pick<WatchRecord, 'session' | 'path' | 'scope' | 'start'>;
+export type SessionParams = Pick<SessionRecord, 'session' | 'timeoutMs' | 'graceMs' | 'history'>;
 type SessionState = SessionRecord['states'][number]['state'];
 
 export class ClientRecorder {
   readonly name: string;
-  readonly #shared: Shared;
-  #place = 0;
+  readonly #shared: SharedRecords;
+  #position = 0;
 
-  constructor(name: string, shared: Shared) {
+  constructor(name: string, shared: SharedRecords) {
     this.name = name;
     this.#shared = shared;
   }
@@ -101,51 +104,56 @@ export class ClientRecorder {
    * Records the start of an operation. Call `end()` on the result exactly once, with the response
    * that the application receives.
    */
-  begin(request: RecordedRequest, terms: OperationTerms): { end(seen: RecordedResult): void } {
-    const { operations, nowMs, whose } = this.#shared;
+  begin(request: RecordedRequest, params: OperationParams): { end(seen: RecordedResult): void } {
+    const { operations, nowMs, getClusterEpoch } = this.#shared;
     const record: Mutable<OperationRecord> = {
       id: operations.length + 1,
       client: this.name,
-      history: whose(),
+      history: getClusterEpoch(),
       request,
       startMs: nowMs(),
       endMs: undefined,
       result: undefined,
       clientOrder: 0,
-      ...terms,
+      ...params,
     };
     operations.push(record);
     return {
       end: (result) => {
-        const before = record.history;
+        const startEpoch = record.history;
         // A session belongs to one cluster epoch, and so do all requests sent in it.
-        const history = record.session === 0 ? whose() : before;
-        Object.assign(record, { endMs: nowMs(), result, clientOrder: ++this.#place, history });
-        if (before !== undefined && before !== history)
+        const endEpoch = record.session === 0 ? getClusterEpoch() : startEpoch;
+        Object.assign(record, {
+          endMs: nowMs(),
+          result,
+          clientOrder: ++this.#position,
+          history: endEpoch,
+        });
+        if (startEpoch !== undefined && startEpoch !== endEpoch)
           operations.push({
             ...record,
-            ...unansweredIn(before, result),
+            ...unknownOutcomeInEpoch(startEpoch, result),
             id: operations.length + 1,
           });
       },
     };
   }
 
-  watch(terms: WatchTerms): WatchRecorder {
+  watch(params: WatchParams): WatchRecorder {
     const record: OpenWatch = {
       client: this.name,
       startMs: this.#shared.nowMs(),
       items: [],
       end: undefined,
       isComplete: true,
-      ...terms,
+      ...params,
     };
-    const { watches, nowMs, whose } = this.#shared;
+    const { watches, nowMs, getClusterEpoch } = this.#shared;
     watches.push(record);
     return new WatchRecorder(record, {
-      whose,
-      stamp: () => ({ clientOrder: ++this.#place, atMs: nowMs() }),
-      goesOn: (next) => watches.push(next),
+      getClusterEpoch,
+      stamp: () => ({ clientOrder: ++this.#position, atMs: nowMs() }),
+      onNewRecord: (next) => watches.push(next),
     });
   }
 
@@ -153,10 +161,10 @@ export class ClientRecorder {
    * Records a new session. `openedMs` is when the open request was sent, which counts as the first
    * heartbeat.
    */
-  session(terms: SessionTerms, openedMs: number): SessionRecorder {
+  session(params: SessionParams, openedMs: number): SessionRecorder {
     const record: OpenSession = {
       client: this.name,
-      history: this.#shared.whose(),
+      history: this.#shared.getClusterEpoch(),
       openedMs,
       touches: [{ sentMs: openedMs, ackedMs: this.#shared.nowMs() }],
       closes: [],
@@ -165,7 +173,7 @@ export class ClientRecorder {
       endNotice: undefined,
       diedMs: undefined,
       pauses: [],
-      ...terms,
+      ...params,
     };
     this.#shared.sessions.push(record);
     return new SessionRecorder(record, this.#shared.nowMs);
@@ -178,12 +186,12 @@ export class ClientRecorder {
 
   /** Records that the client's application holds `resource` from now on. */
   grant(resource: string, token: readonly number[]): GrantRecorder {
-    const { grants, nowMs, whose } = this.#shared;
+    const { grants, nowMs, getClusterEpoch } = this.#shared;
     const record: OpenGrant = {
       client: this.name,
       resource,
       token,
-      history: whose(),
+      history: getClusterEpoch(),
       grantedMs: nowMs(),
       releasedMs: undefined,
       lostMs: undefined,
@@ -198,12 +206,12 @@ export class ClientRecorder {
  * Returns the result to record in the cluster epoch where a call began, when it completed in
  * another. The call may have been applied in the first epoch too, unless it definitely failed.
  */
-function unansweredIn(
-  history: string,
-  seen: RecordedResult,
+function unknownOutcomeInEpoch(
+  clusterEpoch: string,
+  observed: RecordedResult,
 ): Pick<OperationRecord, 'history' | 'result'> {
   const unknown = { type: 'failure', code: 'WRONG_CLUSTER', outcome: 'unknown' } as const;
-  return { history, result: seen.type === 'failure' ? seen : unknown };
+  return { history: clusterEpoch, result: observed.type === 'failure' ? observed : unknown };
 }
 
 type OpenSession = Mutable<SessionRecord> & {
@@ -238,7 +246,7 @@ export class SessionRecorder {
     this.#record.states.push({ state, atMs: this.#nowMs() });
   }
 
-  closeAsked(): void {
+  recordCloseRequest(): void {
     this.#record.closeRequestedMs ??= this.#nowMs();
   }
 
@@ -246,11 +254,11 @@ export class SessionRecorder {
    * Records that the client's process is paused until `toMs`. The pause starts now by default, but
    * may have started before the session was recorded.
    */
-  standsStill(toMs: number, fromMs = this.#nowMs()): void {
+  recordPause(toMs: number, fromMs = this.#nowMs()): void {
     this.#record.pauses.push({ fromMs, toMs });
   }
 
-  told(cause: string): void {
+  recordEndNotification(cause: string): void {
     this.#record.endNotice ??= { atMs: this.#nowMs(), cause };
   }
 

@@ -6,60 +6,62 @@
 import type { TreeEvent } from '../../../src/model/event.js';
 import { parentPath } from '../../../src/model/path.js';
 import type { Checker, History, Violation } from './history.js';
-import { replayOf } from './model/replay.js';
+import { getReplay } from './model/replay.js';
 
 const SEQUENCE = 'I18 sequence';
 const INCARNATION = 'I18 incarnation';
 const DIGITS = 10;
 
 export const sequences: Checker = (history) => [
-  ...numbersOf(history),
-  ...incarnationsOf(history),
-  ...suffixesOf(history),
+  ...checkSequenceNumbers(history),
+  ...checkIncarnations(history),
+  ...checkPathSuffixes(history),
 ];
 
 /**
  * Checks that sequence numbers increase under each parent. A recreated parent counts as a different
  * node, so its counter restarts.
  */
-function numbersOf(history: History): Violation[] {
-  const { versions } = replayOf(history);
-  const newest = new Map<string, number>();
-  const found: Violation[] = [];
-  for (const { path, type, stat, revision } of eventsOf(history)) {
+function checkSequenceNumbers(history: History): Violation[] {
+  const { versions } = getReplay(history);
+  const highest = new Map<string, number>();
+  const violations: Violation[] = [];
+  for (const { path, type, stat, revision } of allEvents(history)) {
     if (type !== 'created') continue;
     const parent = parentPath(path)!;
-    const made = versions.at(parent, revision)?.stat.createRevision ?? 0;
-    const key = `${parent}@${made}`;
-    const before = newest.get(key) ?? -1;
-    if (stat.sequence <= before)
-      found.push({
+    const parentCreateRevision = versions.at(parent, revision)?.stat.createRevision ?? 0;
+    const key = `${parent}@${parentCreateRevision}`;
+    const previous = highest.get(key) ?? -1;
+    if (stat.sequence <= previous)
+      violations.push({
         rule: SEQUENCE,
-        text: `${path} has sequence number ${stat.sequence}, but ${before} was assigned earlier`,
+        text: `${path} has sequence number ${stat.sequence}, but ${previous} was assigned earlier`,
       });
-    newest.set(key, Math.max(before, stat.sequence));
+    highest.set(key, Math.max(previous, stat.sequence));
   }
-  return found;
+  return violations;
 }
 
-function incarnationsOf(history: History): Violation[] {
-  const newest = new Map<string, number>();
-  const found: Violation[] = [];
-  for (const { path, stat, revision } of eventsOf(history)) {
+function checkIncarnations(history: History): Violation[] {
+  const highest = new Map<string, number>();
+  const violations: Violation[] = [];
+  for (const { path, stat, revision } of allEvents(history)) {
     const { incarnation } = stat;
-    const before = newest.get(path) ?? 0;
-    newest.set(path, Math.max(before, incarnation));
+    const previous = highest.get(path) ?? 0;
+    highest.set(path, Math.max(previous, incarnation));
     const isAhead = incarnation > revision;
-    if (incarnation === 0 || (incarnation >= before && !isAhead)) continue;
-    const what = isAhead ? `has incarnation ${incarnation}, which is later than the event's revision ${revision}` : '';
-    const text = `${path} ${what || `went back from incarnation ${before} to ${incarnation}`}`;
-    found.push({ rule: INCARNATION, text });
+    if (incarnation === 0 || (incarnation >= previous && !isAhead)) continue;
+    const futureClaimText = isAhead
+      ? `has incarnation ${incarnation}, which is later than the event's revision ${revision}`
+      : '';
+    const text = `${path} ${futureClaimText || `went back from incarnation ${previous} to ${incarnation}`}`;
+    violations.push({ rule: INCARNATION, text });
   }
-  return found;
+  return violations;
 }
 
 /** Checks that the path returned for a sequential create ends with the node's sequence number. */
-function suffixesOf({ operations }: History): Violation[] {
+function checkPathSuffixes({ operations }: History): Violation[] {
   return operations.flatMap(({ request, result, id, client }) => {
     if (request.type !== 'change' || request.body.kind !== 'create' || !request.body.sequential)
       return [];
@@ -74,6 +76,6 @@ function suffixesOf({ operations }: History): Violation[] {
   });
 }
 
-function* eventsOf({ truth }: History): Iterable<TreeEvent> {
+function* allEvents({ truth }: History): Iterable<TreeEvent> {
   for (const { events } of truth.batches) yield* events;
 }

@@ -5,27 +5,33 @@
  */
 import { hasResult } from './exactly-once.js';
 import type { Checker, History, OperationRecord, Violation, WatchRecord } from './history.js';
-import { revisionOf } from './model/replay.js';
-import { count } from './windows.js';
+import { getOperationRevision } from './model/replay.js';
+import { countPrefix } from './windows.js';
 
-const FIFO = 'I15 first in first out';
-const FLOOR = 'C4 floor';
+const FIFO_RULE = 'I15 first in first out';
+const MIN_REVISION_RULE = 'C4 floor';
 
 export const sessionOrder: Checker = (history) => {
-  const found: Violation[] = [];
-  for (const [key, operations] of bySession(history)) {
-    found.push(...outOfOrder(operations), ...goingBack(operations));
-    found.push(
-      ...behindFloor(
+  const violations: Violation[] = [];
+  for (const [key, operations] of groupBySession(history)) {
+    violations.push(...checkWriteOrder(operations), ...checkResponseOrder(operations));
+    violations.push(
+      ...checkMonotonicReads(
         operations,
-        history.watches.filter((one) => keyOf(one) === key),
+        history.watches.filter((record) => getSessionKey(record) === key),
       ),
     );
   }
-  return found;
+  return violations;
 };
 
-function keyOf({ client, session }: { readonly client: string; readonly session: number }): string {
+function getSessionKey({
+  client,
+  session,
+}: {
+  readonly client: string;
+  readonly session: number;
+}): string {
   return `${client}/${session}`;
 }
 
@@ -33,12 +39,12 @@ function keyOf({ client, session }: { readonly client: string; readonly session:
  * Groups the completed operations by session, in request order. That is also sequence-number order
  * where sequence numbers are known.
  */
-function bySession({ operations }: History): ReadonlyMap<string, readonly OperationRecord[]> {
+function groupBySession({ operations }: History): ReadonlyMap<string, readonly OperationRecord[]> {
   const groups = new Map<string, OperationRecord[]>();
   for (const operation of operations) {
-    if (operation.session === 0 || revisionOf(operation) === 0) continue;
+    if (operation.session === 0 || getOperationRevision(operation) === 0) continue;
     if (operation.request.type === 'change' && !hasResult(operation)) continue;
-    const key = keyOf(operation);
+    const key = getSessionKey(operation);
     const group = groups.get(key);
     if (group === undefined) groups.set(key, [operation]);
     else group.push(operation);
@@ -46,37 +52,38 @@ function bySession({ operations }: History): ReadonlyMap<string, readonly Operat
   return groups;
 }
 
-function outOfOrder(operations: readonly OperationRecord[]): Violation[] {
-  const found: Violation[] = [];
+function checkWriteOrder(operations: readonly OperationRecord[]): Violation[] {
+  const violations: Violation[] = [];
   const changes = operations.filter(({ seq }) => seq > 0).sort((a, b) => a.seq - b.seq);
   for (const [i, later] of changes.entries()) {
     const earlier = changes[i - 1];
     if (earlier === undefined || earlier.seq === later.seq) continue;
     const names = `seqs ${earlier.seq} and ${later.seq} of ${later.client}`;
-    const [a, b] = [revisionOf(earlier), revisionOf(later)];
-    if (a >= b) found.push({ rule: FIFO, text: `${names} were applied at ${a} and ${b}` });
+    const [a, b] = [getOperationRevision(earlier), getOperationRevision(later)];
+    if (a >= b)
+      violations.push({ rule: FIFO_RULE, text: `${names} were applied at ${a} and ${b}` });
     if (earlier.clientOrder > later.clientOrder)
-      found.push({ rule: FIFO, text: `${names} got their responses in reverse order` });
+      violations.push({ rule: FIFO_RULE, text: `${names} got their responses in reverse order` });
   }
-  return found;
+  return violations;
 }
 
 /**
  * Checks that revisions never decrease from one response to the next, because responses arrive in
  * request order.
  */
-function goingBack(operations: readonly OperationRecord[]): Violation[] {
-  const found: Violation[] = [];
+function checkResponseOrder(operations: readonly OperationRecord[]): Violation[] {
+  const violations: Violation[] = [];
   let newest: OperationRecord | undefined;
-  for (const one of [...operations].sort((a, b) => a.clientOrder - b.clientOrder)) {
-    if (isSessionsOwn(one) || isOldResult(one, newest)) continue;
-    if (newest !== undefined && revisionOf(one) < revisionOf(newest)) {
-      const names = `operations ${newest.id} and ${one.id} of ${one.client}`;
-      const text = `${names} got responses in this order, at revisions ${revisionOf(newest)} and ${revisionOf(one)}`;
-      found.push({ rule: FIFO, text });
-    } else newest = one;
+  for (const record of [...operations].sort((a, b) => a.clientOrder - b.clientOrder)) {
+    if (isSessionHandshake(record) || isReplayedWriteResult(record, newest)) continue;
+    if (newest !== undefined && getOperationRevision(record) < getOperationRevision(newest)) {
+      const names = `operations ${newest.id} and ${record.id} of ${record.client}`;
+      const text = `${names} got responses in this order, at revisions ${getOperationRevision(newest)} and ${getOperationRevision(record)}`;
+      violations.push({ rule: FIFO_RULE, text });
+    } else newest = record;
   }
-  return found;
+  return violations;
 }
 
 /**
@@ -84,56 +91,63 @@ function goingBack(operations: readonly OperationRecord[]): Violation[] {
  * and a later read were both lost with a connection, the retried read gets a new revision while the
  * write returns its original one.
  */
-function isOldResult(one: OperationRecord, newest: OperationRecord | undefined): boolean {
-  if (one.request.type !== 'change' || newest?.request.type !== 'read') return false;
-  return newest.endMs !== undefined && one.startMs < newest.endMs;
+function isReplayedWriteResult(
+  record: OperationRecord,
+  newest: OperationRecord | undefined,
+): boolean {
+  if (record.request.type !== 'change' || newest?.request.type !== 'read') return false;
+  return newest.endMs !== undefined && record.startMs < newest.endMs;
 }
 
 /**
  * Returns whether the operation opens or attaches the session. It comes first on a connection, so
  * results retried from the previous connection may be older.
  */
-function isSessionsOwn({ request }: OperationRecord): boolean {
+function isSessionHandshake({ request }: OperationRecord): boolean {
   if (request.type === 'read') return false;
   return request.body.kind === 'attachSession' || request.body.kind === 'openSession';
 }
 
 /** A revision that the application observed, and when. */
-interface Shown {
+interface ObservedRevision {
   readonly atMs: number;
   readonly revision: number;
 }
 
-function behindFloor(
+function checkMonotonicReads(
   operations: readonly OperationRecord[],
   watches: readonly WatchRecord[],
 ): Violation[] {
-  const shown = risingOf(operations, watches);
-  const found: Violation[] = [];
+  const observed = getHighestObservedOverTime(operations, watches);
+  const violations: Violation[] = [];
   for (const operation of operations) {
     const { request, startMs, id, client } = operation;
     if (request.type !== 'read') continue;
-    const floor = shown[count(shown, ({ atMs }) => atMs < startMs) - 1]?.revision ?? 0;
-    const revision = revisionOf(operation);
-    if (revision >= floor) continue;
-    const text = `operation ${id} of ${client} read at revision ${revision}, after the session had observed ${floor}`;
-    found.push({ rule: FLOOR, text });
+    const minRevision =
+      observed[countPrefix(observed, ({ atMs }) => atMs < startMs) - 1]?.revision ?? 0;
+    const revision = getOperationRevision(operation);
+    if (revision >= minRevision) continue;
+    const text = `operation ${id} of ${client} read at revision ${revision}, after the session had observed ${minRevision}`;
+    violations.push({ rule: MIN_REVISION_RULE, text });
   }
-  return found;
+  return violations;
 }
 
-function risingOf(
+function getHighestObservedOverTime(
   operations: readonly OperationRecord[],
   watches: readonly WatchRecord[],
-): readonly Shown[] {
-  const shown = operations.map((one) => ({ atMs: one.endMs!, revision: revisionOf(one) }));
+): readonly ObservedRevision[] {
+  const observed = operations.map((record) => ({
+    atMs: record.endMs!,
+    revision: getOperationRevision(record),
+  }));
   for (const { items } of watches)
     for (const item of items)
-      if (item.type === 'events') shown.push({ atMs: item.atMs, revision: item.batch.revision });
-      else if (item.type === 'snapshot' || item.type === 'bookmark') shown.push(item);
-  shown.sort((a, b) => a.atMs - b.atMs);
+      if (item.type === 'events') observed.push({ atMs: item.atMs, revision: item.batch.revision });
+      else if (item.type === 'snapshot' || item.type === 'bookmark') observed.push(item);
+  observed.sort((a, b) => a.atMs - b.atMs);
   let newest = 0;
-  return shown.map(({ atMs, revision }) => {
+  return observed.map(({ atMs, revision }) => {
     newest = Math.max(newest, revision);
     return { atMs, revision: newest };
   });

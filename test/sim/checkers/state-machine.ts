@@ -3,6 +3,6 @@
  * the final state matches them (contract C2, X1, X2).
  */
 import type { Checker } from './history.js';
-import { replayOf } from './model/replay.js';
+import { getReplay } from './model/replay.js';
 
-export const stateMachine: Checker = (history) => replayOf(history).violations;
+export const stateMachine: Checker = (history) => getReplay(history).violations;

@@ -5,26 +5,26 @@
 import type { SimCluster, StepCheckFactory, TruthTap } from '../parts.js';
 import type { SimMember } from '../sim-member.js';
 import type { GroundTruth } from './history.js';
-import { Inside } from './inside/inside.js';
-import { Manners } from './inside/manners.js';
+import { WhiteBoxChecker } from './inside/inside.js';
+import { ProtocolChecker } from './inside/manners.js';
 
-const insides = new WeakMap<readonly SimMember[], Inside>();
+const whiteBoxCheckers = new WeakMap<readonly SimMember[], WhiteBoxChecker>();
 
 /**
  * Returns the cluster's white-box checker, creating it on first use so that all callers share one.
  */
-function insideOf(cluster: SimCluster): Inside {
-  const inside = insides.get(cluster.members) ?? new Inside(cluster);
-  insides.set(cluster.members, inside);
-  return inside;
+function getWhiteBoxChecker(cluster: SimCluster): WhiteBoxChecker {
+  const checker = whiteBoxCheckers.get(cluster.members) ?? new WhiteBoxChecker(cluster);
+  whiteBoxCheckers.set(cluster.members, checker);
+  return checker;
 }
 
 export const STEP_CHECKS: readonly StepCheckFactory[] = [
-  insideOf,
-  (cluster) => new Manners(cluster),
+  getWhiteBoxChecker,
+  (cluster) => new ProtocolChecker(cluster),
 ];
 
-export const TRUTH_TAP: TruthTap = (cluster) => () => insideOf(cluster).tell();
+export const TRUTH_TAP: TruthTap = (cluster) => () => getWhiteBoxChecker(cluster).getGroundTruth();
 
 /** The lifetime of one cluster, from its bootstrap until it is replaced or the run ends. */
 export interface Era {
@@ -37,9 +37,9 @@ export interface Era {
 /**
  * Returns the eras of all clusters that have run at these addresses, with the current cluster last.
  */
-export function erasOf(cluster: SimCluster): readonly Era[] {
+export function listEras(cluster: SimCluster): readonly Era[] {
   const { former, history } = cluster;
-  const last = { history, truth: insideOf(cluster).tell(), endedMs: undefined };
+  const last = { history, truth: getWhiteBoxChecker(cluster).getGroundTruth(), endedMs: undefined };
   if (former === undefined) return [last];
-  return [{ ...former, truth: insides.get(former.members)!.tell() }, last];
+  return [{ ...former, truth: whiteBoxCheckers.get(former.members)!.getGroundTruth() }, last];
 }

@@ -10,11 +10,11 @@ import type { Command, EntryContext } from '../../../src/model/command.js';
 import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
 import { asRevision, asTerm, NO_SESSION, type SessionId } from '../../../src/model/ids.js';
 import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
-import type { Problem } from '../parts.js';
+import type { ReportViolation } from '../parts.js';
 import type { AppliedEntry, GroundTruth } from './history.js';
 import type { Entry } from './inside/entries.js';
 import type { Commit } from './inside/suspect-history.js';
-import { Past } from './past.js';
+import { ValueHistoryChecker } from './past.js';
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
@@ -22,21 +22,21 @@ export class TruthLog {
   readonly tree = new Tree();
   /** The revision at which each ended session ended, by session ID. */
   readonly ended = new Map<number, number>();
-  readonly #problem: Problem;
+  readonly #reportViolation: ReportViolation;
   readonly #digests: string[] = [];
   readonly #batches: EventBatch[] = [];
   readonly #entries: Mutable<AppliedEntry>[] = [];
   readonly #owners = new Map<string, SessionId>();
   readonly #attachedMs = new Map<number, number>();
-  readonly #past: Past;
+  readonly #valueHistoryCheck: ValueHistoryChecker;
   /**
    * Number of entries that at least one member has applied, and that therefore have an `appliedMs`.
    */
-  #dated = 0;
+  #timestampedCount = 0;
 
-  constructor(problem: Problem) {
-    this.#problem = problem;
-    this.#past = new Past(this.tree, problem);
+  constructor(reportViolation: ReportViolation) {
+    this.#reportViolation = reportViolation;
+    this.#valueHistoryCheck = new ValueHistoryChecker(this.tree, reportViolation);
     this.#digests.push(this.tree.digest());
   }
 
@@ -52,10 +52,14 @@ export class TruthLog {
   }
 
   /** Records the time at which a revision was first applied by any member. */
-  applied(revision: number, nowMs: number): void {
+  recordApplied(revision: number, nowMs: number): void {
     const entries = this.#entries;
-    let entry = entries[this.#dated];
-    for (; entry !== undefined && entry.revision <= revision; entry = entries[++this.#dated]) {
+    let entry = entries[this.#timestampedCount];
+    for (
+      ;
+      entry !== undefined && entry.revision <= revision;
+      entry = entries[++this.#timestampedCount]
+    ) {
       entry.appliedMs = nowMs;
       if (entry.outcome.type === 'attached') this.#attachedMs.set(entry.outcome.session, nowMs);
     }
@@ -78,14 +82,14 @@ export class TruthLog {
   upTo(member: Tree): GroundTruth {
     const to = member.revision;
     const isWithin = ({ revision }: { readonly revision: number }) => revision <= to;
-    const all = { limit: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY };
+    const noLimits = { limit: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY };
     return {
       from: 0,
       to,
       base: [],
       batches: this.#batches.filter(isWithin),
       entries: this.#entries.filter(isWithin),
-      final: member.subtree('/', all).nodes,
+      final: member.subtree('/', noLimits).nodes,
     };
   }
 
@@ -96,11 +100,12 @@ export class TruthLog {
         ? this.tree.applyUndecodable(context, peekEnvelope(bytes))
         : this.tree.apply(command, context);
     const { revision } = context;
-    if (command !== undefined) this.#past.look(command, context.time, result.events);
+    if (command !== undefined)
+      this.#valueHistoryCheck.onEntryApplied(command, context.time, result.events);
     if (result.events.length > 0) this.#batches.push({ revision, events: result.events });
-    for (const event of result.events) this.#own(event);
-    if (command !== undefined) this.#note(command, context, result);
-    if (result.session?.type === 'ended') this.#end(result.session.session, revision);
+    for (const event of result.events) this.#trackOwner(event);
+    if (command !== undefined) this.#recordEntry(command, context, result);
+    if (result.session?.type === 'ended') this.#checkSessionEnd(result.session.session, revision);
     return { body: command?.body, events: result.events };
   }
 
@@ -108,7 +113,7 @@ export class TruthLog {
    * Records an applied entry. A skipped entry is omitted because it produced no response. A
    * replayed result is recorded because it counts as session activity.
    */
-  #note({ envelope, body }: Command, context: EntryContext, result: ApplyResult): void {
+  #recordEntry({ envelope, body }: Command, context: EntryContext, result: ApplyResult): void {
     const { applied } = result;
     if (applied === undefined) return;
     const { session, epoch, seq } = envelope;
@@ -117,24 +122,26 @@ export class TruthLog {
     this.#entries.push({ ...context, session, epoch, seq, body, outcome, appliedMs });
   }
 
-  #own({ type, path, stat: { owner }, revision }: TreeEvent): void {
+  #trackOwner({ type, path, stat: { owner }, revision }: TreeEvent): void {
     if (type === 'deleted' || owner === NO_SESSION) {
       this.#owners.delete(path);
       return;
     }
     this.#owners.set(path, owner);
     if (this.tree.session(owner) === undefined)
-      this.#problem(`I12: ${path} is owned by a session that does not exist at revision ${revision}`);
+      this.#reportViolation(
+        `I12: ${path} is owned by a session that does not exist at revision ${revision}`,
+      );
   }
 
   /**
    * Records the end of a session, and checks that all its ephemeral nodes were deleted at the same
    * revision.
    */
-  #end(session: SessionId, revision: number): void {
+  #checkSessionEnd(session: SessionId, revision: number): void {
     this.ended.set(session, revision);
     for (const [path, owner] of this.#owners)
       if (owner === session)
-        this.#problem(`I12: ${path} outlives its session, which ended at ${revision}`);
+        this.#reportViolation(`I12: ${path} outlives its session, which ended at ${revision}`);
   }
 }

@@ -10,18 +10,18 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
 export type OpenWatch = Mutable<WatchRecord> & { items: WatchItem[] };
 
-interface WatchRecorderTerms {
+interface WatchRecorderDeps {
   /** Returns the cluster epoch that the watch's client is currently in. */
-  readonly whose: () => string | undefined;
+  readonly getClusterEpoch: () => string | undefined;
   readonly stamp: () => { readonly clientOrder: number; readonly atMs: number };
   /**
    * Called with the new record when the watch continues in another cluster epoch, where revisions
    * are not comparable.
    */
-  readonly goesOn: (record: WatchRecord) => void;
+  readonly onNewRecord: (record: WatchRecord) => void;
 }
 
-interface ShownSnapshot {
+interface DeliveredSnapshot {
   readonly revision: number;
   readonly nodes: readonly TreeNode[];
   readonly resync: boolean;
@@ -30,43 +30,47 @@ interface ShownSnapshot {
 
 export class WatchRecorder {
   #record: OpenWatch;
-  readonly #terms: WatchRecorderTerms;
+  readonly #deps: WatchRecorderDeps;
 
-  constructor(record: OpenWatch, terms: WatchRecorderTerms) {
+  constructor(record: OpenWatch, deps: WatchRecorderDeps) {
     this.#record = record;
-    this.#terms = terms;
+    this.#deps = deps;
   }
 
   events(batch: EventBatch): void {
-    this.#record.history ??= this.#terms.whose();
-    this.#record.items.push({ ...this.#terms.stamp(), type: 'events', batch });
+    this.#record.history ??= this.#deps.getClusterEpoch();
+    this.#record.items.push({ ...this.#deps.stamp(), type: 'events', batch });
   }
 
-  snapshot({ clusterEpoch = this.#terms.whose(), ...of }: ShownSnapshot): void {
-    if (this.#record.history !== undefined && this.#record.history !== clusterEpoch) this.#goOn();
+  snapshot({
+    clusterEpoch = this.#deps.getClusterEpoch(),
+    ...snapshotFields
+  }: DeliveredSnapshot): void {
+    if (this.#record.history !== undefined && this.#record.history !== clusterEpoch)
+      this.#startNewRecord();
     this.#record.history = clusterEpoch;
-    this.#record.items.push({ ...this.#terms.stamp(), type: 'snapshot', ...of });
+    this.#record.items.push({ ...this.#deps.stamp(), type: 'snapshot', ...snapshotFields });
   }
 
   /**
    * Starts the record for a new cluster epoch. It starts at `now`, not with an initial snapshot, so
    * its first snapshot must be marked as a resync.
    */
-  #goOn(): void {
-    const { stamp, goesOn } = this.#terms;
+  #startNewRecord(): void {
+    const { stamp, onNewRecord } = this.#deps;
     const next: OpenWatch = { ...this.#record, start: 'now', startMs: stamp().atMs, items: [] };
     this.abandon();
     this.#record = next;
-    goesOn(next);
+    onNewRecord(next);
   }
 
   bookmark(revision: number): void {
-    this.#record.history ??= this.#terms.whose();
-    this.#record.items.push({ ...this.#terms.stamp(), type: 'bookmark', revision });
+    this.#record.history ??= this.#deps.getClusterEpoch();
+    this.#record.items.push({ ...this.#deps.stamp(), type: 'bookmark', revision });
   }
 
   stale(): void {
-    this.#record.items.push({ ...this.#terms.stamp(), type: 'stale' });
+    this.#record.items.push({ ...this.#deps.stamp(), type: 'stale' });
   }
 
   /**
@@ -74,11 +78,11 @@ export class WatchRecorder {
    * snapshot.
    */
   resumed(revision: number): void {
-    this.#record.items.push({ ...this.#terms.stamp(), type: 'resumed', revision });
+    this.#record.items.push({ ...this.#deps.stamp(), type: 'resumed', revision });
   }
 
-  end(how: 'closed' | ErrorCode): void {
-    this.#record.end = how;
+  end(reason: 'closed' | ErrorCode): void {
+    this.#record.end = reason;
   }
 
   /**

@@ -1,6 +1,6 @@
 /** Factories for every kind of client program that can run against a simulated cluster. */
 import type { FleetFactory } from '../parts.js';
-import { createKeptFleet } from './kept/fleet.js';
+import { createTtlFleet } from './kept/fleet.js';
 import { createOutageFleet } from './kept/outages.js';
 import { createRawFleet } from './raw/fleet.js';
 import { SdkFleet } from './sdk/index.js';
@@ -10,6 +10,6 @@ export const FLEETS: readonly FleetFactory[] = [
   createRawFleet,
   (cluster) => new SdkFleet(cluster),
   createZooKeeperFleet,
-  createKeptFleet,
+  createTtlFleet,
   createOutageFleet,
 ];

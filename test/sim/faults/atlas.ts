@@ -30,7 +30,7 @@ export interface Damage {
 interface Suspect {
   readonly damages: Damage[];
   /** The member's process that was running when it was last damaged. */
-  life: Member | undefined;
+  boot: Member | undefined;
   isHidden: boolean;
 }
 
@@ -41,9 +41,9 @@ export class FaultAtlas {
   constructor(members: readonly SimMember[], suspectsMax = (members.length - 1) >> 1) {
     this.suspectsMax = suspectsMax;
     for (const sim of members)
-      sim.onDeath((how) => {
+      sim.onDeath((cause) => {
         const suspect = this.#suspects.get(sim);
-        if (how === 'power' && suspect !== undefined) suspect.isHidden = false;
+        if (cause === 'power' && suspect !== undefined) suspect.isHidden = false;
       });
   }
 
@@ -51,8 +51,8 @@ export class FaultAtlas {
    * Returns true if the member's disk may be damaged now: it is intact, and enough other disks stay
    * intact.
    */
-  admits(sim: SimMember): boolean {
-    this.#clear();
+  canDamage(sim: SimMember): boolean {
+    this.#dropRecovered();
     return !sim.isOut && !this.#suspects.has(sim) && this.#suspects.size < this.suspectsMax;
   }
 
@@ -60,37 +60,38 @@ export class FaultAtlas {
    * Marks the member as suspect. Call it before doing the damage, and again if the damage is
    * delayed or repeated.
    */
-  damaged(sim: SimMember, damage: Damage): void {
-    const suspect = this.#suspects.get(sim) ?? { damages: [], life: undefined, isHidden: false };
+  recordDamage(sim: SimMember, damage: Damage): void {
+    const suspect = this.#suspects.get(sim) ?? { damages: [], boot: undefined, isHidden: false };
     suspect.damages.push(damage);
-    suspect.life = sim.member;
+    suspect.boot = sim.member;
     suspect.isHidden ||= damage.isHidden === true;
     this.#suspects.set(sim, suspect);
   }
 
   /** Clears the member's suspect status when the planned damage never happened. */
-  spared(sim: SimMember): void {
+  cancelDamage(sim: SimMember): void {
     this.#suspects.delete(sim);
   }
 
-  damagesOf(sim: SimMember): readonly Damage[] {
-    this.#clear();
+  getDamages(sim: SimMember): readonly Damage[] {
+    this.#dropRecovered();
     return this.#suspects.get(sim)?.damages ?? [];
   }
 
   /** Members that may have lost data that they acknowledged. */
   get suspects(): readonly SimMember[] {
-    this.#clear();
+    this.#dropRecovered();
     return [...this.#suspects.keys()];
   }
 
-  #clear(): void {
-    for (const [sim, { life, isHidden }] of this.#suspects)
-      if (!sim.isOut && !isHidden && hasRecovered(sim, life)) this.#suspects.delete(sim);
+  #dropRecovered(): void {
+    for (const [sim, { boot, isHidden }] of this.#suspects)
+      if (!sim.isOut && !isHidden && hasRecovered(sim, boot)) this.#suspects.delete(sim);
   }
 }
 
-function hasRecovered({ member, machine }: SimMember, before: Member | undefined): boolean {
-  if (member === undefined || member === before || member.core.parts.quarantine.isOn) return false;
+function hasRecovered({ member, machine }: SimMember, damagedBoot: Member | undefined): boolean {
+  if (member === undefined || member === damagedBoot || member.core.parts.quarantine.isOn)
+    return false;
   return !machine.disk.names.includes('quarantine.json');
 }

@@ -17,13 +17,13 @@ type Drift = (nowMs: number) => number;
 export function createDrift(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
   const { world } = cluster;
   const drifts = cluster.members.map((sim) => ({ sim, drift: drawDrift(random) }));
-  const wrong = drifts.filter(({ drift }) => drift !== undefined);
-  if (wrong.length === 0) return undefined;
+  const drifting = drifts.filter(({ drift }) => drift !== undefined);
+  if (drifting.length === 0) return undefined;
   const apply = () => {
-    for (const { sim, drift } of wrong) sim.clock.drift(drift!(world.nowMs()));
+    for (const { sim, drift } of drifting) sim.clock.drift(drift!(world.nowMs()));
   };
   apply();
-  world.count('clock drifts', wrong.length);
+  world.count('clock drifts', drifting.length);
   // Drift is never healed, because the guarantees after healing must also hold with drifting
   // clocks.
   return {

@@ -18,20 +18,20 @@ export class DiskError extends Error {
   override readonly name = 'DiskError';
   readonly code: string;
 
-  constructor(code: string, what: string) {
-    super(`${code}: ${what}`);
+  constructor(code: string, detail: string) {
+    super(`${code}: ${detail}`);
     this.code = code;
   }
 }
 
 /** Returns true if the error, or any error in its `cause` chain, is an injected disk error. */
 export function isDiskError(error: unknown): boolean {
-  for (let one = error; one instanceof Error; one = one.cause)
-    if (one instanceof DiskError) return true;
+  for (let current = error; current instanceof Error; current = current.cause)
+    if (current instanceof DiskError) return true;
   return false;
 }
 
-export interface Failing {
+export interface FailureSpec {
   readonly kind: string;
   readonly at: 'disk' | 'states';
   readonly operation: DiskOperation | StateOperation;
@@ -46,19 +46,19 @@ export type MisreadRows = (rows: readonly Row[]) => readonly Row[] | undefined;
 export type Misplace = (span: DiskSpan) => WriteOffset | undefined;
 
 export class DiskDevice {
-  readonly #struck: (kind: string) => void;
+  readonly #onTriggered: (kind: string) => void;
   #isFull = false;
-  #failing: Failing | undefined;
-  #misread: { readonly kind: string; readonly how: Misread } | undefined;
-  #misreadRows: { readonly kind: string; readonly how: MisreadRows } | undefined;
-  #misplace: { readonly kind: string; readonly how: Misplace } | undefined;
+  #failure: FailureSpec | undefined;
+  #misread: { readonly kind: string; readonly transform: Misread } | undefined;
+  #misreadRows: { readonly kind: string; readonly transform: MisreadRows } | undefined;
+  #misplace: { readonly kind: string; readonly transform: Misplace } | undefined;
 
-  constructor({ machine }: SimMember, struck: (kind: string) => void) {
-    this.#struck = struck;
+  constructor({ machine }: SimMember, onTriggered: (kind: string) => void) {
+    this.#onTriggered = onTriggered;
     const disk: DiskFaults = {
       fail: (operation, name) => this.#fail('disk', operation, name),
       misread: (span, bytes) => this.#read(span, bytes),
-      misplace: (span) => this.#place(span),
+      misplace: (span) => this.#misplaceWrite(span),
     };
     const states: StateFaults = {
       fail: (operation, name) => this.#fail('states', operation, name),
@@ -69,79 +69,83 @@ export class DiskDevice {
   }
 
   /** True if no fault is armed. */
-  get isCalm(): boolean {
-    const { length } = [this.#failing, this.#misread, this.#misreadRows, this.#misplace].filter(
+  get isHealthy(): boolean {
+    const { length } = [this.#failure, this.#misread, this.#misreadRows, this.#misplace].filter(
       (armed) => armed !== undefined,
     );
     return length === 0 && !this.#isFull;
   }
 
-  calm(): void {
+  clearFaults(): void {
     this.#isFull = false;
-    this.#failing = this.#misread = this.#misreadRows = this.#misplace = undefined;
+    this.#failure = this.#misread = this.#misreadRows = this.#misplace = undefined;
   }
 
   /** Disarms the read faults that were meant for startup and matched no operation. */
-  passStart(): void {
+  clearStartupFaults(): void {
     this.#misread = this.#misreadRows = undefined;
-    if (this.#failing?.operation === 'read' || this.#failing?.operation === 'rows')
-      this.#failing = undefined;
+    if (this.#failure?.operation === 'read' || this.#failure?.operation === 'rows')
+      this.#failure = undefined;
   }
 
   fill(): void {
     this.#isFull = true;
   }
 
-  failNext(failing: Failing): void {
-    this.#failing = failing;
+  failNext(failure: FailureSpec): void {
+    this.#failure = failure;
   }
 
-  misreadNext(kind: string, how: Misread): void {
-    this.#misread = { kind, how };
+  misreadNext(kind: string, transform: Misread): void {
+    this.#misread = { kind, transform };
   }
 
-  misreadRowsNext(kind: string, how: MisreadRows): void {
-    this.#misreadRows = { kind, how };
+  misreadRowsNext(kind: string, transform: MisreadRows): void {
+    this.#misreadRows = { kind, transform };
   }
 
-  misplaceNext(kind: string, how: Misplace): void {
-    this.#misplace = { kind, how };
+  misplaceNext(kind: string, transform: Misplace): void {
+    this.#misplace = { kind, transform };
   }
 
-  #fail(at: Failing['at'], operation: Failing['operation'], name: string): Error | undefined {
+  #fail(
+    at: FailureSpec['at'],
+    operation: FailureSpec['operation'],
+    name: string,
+  ): Error | undefined {
     if (this.#isFull && operation === 'write') {
-      this.#struck('full');
+      this.#onTriggered('full');
       return new DiskError('ENOSPC', name);
     }
-    const armed = this.#failing;
+    const armed = this.#failure;
     if (armed?.at !== at || armed.operation !== operation) return undefined;
-    this.#failing = undefined;
-    this.#struck(armed.kind);
+    this.#failure = undefined;
+    this.#onTriggered(armed.kind);
     return new DiskError('EIO', `${operation} of ${name}`);
   }
 
   #read(span: DiskSpan, bytes: Uint8Array): Uint8Array | undefined {
-    const given = this.#misread?.how(span, bytes);
-    if (given === undefined || isSame(given, bytes)) return undefined;
-    this.#struck(this.#misread!.kind);
+    const corrupted = this.#misread?.transform(span, bytes);
+    if (corrupted === undefined || isSame(corrupted, bytes)) return undefined;
+    this.#onTriggered(this.#misread!.kind);
     this.#misread = undefined;
-    return given;
+    return corrupted;
   }
 
   #readRows(rows: readonly Row[]): readonly Row[] | undefined {
-    const given = this.#misreadRows?.how(rows);
-    if (given === undefined) return undefined;
-    this.#struck(this.#misreadRows!.kind);
+    const corrupted = this.#misreadRows?.transform(rows);
+    if (corrupted === undefined) return undefined;
+    this.#onTriggered(this.#misreadRows!.kind);
     this.#misreadRows = undefined;
-    return given;
+    return corrupted;
   }
 
-  #place(span: DiskSpan): WriteOffset | undefined {
-    const place = this.#misplace?.how(span);
-    if (place === undefined || place === span.offset) return undefined;
-    this.#struck(this.#misplace!.kind);
+  #misplaceWrite(span: DiskSpan): WriteOffset | undefined {
+    const offset = this.#misplace?.transform(span);
+    if (offset === undefined || offset === span.offset) return undefined;
+    this.#onTriggered(this.#misplace!.kind);
     this.#misplace = undefined;
-    return place;
+    return offset;
   }
 }
 

@@ -5,17 +5,20 @@
 import { crc32 } from 'node:zlib';
 import type { SimMember } from '../sim-member.js';
 
-export function isHopeless(sim: SimMember): boolean {
+export function isDiskUnrecoverable(sim: SimMember): boolean {
   const { names } = sim.machine.disk;
-  if (names.includes('identity.json') && stored(sim, 'identity.json') === undefined) return true;
+  if (names.includes('identity.json') && readChecksummedJson(sim, 'identity.json') === undefined)
+    return true;
   if (!names.includes('quarantine.json')) return false;
-  const record = stored(sim, 'quarantine.json') as { readonly hardStateIntact?: unknown };
+  const record = readChecksummedJson(sim, 'quarantine.json') as {
+    readonly hardStateIntact?: unknown;
+  };
   return record?.hardStateIntact !== 1;
 }
 
-function stored(sim: SimMember, name: string): unknown {
+function readChecksummedJson(sim: SimMember, name: string): unknown {
   const text = Buffer.from(sim.machine.disk.contents(name)).toString('utf8');
-  const found = /^(.*\n)crc32 ([0-9a-f]{8})\n$/s.exec(text);
-  if (found === null || crc32(found[1]!) !== Number.parseInt(found[2]!, 16)) return undefined;
-  return JSON.parse(found[1]!);
+  const match = /^(.*\n)crc32 ([0-9a-f]{8})\n$/s.exec(text);
+  if (match === null || crc32(match[1]!) !== Number.parseInt(match[2]!, 16)) return undefined;
+  return JSON.parse(match[1]!);
 }

@@ -27,18 +27,18 @@ interface Range {
  */
 export type Rot = (sim: SimMember, random: SeededRandom) => Omit<Damage, 'kind'> | undefined;
 
-export function segmentsOf({ machine }: SimMember): string[] {
+export function listSegments({ machine }: SimMember): string[] {
   return machine.disk.names.filter((name) => parseSegmentName(name) !== undefined);
 }
 
-export function statesOf({ machine }: SimMember): string[] {
+export function listStateDatabases({ machine }: SimMember): string[] {
   return machine.states.names;
 }
 
 /** Flips one bit in a log frame that is not the last. */
 export const rotLog: Rot = (sim, random) => {
-  const name = pickName(segmentsOf(sim), random);
-  const range = name === undefined ? undefined : heldRange(sim, name);
+  const name = pickName(listSegments(sim), random);
+  const range = name === undefined ? undefined : detectableRange(sim, name);
   return range === undefined ? undefined : flipWithin(sim, name!, { range, random });
 };
 
@@ -47,16 +47,16 @@ export const rotLog: Rot = (sim, random) => {
  * in the segment preamble needed to read it.
  */
 export const rotVote: Rot = (sim, random) => {
-  const name = segmentsOf(sim).at(-1);
+  const name = listSegments(sim).at(-1);
   if (name === undefined) return undefined;
-  const { offset } = scanOf(sim, name).lastFrame;
+  const { offset } = scanLogSegment(sim, name).lastFrame;
   const from = random.pick([0, offset]) + 4;
   return flipWithin(sim, name, { range: { from, to: from + HEADER_BYTES - 4 }, random });
 };
 
 /** Resets some log sectors to zeros, as if they had never been written. */
 export const eraseSectors: Rot = (sim, random) => {
-  const name = pickName(segmentsOf(sim), random);
+  const name = pickName(listSegments(sim), random);
   if (name === undefined) return undefined;
   const bytes = sim.machine.disk.contents(name);
   const erased = staleSectors(sim, random)({ name, offset: 0, length: bytes.length }, bytes);
@@ -66,7 +66,7 @@ export const eraseSectors: Rot = (sim, random) => {
 };
 
 export const loseSegment: Rot = (sim, random) => {
-  const name = pickName(segmentsOf(sim), random);
+  const name = pickName(listSegments(sim), random);
   if (name !== undefined) sim.machine.disk.deleteOutOfBand(name);
   return name === undefined ? undefined : { name };
 };
@@ -99,16 +99,16 @@ export const loseRow: Rot = (sim, random) =>
   });
 
 /** Damages the state database's directory so that it cannot be opened. */
-export const spoilState: Rot = (sim) => {
-  const name = statesOf(sim).at(-1);
+export const makeStateUnopenable: Rot = (sim) => {
+  const name = listStateDatabases(sim).at(-1);
   if (name !== undefined) sim.machine.states.damage(name);
   return name === undefined ? undefined : { name };
 };
 
 export function flipRead(sim: SimMember, random: SeededRandom) {
   return ({ name }: DiskSpan, bytes: Uint8Array): Uint8Array | undefined => {
-    const range = heldRange(sim, name);
-    return range === undefined ? undefined : flipped(bytes, range, random)?.bytes;
+    const range = detectableRange(sim, name);
+    return range === undefined ? undefined : flipRandomBit(bytes, range, random)?.bytes;
   };
 }
 
@@ -120,7 +120,7 @@ export function shortRead(random: SeededRandom) {
 /** Returns a read fault in which some log sectors are zeros, as before they were written. */
 export function staleSectors(sim: SimMember, random: SeededRandom) {
   return ({ name }: DiskSpan, bytes: Uint8Array): Uint8Array | undefined =>
-    replaced(sim, { name, bytes, random }, (length) => new Uint8Array(length));
+    replaceSectors(sim, { name, bytes, random }, (length) => new Uint8Array(length));
 }
 
 /**
@@ -129,12 +129,12 @@ export function staleSectors(sim: SimMember, random: SeededRandom) {
  */
 export function misdirectedRead(sim: SimMember, random: SeededRandom) {
   return ({ name }: DiskSpan, bytes: Uint8Array): Uint8Array | undefined =>
-    replaced(sim, { name, bytes, random }, (length) => {
+    replaceSectors(sim, { name, bytes, random }, (length) => {
       const other = sim.machine.disk.contents(random.pick(sim.machine.disk.names));
       const from = SECTOR_BYTES * random.below(Math.ceil(other.length / SECTOR_BYTES) + 1);
-      const found = new Uint8Array(length);
-      found.set(other.subarray(from, from + length));
-      return found;
+      const foreignBytes = new Uint8Array(length);
+      foreignBytes.set(other.subarray(from, from + length));
+      return foreignBytes;
     });
 }
 
@@ -164,7 +164,7 @@ function pickName(names: readonly string[], random: SeededRandom): string | unde
   return names.length === 0 ? undefined : random.pick(names);
 }
 
-function scanOf(sim: SimMember, name: string): ScanResult {
+function scanLogSegment(sim: SimMember, name: string): ScanResult {
   const owner = { clusterId: sim.clusterId, memberId: sim.id };
   return scanSegment(sim.machine.disk.contents(name), { owner, number: parseSegmentName(name)! });
 }
@@ -173,28 +173,28 @@ function scanOf(sim: SimMember, name: string): ScanResult {
  * Returns the byte range of a segment in which corruption is detectable. For the newest segment, it
  * runs from the first frame up to the start of the last.
  */
-function heldRange(sim: SimMember, name: string): Range | undefined {
+function detectableRange(sim: SimMember, name: string): Range | undefined {
   if (parseSegmentName(name) === undefined) return undefined;
-  const newest = segmentsOf(sim).at(-1)!;
-  const { preamble, lastFrame } = scanOf(sim, newest);
+  const newest = listSegments(sim).at(-1)!;
+  const { preamble, lastFrame } = scanLogSegment(sim, newest);
   if (preamble === undefined) return undefined;
   if (name !== newest) return { from: 0, to: sim.machine.disk.contents(name).length };
   return { from: Math.min(SECTOR_BYTES, lastFrame.offset), to: lastFrame.offset };
 }
 
-function replaced(
+function replaceSectors(
   sim: SimMember,
   { name, bytes, random }: { name: string; bytes: Uint8Array; random: SeededRandom },
-  by: (length: number) => Uint8Array,
+  fill: (length: number) => Uint8Array,
 ): Uint8Array | undefined {
-  const range = heldRange(sim, name);
+  const range = detectableRange(sim, name);
   const sectors = range === undefined ? 0 : Math.floor((range.to - range.from) / SECTOR_BYTES);
   if (range === undefined || sectors === 0) return undefined;
   const at = random.below(sectors);
   const count = 1 + random.below(Math.min(SECTORS_MAX, sectors - at));
-  const given = bytes.slice();
-  given.set(by(count * SECTOR_BYTES), range.from + at * SECTOR_BYTES);
-  return given;
+  const corrupted = bytes.slice();
+  corrupted.set(fill(count * SECTOR_BYTES), range.from + at * SECTOR_BYTES);
+  return corrupted;
 }
 
 function flipWithin(
@@ -202,7 +202,7 @@ function flipWithin(
   name: string,
   { range, random }: { readonly range: Range; readonly random: SeededRandom },
 ): Omit<Damage, 'kind'> | undefined {
-  const changed = flipped(machine.disk.contents(name), range, random);
+  const changed = flipRandomBit(machine.disk.contents(name), range, random);
   if (changed === undefined) return undefined;
   machine.disk.overwrite(name, changed.bytes);
   return { name, from: changed.at, to: changed.at + 1 };
@@ -212,7 +212,7 @@ function flipWithin(
  * Flips one bit in a non-zero byte of the range. Zero bytes are skipped because most of them are
  * padding.
  */
-function flipped(
+function flipRandomBit(
   bytes: Uint8Array,
   { from, to }: Range,
   random: SeededRandom,

@@ -14,12 +14,12 @@ import type { SeededRandom } from '../world.js';
 import { FaultAtlas } from './atlas.js';
 import {
   DiskDevice,
-  type Failing,
+  type FailureSpec,
   isDiskError,
   type Misplace,
   type Misread,
 } from './disk-device.js';
-import { isHopeless } from './disk-end.js';
+import { isDiskUnrecoverable } from './disk-end.js';
 import * as rot from './disk-rot.js';
 
 /** The parts of a cluster that the disk nemesis needs. */
@@ -31,20 +31,20 @@ export type DiskCluster = Pick<SimCluster, 'world' | 'members'>;
  */
 export type DiskFaultRates = ReadonlyMap<DiskFaultKind, number>;
 
-interface Ill {
+interface FaultTarget {
   readonly sim: SimMember;
   readonly device: DiskDevice;
   readonly random: SeededRandom;
 }
 
 /** Describes how one kind of fault is applied to a running member. */
-interface Treatment {
+interface FaultDefinition {
   /** True if the fault corrupts data on disk or on read, so the fault atlas must allow it. */
-  readonly damages: boolean;
+  readonly causesDamage: boolean;
   /** True if the damage only becomes visible after a power loss. */
   readonly isHidden?: boolean;
   /** Arms the fault on the device, for the member's current or next boot. */
-  arm?(ill: Ill, kind: string): void;
+  arm?(target: FaultTarget, kind: string): void;
   /** Corruption to apply while the member is stopped. */
   rot?: rot.Rot;
   /**
@@ -53,52 +53,59 @@ interface Treatment {
   readonly restartsWithinMs?: number;
 }
 
-const failing = (at: Failing['at'], operation: Failing['operation']): Treatment => ({
-  damages: false,
+const failing = (at: FailureSpec['at'], operation: FailureSpec['operation']): FaultDefinition => ({
+  causesDamage: false,
   arm: ({ device }, kind) => device.failNext({ kind, at, operation }),
 });
-const failingStart = (at: Failing['at'], operation: Failing['operation']): Treatment => ({
+const failingStart = (
+  at: FailureSpec['at'],
+  operation: FailureSpec['operation'],
+): FaultDefinition => ({
   ...failing(at, operation),
   restartsWithinMs: 0,
 });
-const misreading = (how: (ill: Ill) => Misread): Treatment => ({
-  damages: true,
+const misreading = (makeFault: (target: FaultTarget) => Misread): FaultDefinition => ({
+  causesDamage: true,
   restartsWithinMs: 0,
-  arm: (ill, kind) => ill.device.misreadNext(kind, how(ill)),
+  arm: (target, kind) => target.device.misreadNext(kind, makeFault(target)),
 });
-const misplacing = (how: (random: SeededRandom) => Misplace): Treatment => ({
-  damages: true,
+const misplacing = (makeFault: (random: SeededRandom) => Misplace): FaultDefinition => ({
+  causesDamage: true,
   isHidden: true,
   restartsWithinMs: 1_000,
   arm: ({ sim, device, random }, kind) => {
-    const life = sim.member;
-    const misplace = how(random);
-    device.misplaceNext(kind, (span) => (sim.member === life ? misplace(span) : undefined));
+    const boot = sim.member;
+    const misplace = makeFault(random);
+    device.misplaceNext(kind, (span) => (sim.member === boot ? misplace(span) : undefined));
   },
 });
-const rotting = (how: rot.Rot): Treatment => ({ damages: true, rot: how, restartsWithinMs: 0 });
-const stalling = (forMsMax: number): Treatment => ({
-  damages: false,
+const rotting = (makeFault: rot.Rot): FaultDefinition => ({
+  causesDamage: true,
+  rot: makeFault,
+  restartsWithinMs: 0,
+});
+const stalling = (forMsMax: number): FaultDefinition => ({
+  causesDamage: false,
   arm: ({ sim, random }) => sim.stallDisk(random.below(forMsMax)),
 });
 
 const JSON_FILES = ['log.json', 'current-state.json', 'quarantine.json'];
-const FOR_EVER_MS = 1e9;
+const FOREVER_MS = 1e9;
 
-const TREATMENTS = {
+const FAULT_DEFINITIONS = {
   'failed sync': failing('disk', 'sync'),
   'failed write': failing('disk', 'write'),
   'failed directory sync': failing('disk', 'syncDirectory'),
   'failed state write': failing('states', 'write'),
   'failed read': failingStart('disk', 'read'),
   'failed state read': failingStart('states', 'rows'),
-  full: { damages: false, arm: ({ device }) => device.fill(), restartsWithinMs: 2_000 },
+  full: { causesDamage: false, arm: ({ device }) => device.fill(), restartsWithinMs: 2_000 },
   'short read': misreading(({ random }) => rot.shortRead(random)),
   'flipped read': misreading(({ sim, random }) => rot.flipRead(sim, random)),
   'stale read': misreading(({ sim, random }) => rot.staleSectors(sim, random)),
   'misdirected read': misreading(({ sim, random }) => rot.misdirectedRead(sim, random)),
   'flipped state read': {
-    damages: true,
+    causesDamage: true,
     restartsWithinMs: 0,
     arm: ({ device, random }, kind) => device.misreadRowsNext(kind, rot.flipReadRow(random)),
   },
@@ -111,19 +118,19 @@ const TREATMENTS = {
   'rot in a row': rotting(rot.rotState),
   'rot in the head of a state': rotting(rot.rotStateHead),
   'lost row': rotting(rot.loseRow),
-  'unreadable state': rotting(rot.spoilState),
+  'unreadable state': rotting(rot.makeStateUnopenable),
   'rot in a small file': rotting(rot.rotFile(...JSON_FILES)),
   'rot in the identity': rotting(rot.rotFile('identity.json')),
   'slow syncs': stalling(300),
   'hung sync': {
-    damages: false,
-    arm: ({ sim }) => sim.stallDisk(FOR_EVER_MS),
+    causesDamage: false,
+    arm: ({ sim }) => sim.stallDisk(FOREVER_MS),
     restartsWithinMs: 4_000,
   },
-} as const satisfies Record<string, Treatment>;
+} as const satisfies Record<string, FaultDefinition>;
 
-export type DiskFaultKind = keyof typeof TREATMENTS;
-export const DISK_FAULT_KINDS = Object.keys(TREATMENTS) as DiskFaultKind[];
+export type DiskFaultKind = keyof typeof FAULT_DEFINITIONS;
+export const DISK_FAULT_KINDS = Object.keys(FAULT_DEFINITIONS) as DiskFaultKind[];
 
 /**
  * Fault kinds that are counted when they are injected. The others are counted when the device
@@ -133,10 +140,10 @@ const STALLS: readonly string[] = ['slow syncs', 'hung sync'];
 
 export function drawDiskFaults(random: SeededRandom): DiskFaultRates {
   const rates = new Map<DiskFaultKind, number>();
-  const isWellSeed = random.below(3) === 0;
+  const isFaultFreeSeed = random.below(3) === 0;
   for (const kind of DISK_FAULT_KINDS) {
     const everyMs = random.pick([600, 1_500, 4_000]) + random.below(1_000);
-    if (random.below(4) === 0 && !isWellSeed) rates.set(kind, everyMs);
+    if (random.below(4) === 0 && !isFaultFreeSeed) rates.set(kind, everyMs);
   }
   return rates;
 }
@@ -163,77 +170,81 @@ export class DiskNemesis implements Nemesis {
   readonly #cluster: DiskCluster;
   readonly #random: SeededRandom;
   readonly #rates: DiskFaultRates;
-  readonly #ills: readonly Ill[];
+  readonly #targets: readonly FaultTarget[];
   readonly #hung = new Set<SimMember>();
-  #isOver = false;
+  #isStopped = false;
 
   constructor(cluster: DiskCluster, random: SeededRandom, rates: DiskFaultRates) {
     this.#cluster = cluster;
     this.#random = random;
     this.#rates = rates;
     this.atlas = new FaultAtlas(cluster.members);
-    this.#ills = cluster.members.map((sim) => {
-      const device = new DiskDevice(sim, (kind) => this.#struck(sim, kind));
-      sim.onLife(() => device.passStart());
+    this.#targets = cluster.members.map((sim) => {
+      const device = new DiskDevice(sim, (kind) => this.#onTriggered(sim, kind));
+      sim.onBoot(() => device.clearStartupFaults());
       sim.mayBeDamaged = true;
-      sim.excuses = (error) => this.#excuses({ sim, device, random }, error);
+      sim.isExpectedFailure = (error) =>
+        this.#handleExpectedFailure({ sim, device, random }, error);
       return { sim, device, random };
     });
   }
 
   start(): () => void {
     const stops = [...this.#rates].map(([kind, everyMs]) =>
-      this.#cluster.world.every(everyMs, () => this.strike(kind)),
+      this.#cluster.world.every(everyMs, () => this.inject(kind)),
     );
     return () => {
-      this.#isOver = true;
+      this.#isStopped = true;
       for (const stop of stops) stop();
-      for (const ill of this.#ills) this.#release(ill);
+      for (const target of this.#targets) this.#release(target);
     };
   }
 
   /** Injects one fault of the given kind, if any member is currently eligible for it. */
-  strike(kind: DiskFaultKind, on?: SimMember): void {
-    const treatment: Treatment = TREATMENTS[kind];
-    const fit = this.#ills.filter(
+  inject(kind: DiskFaultKind, onlyMember?: SimMember): void {
+    const definition: FaultDefinition = FAULT_DEFINITIONS[kind];
+    const eligible = this.#targets.filter(
       ({ sim, device }) =>
         sim.isUp &&
-        device.isCalm &&
-        (on ?? sim) === sim &&
-        (!treatment.damages || this.atlas.admits(sim)),
+        device.isHealthy &&
+        (onlyMember ?? sim) === sim &&
+        (!definition.causesDamage || this.atlas.canDamage(sim)),
     );
-    if (fit.length === 0) return;
-    const ill = this.#random.pick(fit);
-    if (treatment.damages) this.atlas.damaged(ill.sim, { kind, name: '' });
-    this.#treat(ill, { kind, treatment });
+    if (eligible.length === 0) return;
+    const target = this.#random.pick(eligible);
+    if (definition.causesDamage) this.atlas.recordDamage(target.sim, { kind, name: '' });
+    this.#applyFault(target, { kind, definition });
   }
 
-  #treat(ill: Ill, { kind, treatment }: { kind: DiskFaultKind; treatment: Treatment }): void {
-    const { sim, random } = ill;
-    const { arm, restartsWithinMs } = treatment;
+  #applyFault(
+    target: FaultTarget,
+    { kind, definition }: { kind: DiskFaultKind; definition: FaultDefinition },
+  ): void {
+    const { sim, random } = target;
+    const { arm, restartsWithinMs } = definition;
     if (STALLS.includes(kind)) this.#cluster.world.count(`disk: ${kind}`);
-    if (restartsWithinMs === 0) return this.#restart(ill, { kind, treatment });
-    arm?.(ill, kind);
+    if (restartsWithinMs === 0) return this.#restart(target, { kind, definition });
+    arm?.(target, kind);
     if (kind === 'hung sync') this.#hung.add(sim);
     if (restartsWithinMs === undefined) return;
     this.#cluster.world.schedule(random.below(restartsWithinMs), () => {
-      if (!this.#isOver && !sim.isOut) this.#restart(ill, { kind, treatment: undefined });
+      if (!this.#isStopped && !sim.isOut) this.#restart(target, { kind, definition: undefined });
     });
   }
 
   /** Restarts the member. While it is down, corrupts its disk or arms a fault for its next boot. */
   #restart(
-    ill: Ill,
-    { kind, treatment }: { kind: DiskFaultKind; treatment: Treatment | undefined },
+    target: FaultTarget,
+    { kind, definition }: { kind: DiskFaultKind; definition: FaultDefinition | undefined },
   ): void {
-    const { sim, device, random } = ill;
+    const { sim, device, random } = target;
     if (!this.#endHang(sim)) sim.stop(random.pick(['kill', 'power']));
-    device.calm();
-    treatment?.arm?.(ill, kind);
-    const done = treatment?.rot?.(sim, random);
-    if (done !== undefined) this.#done(sim, { kind, ...done });
-    else if (treatment?.rot !== undefined) this.atlas.spared(sim);
-    this.#startSoon(ill);
+    device.clearFaults();
+    definition?.arm?.(target, kind);
+    const damage = definition?.rot?.(sim, random);
+    if (damage !== undefined) this.#recordDamage(sim, { kind, ...damage });
+    else if (definition?.rot !== undefined) this.atlas.cancelDamage(sim);
+    this.#startSoon(target);
   }
 
   /**
@@ -247,40 +258,41 @@ export class DiskNemesis implements Nemesis {
     return true;
   }
 
-  #startSoon({ sim, random }: Ill): void {
+  #startSoon({ sim, random }: FaultTarget): void {
     this.#cluster.world.schedule(1 + random.below(random.pick([20, 400])), () => {
       if (!sim.isUp) sim.start();
     });
   }
 
-  #done(sim: SimMember, damage: { kind: DiskFaultKind; name: string }): void {
+  #recordDamage(sim: SimMember, damage: { kind: DiskFaultKind; name: string }): void {
     this.#cluster.world.count(`disk: ${damage.kind}`);
-    this.atlas.damaged(sim, damage);
+    this.atlas.recordDamage(sim, damage);
   }
 
-  #struck(sim: SimMember, kind: string): void {
+  #onTriggered(sim: SimMember, kind: string): void {
     this.#cluster.world.count(`disk: ${kind}`);
-    const treatment: Treatment | undefined = TREATMENTS[kind as DiskFaultKind];
-    if (treatment?.damages === true)
-      this.atlas.damaged(sim, { kind, name: '', isHidden: treatment.isHidden === true });
+    const definition: FaultDefinition | undefined = FAULT_DEFINITIONS[kind as DiskFaultKind];
+    if (definition?.causesDamage === true)
+      this.atlas.recordDamage(sim, { kind, name: '', isHidden: definition.isHidden === true });
   }
 
   /**
    * Returns true if the member stopped because of an injected disk error, or could not start
    * because of injected damage. Also schedules its restart, unless the disk is unrecoverable.
    */
-  #excuses(ill: Ill, error: Error): boolean {
-    const { sim, device, random } = ill;
-    const isRefusal = isRefused(error);
-    if (!isDiskError(error) && !(isRefusal && this.atlas.damagesOf(sim).length > 0)) return false;
+  #handleExpectedFailure(target: FaultTarget, error: Error): boolean {
+    const { sim, device, random } = target;
+    const isStartRejected = isCorruptionAtStartup(error);
+    if (!isDiskError(error) && !(isStartRejected && this.atlas.getDamages(sim).length > 0))
+      return false;
     const { world } = this.#cluster;
-    world.count(isRefusal ? 'disk: refused to start' : 'disk: stopped by an error');
-    if (isRefusal) device.calm();
-    if (isHopeless(sim)) this.#giveUp(sim);
+    world.count(isStartRejected ? 'disk: refused to start' : 'disk: stopped by an error');
+    if (isStartRejected) device.clearFaults();
+    if (isDiskUnrecoverable(sim)) this.#giveUp(sim);
     else
       world.schedule(random.below(300), () => {
         if (!sim.isUp && random.below(2) === 0) sim.stop('power');
-        this.#startSoon(ill);
+        this.#startSoon(target);
       });
     return true;
   }
@@ -294,11 +306,11 @@ export class DiskNemesis implements Nemesis {
    * Ends fault injection for one member. A member with damage that may yet prove unrecoverable
    * stays down, since the others form a quorum.
    */
-  #release(ill: Ill): void {
-    const { sim, device } = ill;
-    device.calm();
-    if (this.#endHang(sim)) this.#startSoon(ill);
-    const isSuspect = this.atlas.damagesOf(sim).length > 0;
+  #release(target: FaultTarget): void {
+    const { sim, device } = target;
+    device.clearFaults();
+    if (this.#endHang(sim)) this.#startSoon(target);
+    const isSuspect = this.atlas.getDamages(sim).length > 0;
     const isRefetching = sim.member?.core.parts.quarantine.isOn === true;
     if (sim.isOut || !isSuspect || isRefetching) return;
     sim.stop('kill');
@@ -307,7 +319,7 @@ export class DiskNemesis implements Nemesis {
 }
 
 /** Returns true if startup failed because the data on disk was corrupt or a read was short. */
-function isRefused(error: Error): boolean {
+function isCorruptionAtStartup(error: Error): boolean {
   if (error instanceof RollcallError) return error.code === 'CORRUPT';
   // A short read names the segment, the bytes read and the bytes expected.
   return /^log-\S+: \D*\d+\D+\d+\D*$/.test(error.message);

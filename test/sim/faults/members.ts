@@ -28,17 +28,17 @@ class MemberChanges implements Nemesis {
     this.#weights = [
       [() => this.#loseDisk(), random.below(4)],
       [() => this.#returnDisk(), random.below(3)],
-      [() => this.#addOther(), random.below(3)],
-      [() => this.#operate(), 1 + random.below(6)],
+      [() => this.#addNewMember(), random.below(3)],
+      [() => this.#runOperatorAction(), 1 + random.below(6)],
       [() => this.#startRemoved(), random.below(3)],
     ];
   }
 
   start(): () => void {
     const { world, members } = this.#cluster;
-    for (const sim of members) this.#excuse(sim);
-    this.#cluster.onAdded((sim) => this.#excuse(sim));
-    const stop = world.every(100 + this.#random.below(1_000), () => this.#act());
+    for (const sim of members) this.#expectRemovalExit(sim);
+    this.#cluster.onAdded((sim) => this.#expectRemovalExit(sim));
+    const stop = world.every(100 + this.#random.below(1_000), () => this.#runRandomAction());
     return () => {
       stop();
       this.#restoreQuorum();
@@ -49,8 +49,8 @@ class MemberChanges implements Nemesis {
    * Treats an exit with REMOVED as expected for a removed member. It stays down until it is
    * restarted.
    */
-  #excuse(sim: SimMember): void {
-    sim.excuses = (error) => {
+  #expectRemovalExit(sim: SimMember): void {
+    sim.isExpectedFailure = (error) => {
       if (!isRollcallError(error, 'REMOVED') || !this.#cluster.roster.isRemoved(sim.id))
         return false;
       this.#cluster.world.count('members: told that it is removed');
@@ -60,7 +60,7 @@ class MemberChanges implements Nemesis {
     };
   }
 
-  #act(): void {
+  #runRandomAction(): void {
     const kinds = this.#weights.flatMap(([kind, weight]) => Array<() => void>(weight).fill(kind));
     this.#random.pick(kinds)();
   }
@@ -83,8 +83,8 @@ class MemberChanges implements Nemesis {
    * Brings back a disk that was considered lost. Its replacement may already have taken its place.
    */
   #returnDisk(): void {
-    const away = this.#cluster.members.filter(({ isOut, isRemoved }) => isOut && !isRemoved);
-    if (away.length > 0) this.#bringBack(this.#random.pick(away));
+    const lostMembers = this.#cluster.members.filter(({ isOut, isRemoved }) => isOut && !isRemoved);
+    if (lostMembers.length > 0) this.#bringBack(this.#random.pick(lostMembers));
   }
 
   #bringBack(sim: SimMember): void {
@@ -93,27 +93,28 @@ class MemberChanges implements Nemesis {
     sim.start();
   }
 
-  #addOther(): void {
+  #addNewMember(): void {
     const { world, members } = this.#cluster;
     if (members.length >= MEMBERS_MAX) return;
     world.count('members: newcomer');
     this.#cluster.add(`r${members.length + 1}`).start();
   }
 
-  #operate(): void {
+  #runOperatorAction(): void {
     const { world, members } = this.#cluster;
     const serving = members.filter(({ isServing }) => isServing);
     if (serving.length === 0) return;
-    const asked = this.#random.pick(serving);
+    const target = this.#random.pick(serving);
     const action = this.#random.pick([...MEMBER_ACTIONS, 'voters'] as const);
     const { name } = this.#random.pick(members);
-    const all = { isDryRun: this.#random.below(8) === 0, by: { actor: 'operator', reason: '' } };
+    const common = { isDryRun: this.#random.below(8) === 0, by: { actor: 'operator', reason: '' } };
     const count = this.#random.pick(VOTER_TARGETS);
-    const request = action === 'voters' ? { ...all, action, count } : { ...all, action, name };
-    this.#cluster.changesAsked++;
-    asked.changeMembers(request, ({ code }) => {
-      this.#cluster.changesAsked--;
-      world.count(`members: ${action} ${code ?? (all.isDryRun ? 'would do' : 'done')}`);
+    const request =
+      action === 'voters' ? { ...common, action, count } : { ...common, action, name };
+    this.#cluster.membershipChangesRequested++;
+    target.changeMembers(request, ({ code }) => {
+      this.#cluster.membershipChangesRequested--;
+      world.count(`members: ${action} ${code ?? (common.isDryRun ? 'would do' : 'done')}`);
     });
   }
 

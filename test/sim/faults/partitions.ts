@@ -8,7 +8,7 @@ import { type SeededRandom, shuffled } from '../world.js';
 
 /** A directed link. While it is cut, messages from `from` do not reach `to`. */
 type Link = readonly [from: MemberId, to: MemberId];
-type Draw = (cluster: SimCluster, random: SeededRandom) => readonly Link[];
+type PartitionPattern = (cluster: SimCluster, random: SeededRandom) => readonly Link[];
 
 /**
  * Longest partition. It exceeds the session timeout, to check that nothing an isolated member
@@ -16,37 +16,37 @@ type Draw = (cluster: SimCluster, random: SeededRandom) => readonly Link[];
  */
 const LONG_MS = 6_000;
 
-const PATTERNS: Readonly<Record<string, Draw>> = {
+const PATTERNS: Readonly<Record<string, PartitionPattern>> = {
   'partition of any size': ({ members }, random) => {
-    const ids = idsOf(members, random);
-    return between(ids, random.below(ids.length));
+    const ids = shuffledIds(members, random);
+    return linksAcrossSplit(ids, random.below(ids.length));
   },
   'partition of any assignment': ({ members }, random) => {
-    const isHere = new Map(members.map(({ id }) => [id, random.below(2) === 0]));
-    return pairs(members).filter(([a, b]) => isHere.get(a) !== isHere.get(b));
+    const sideById = new Map(members.map(({ id }) => [id, random.below(2) === 0]));
+    return pairs(members).filter(([a, b]) => sideById.get(a) !== sideById.get(b));
   },
-  'one cut off': ({ members }, random) => between(idsOf(members, random), 1),
+  'one cut off': ({ members }, random) => linksAcrossSplit(shuffledIds(members, random), 1),
   'leader cut off': ({ members }, random) => {
     const leader = members.find(({ member }) => member?.core.raft.role === 'leader');
-    const others = idsOf(members, random).filter((id) => id !== leader?.id);
-    return leader === undefined ? [] : between([leader.id, ...others], 1);
+    const others = shuffledIds(members, random).filter((id) => id !== leader?.id);
+    return leader === undefined ? [] : linksAcrossSplit([leader.id, ...others], 1);
   },
   /** Bridge partition: the two halves can reach each other only through one member. */
   bridge: ({ members }, random) => {
-    const [, ...ends] = idsOf(members, random);
-    return between(ends, Math.floor(ends.length / 2));
+    const [, ...ends] = shuffledIds(members, random);
+    return linksAcrossSplit(ends, Math.floor(ends.length / 2));
   },
   /** Ring partition: each member can reach only its two neighbors. */
   ring: ({ members }, random) => {
-    const ids = idsOf(members, random);
+    const ids = shuffledIds(members, random);
     const isNeighbour = (a: MemberId, b: MemberId) => {
-      const apart = Math.abs(ids.indexOf(a) - ids.indexOf(b));
-      return apart === 1 || apart === ids.length - 1;
+      const distance = Math.abs(ids.indexOf(a) - ids.indexOf(b));
+      return distance === 1 || distance === ids.length - 1;
     };
     return pairs(members).filter(([a, b]) => !isNeighbour(a, b));
   },
   'one link cut': ({ members }, random) => {
-    const [a, b] = idsOf(members, random);
+    const [a, b] = shuffledIds(members, random);
     return [
       [a!, b!],
       [b!, a!],
@@ -58,7 +58,7 @@ export function createPartitions(cluster: SimCluster, random: SeededRandom): Nem
   const { world } = cluster;
   if (cluster.members.length < 2 || random.below(4) === 0) return undefined;
   const names = Object.keys(PATTERNS).filter(() => random.below(2) === 0);
-  const terms = {
+  const config = {
     names,
     oneWay: random.pick([0, 2_000, 8_000]),
     flapping: random.pick([0, 3_000]),
@@ -67,28 +67,28 @@ export function createPartitions(cluster: SimCluster, random: SeededRandom): Nem
   if (names.length === 0) return undefined;
   return {
     start: () => {
-      const state = { isOver: false };
+      const state = { isStopped: false };
       const next = () => {
-        if (state.isOver) return;
-        const lastsMs = partition(cluster, { random, terms, state });
-        world.schedule(lastsMs + random.below(pauseMs), next);
+        if (state.isStopped) return;
+        const durationMs = partition(cluster, { random, config, state });
+        world.schedule(durationMs + random.below(pauseMs), next);
       };
       world.schedule(random.below(pauseMs), next);
       return () => {
-        state.isOver = true;
+        state.isStopped = true;
         setLinks(cluster, pairs(cluster.members), 'heal');
       };
     },
   };
 }
 
-interface Drawn {
+interface PartitionContext {
   readonly random: SeededRandom;
-  readonly terms: Terms;
-  readonly state: { readonly isOver: boolean };
+  readonly config: PartitionConfig;
+  readonly state: { readonly isStopped: boolean };
 }
 
-interface Terms {
+interface PartitionConfig {
   readonly names: readonly string[];
   /** Probability of a one-way partition, out of 10,000. */
   readonly oneWay: number;
@@ -96,63 +96,64 @@ interface Terms {
 }
 
 /** Starts a random partition and returns its duration in milliseconds. */
-function partition(cluster: SimCluster, drawn: Drawn): number {
+function partition(cluster: SimCluster, context: PartitionContext): number {
   const { world } = cluster;
-  const { random, terms } = drawn;
-  const name = random.pick(terms.names);
-  const isOneWay = random.chance(terms.oneWay);
+  const { random, config } = context;
+  const name = random.pick(config.names);
+  const isOneWay = random.chance(config.oneWay);
   const cut = PATTERNS[name]!(cluster, random);
-  const links = isOneWay ? oneWayOf(cut, random) : cut;
+  const links = isOneWay ? keepOneDirection(cut, random) : cut;
   if (links.length === 0) return 0;
-  const lastsMs = 100 + random.below(random.pick([500, 1_500, LONG_MS]));
+  const durationMs = 100 + random.below(random.pick([500, 1_500, LONG_MS]));
   world.count(isOneWay ? `${name}, one way` : name);
-  if (random.chance(terms.flapping)) flap(cluster, links, { ...drawn, lastsMs });
+  if (random.chance(config.flapping)) flap(cluster, links, { ...context, durationMs });
   else {
     setLinks(cluster, links, 'cut');
-    world.schedule(lastsMs, () => setLinks(cluster, links, 'heal'));
+    world.schedule(durationMs, () => setLinks(cluster, links, 'heal'));
   }
-  return lastsMs;
+  return durationMs;
 }
 
 /** Repeatedly cuts and heals the links for the partition's duration. */
 function flap(
   cluster: SimCluster,
   links: readonly Link[],
-  { random, lastsMs, state }: Drawn & { readonly lastsMs: number },
+  { random, durationMs, state }: PartitionContext & { readonly durationMs: number },
 ): void {
   const { world } = cluster;
   world.count('flapping');
-  const endMs = world.nowMs() + lastsMs;
-  const turn = (how: 'cut' | 'heal') => {
-    if (state.isOver) return;
+  const endMs = world.nowMs() + durationMs;
+  const toggle = (action: 'cut' | 'heal') => {
+    if (state.isStopped) return;
     const isLast = world.nowMs() >= endMs;
-    setLinks(cluster, links, isLast ? 'heal' : how);
-    if (!isLast) world.schedule(10 + random.below(300), () => turn(how === 'cut' ? 'heal' : 'cut'));
+    setLinks(cluster, links, isLast ? 'heal' : action);
+    if (!isLast)
+      world.schedule(10 + random.below(300), () => toggle(action === 'cut' ? 'heal' : 'cut'));
   };
-  turn('cut');
+  toggle('cut');
 }
 
-function setLinks({ network }: SimCluster, links: readonly Link[], how: 'cut' | 'heal'): void {
-  for (const [from, to] of links) network[how](from, to);
+function setLinks({ network }: SimCluster, links: readonly Link[], action: 'cut' | 'heal'): void {
+  for (const [from, to] of links) network[action](from, to);
 }
 
 /** Keeps one direction of each link, which makes the partition asymmetric. */
-function oneWayOf(links: readonly Link[], random: SeededRandom): readonly Link[] {
+function keepOneDirection(links: readonly Link[], random: SeededRandom): readonly Link[] {
   const isFirst = random.below(2) === 0;
   const half = links.filter(([from, to]) => from < to === isFirst);
   return half.length > 0 ? half : links;
 }
 
-function idsOf(members: SimCluster['members'], random: SeededRandom): MemberId[] {
+function shuffledIds(members: SimCluster['members'], random: SeededRandom): MemberId[] {
   return shuffled(members, random).map(({ id }) => id);
 }
 
 /** Returns the links, in both directions, between the first `size` members and the rest. */
-function between(ids: readonly MemberId[], size: number): readonly Link[] {
-  const here = ids.slice(0, size);
-  const there = ids.slice(size);
-  return here.flatMap((a) =>
-    there.flatMap((b): Link[] => [
+function linksAcrossSplit(ids: readonly MemberId[], size: number): readonly Link[] {
+  const left = ids.slice(0, size);
+  const right = ids.slice(size);
+  return left.flatMap((a) =>
+    right.flatMap((b): Link[] => [
       [a, b],
       [b, a],
     ]),

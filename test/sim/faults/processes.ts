@@ -31,21 +31,21 @@ export function createCrashLoop(cluster: SimCluster, random: SeededRandom): Neme
   if (random.below(4) > 0) return undefined;
   const { world } = cluster;
   const sim = random.pick(cluster.members);
-  const livesMs = random.pick([30, 300, 1_500]);
+  const uptimeMsMax = random.pick([30, 300, 1_500]);
   return {
     start: () => {
       let stopped = false;
-      const live = () => {
+      const startMember = () => {
         sim.start();
-        if (!stopped) world.schedule(random.below(livesMs), die);
+        if (!stopped) world.schedule(random.below(uptimeMsMax), crashMember);
       };
-      const die = () => {
+      const crashMember = () => {
         if (stopped) return;
         world.count('crash in a loop');
         sim.stop(random.pick(['kill', 'power']));
-        world.schedule(random.below(300), live);
+        world.schedule(random.below(300), startMember);
       };
-      world.schedule(random.below(2_000), die);
+      world.schedule(random.below(2_000), crashMember);
       return () => {
         stopped = true;
       };
@@ -69,22 +69,22 @@ export function createDiskStalls(cluster: SimCluster, random: SeededRandom): Nem
 }
 
 function crash({ world, members }: SimCluster, random: SeededRandom): void {
-  const one = random.pick(members);
-  if (one.isUp) crashOne(world, one, random);
+  const sim = random.pick(members);
+  if (sim.isUp) crashOne(world, sim, random);
 }
 
 /** Crashes all members at once, as in a data center power outage. */
 function crashAll({ world, members }: SimCluster, random: SeededRandom): void {
   world.count('all crashed at once');
-  for (const one of members) if (one.isUp) crashOne(world, one, random);
+  for (const sim of members) if (sim.isUp) crashOne(world, sim, random);
 }
 
-function crashOne(world: World, one: SimMember, random: SeededRandom): void {
-  const how = random.pick(['kill', 'power'] as const);
-  world.count(how === 'kill' ? 'member killed' : 'power cut');
-  one.stop(how);
-  const lastsMs = random.below(random.pick([500, 1_500, 4_000]));
-  world.schedule(lastsMs, () => one.start());
+function crashOne(world: World, sim: SimMember, random: SeededRandom): void {
+  const crashKind = random.pick(['kill', 'power'] as const);
+  world.count(crashKind === 'kill' ? 'member killed' : 'power cut');
+  sim.stop(crashKind);
+  const downtimeMs = random.below(random.pick([500, 1_500, 4_000]));
+  world.schedule(downtimeMs, () => sim.start());
 }
 
 /**
@@ -94,9 +94,9 @@ function crashOne(world: World, one: SimMember, random: SeededRandom): void {
 function pauseSome({ world, members }: SimCluster, random: SeededRandom): void {
   const forMs = random.below(3_000);
   const isAll = random.below(4) === 0;
-  const what = random.pick(['process', 'machine'] as const);
-  world.count(`${isAll ? 'every' : 'one'} ${what} stopped`);
-  for (const one of isAll ? members : [random.pick(members)]) one.pause(forMs, what);
+  const scope = random.pick(['process', 'machine'] as const);
+  world.count(`${isAll ? 'every' : 'one'} ${scope} stopped`);
+  for (const sim of isAll ? members : [random.pick(members)]) sim.pause(forMs, scope);
 }
 
 /** Restarts a member gracefully. It first tries to transfer leadership, which may fail. */

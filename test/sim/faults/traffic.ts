@@ -13,11 +13,11 @@ export function createClogs(cluster: SimCluster, random: SeededRandom): Nemesis 
   if (cluster.members.length < 2 || random.below(2) === 0) return undefined;
   const everyMs = 300 + random.below(2_000);
   const clog = () => {
-    const [from, to] = random.pick(pairsOf(cluster));
+    const [from, to] = random.pick(memberPairs(cluster));
     cluster.world.count('link clogged');
     cluster.network.clog(from.id, to.id);
-    const lastsMs = random.below(random.pick([500, 1_500, 4_000]));
-    cluster.world.schedule(lastsMs, () => cluster.network.unclog(from.id, to.id));
+    const durationMs = random.below(random.pick([500, 1_500, 4_000]));
+    cluster.world.schedule(durationMs, () => cluster.network.unclog(from.id, to.id));
   };
   return { start: () => cluster.world.every(everyMs, clog) };
 }
@@ -29,15 +29,15 @@ export function createClogs(cluster: SimCluster, random: SeededRandom): Nemesis 
 export function createSwizzle(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
   if (cluster.members.length < 2 || random.below(3) > 0) return undefined;
   const everyMs = 2_000 + random.below(2_000);
-  let isOver = false;
+  let isStopped = false;
   const swizzle = () => {
-    const links = pairsOf(cluster).filter(() => random.below(2) === 0);
+    const links = memberPairs(cluster).filter(() => random.below(2) === 0);
     const clogMs = random.below(1_000);
     cluster.world.count('swizzled');
     for (const [from, to] of links) {
       const { network, world } = cluster;
       world.schedule(random.below(clogMs + 1), () => {
-        if (!isOver) network.clog(from.id, to.id);
+        if (!isStopped) network.clog(from.id, to.id);
       });
       const releaseMs = clogMs + random.below(1_000);
       world.schedule(releaseMs, () => network.unclog(from.id, to.id));
@@ -47,7 +47,7 @@ export function createSwizzle(cluster: SimCluster, random: SeededRandom): Nemesi
     start: () => {
       const stop = cluster.world.every(everyMs, swizzle);
       return () => {
-        isOver = true;
+        isStopped = true;
         stop();
       };
     },
@@ -61,15 +61,15 @@ export function createSwizzle(cluster: SimCluster, random: SeededRandom): Nemesi
 export function createReplays(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
   if (cluster.members.length < 2 || random.below(3) === 0) return undefined;
   const everyMs = 50 + random.below(1_000);
-  const most = random.pick([1, 10, 100]);
+  const maxFrames = random.pick([1, 10, 100]);
   const replay = () => {
-    const frames = cluster.traffic.slice(random.below(100), 1 + random.below(most));
+    const frames = cluster.traffic.slice(random.below(100), 1 + random.below(maxFrames));
     cluster.world.count('old frame replayed', frames.length);
     for (const { from, to, bytes } of frames) cluster.network.replay(from, to, bytes);
   };
   return { start: () => cluster.world.every(everyMs, replay) };
 }
 
-function pairsOf({ members }: SimCluster): readonly Pair[] {
+function memberPairs({ members }: SimCluster): readonly Pair[] {
   return members.flatMap((a) => members.flatMap((b): Pair[] => (a === b ? [] : [[a, b]])));
 }

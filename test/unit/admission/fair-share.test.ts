@@ -6,45 +6,46 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { quotaKey, withinFairShare } from '../../../src/admission/fair-share.js';
 
-const nobody = () => false;
+const isNotOperator = () => false;
 
 /** Lets each client take as much as it is allowed, round-robin, and returns each one's usage. */
-function taken(limit: number, holders: number): number[] {
-  const held = new Array<number>(holders).fill(0);
-  for (let hasMoved = true; hasMoved; ) {
-    hasMoved = false;
-    for (let i = 0; i < holders; i++) {
-      const used = held.reduce((sum, one) => sum + one, 0);
-      if (!withinFairShare({ limit, used, usedByClient: held[i]! }, nobody)) continue;
-      held[i]!++;
-      hasMoved = true;
+function simulateGreedyClients(limit: number, clientCount: number): number[] {
+  const usage = new Array<number>(clientCount).fill(0);
+  for (let madeProgress = true; madeProgress; ) {
+    madeProgress = false;
+    for (let i = 0; i < clientCount; i++) {
+      const used = usage.reduce((sum, count) => sum + count, 0);
+      if (!withinFairShare({ limit, used, usedByClient: usage[i]! }, isNotOperator)) continue;
+      usage[i]!++;
+      madeProgress = true;
     }
   }
-  return held;
+  return usage;
 }
 
 it('a single client can use at most four fifths of a shared limit', () => {
-  expect(taken(1_000, 1)).toEqual([800]);
+  expect(simulateGreedyClients(1_000, 1)).toEqual([800]);
 });
 
 it('no client is rejected while more than a fifth of a shared limit is free', () => {
   fc.assert(
     fc.property(fc.nat(799), fc.nat(), (used, part) => {
-      expect(withinFairShare({ limit: 1_000, used, usedByClient: part % (used + 1) }, nobody)).toBe(
-        true,
-      );
+      expect(
+        withinFairShare({ limit: 1_000, used, usedByClient: part % (used + 1) }, isNotOperator),
+      ).toBe(true);
     }),
   );
 });
 
 it('greedy clients leave capacity for a new client, and the last slots are reserved for operators', () => {
-  for (const greedy of [1, 2, 3, 4]) {
-    const used = taken(1_000, greedy).reduce((sum, one) => sum + one, 0);
-    expect(withinFairShare({ limit: 1_000, used, usedByClient: 0 }, nobody), `${greedy}`).toBe(
-      true,
-    );
+  for (const greedyCount of [1, 2, 3, 4]) {
+    const used = simulateGreedyClients(1_000, greedyCount).reduce((sum, count) => sum + count, 0);
+    expect(
+      withinFairShare({ limit: 1_000, used, usedByClient: 0 }, isNotOperator),
+      `${greedyCount}`,
+    ).toBe(true);
   }
-  const used = taken(1_000, 500).reduce((sum, one) => sum + one, 0);
+  const used = simulateGreedyClients(1_000, 500).reduce((sum, count) => sum + count, 0);
   expect(used).toBe(950);
   expect(withinFairShare({ limit: 1_000, used, usedByClient: 0 }, () => true)).toBe(true);
   expect(withinFairShare({ limit: 1_000, used: 1_000, usedByClient: 0 }, () => true)).toBe(false);
@@ -59,11 +60,11 @@ it("the quota key is the client's most recently presented credential, or else it
 });
 
 it('all tokens of one namespace share a quota key, so creating more tokens gives no extra share', () => {
-  const [one, other] = ['staging/a', 'staging/b'].map((name) =>
+  const [firstKey, secondKey] = ['staging/a', 'staging/b'].map((name) =>
     quotaKey(['ip:::1', `token:${name}`]),
   );
-  expect(other).toBe(one);
-  expect(quotaKey(['ip:::1', 'token:shop/a'])).not.toBe(one);
+  expect(secondKey).toBe(firstKey);
+  expect(quotaKey(['ip:::1', 'token:shop/a'])).not.toBe(firstKey);
 });
 
 it('ZooKeeper digest users get no quota key of their own, so inventing users gives no extra share', () => {

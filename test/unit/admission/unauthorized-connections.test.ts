@@ -2,40 +2,42 @@
 import { describe, expect, it } from 'vitest';
 import { UnauthorizedConnections } from '../../../src/admission/unauthorized-connections.js';
 
-function strangersOf(...places: readonly string[]): UnauthorizedConnections<string> {
-  const strangers = new UnauthorizedConnections<string>();
-  places.forEach((place, i) => void strangers.add(place, `${place}${i}`));
-  return strangers;
+function connectionsFrom(...addresses: readonly string[]): UnauthorizedConnections<string> {
+  const connections = new UnauthorizedConnections<string>();
+  addresses.forEach((address, i) => void connections.add(address, `${address}${i}`));
+  return connections;
 }
 
-const takeAll = (strangers: UnauthorizedConnections<string>, count: number) =>
-  Array.from({ length: count }, () => strangers.takeOldest());
+const evictMany = (connections: UnauthorizedConnections<string>, count: number) =>
+  Array.from({ length: count }, () => connections.takeOldest());
 
 describe('eviction of unauthorized connections', () => {
   it('the oldest unauthorized connection of the address with the most connections is evicted first', () => {
-    expect(takeAll(strangersOf('a', 'b', 'b', 'a', 'b'), 2)).toEqual(['b1', 'b2']);
+    expect(evictMany(connectionsFrom('a', 'b', 'b', 'a', 'b'), 2)).toEqual(['b1', 'b2']);
   });
 
   it('a flood from one address never evicts the only connection of another address', () => {
-    const strangers = strangersOf('small', ...Array.from({ length: 100 }, () => 'flood'));
+    const connections = connectionsFrom('small', ...Array.from({ length: 100 }, () => 'flood'));
     for (let i = 0; i < 10_000; i++) {
-      strangers.add('flood', `more${i}`);
-      expect(strangers.takeOldest()).not.toBe('small0');
+      connections.add('flood', `more${i}`);
+      expect(connections.takeOldest()).not.toBe('small0');
     }
   });
 
   it('a connection that has closed or become authorized is not evicted', () => {
-    const strangers = strangersOf('a', 'a', 'b');
-    strangers.delete('a', 'a0');
-    strangers.delete('a', 'a0');
-    expect(takeAll(strangers, 3)).toEqual(['a1', 'b2', undefined]);
+    const connections = connectionsFrom('a', 'a', 'b');
+    connections.delete('a', 'a0');
+    connections.delete('a', 'a0');
+    expect(evictMany(connections, 3)).toEqual(['a1', 'b2', undefined]);
   });
 
   it('eviction shifts to a new address after a flood moves there', () => {
-    const strangers = strangersOf(...Array.from({ length: 200 }, () => 'first'));
-    for (let i = 0; i < 300; i++) strangers.add('second', `second${i}`);
+    const connections = connectionsFrom(...Array.from({ length: 200 }, () => 'first'));
+    for (let i = 0; i < 300; i++) connections.add('second', `second${i}`);
     // Of the 200 and 300 connections, about 75 of each should remain.
-    const gone = takeAll(strangers, 350).filter((one) => one?.startsWith('second'));
-    expect(Math.abs(gone.length - 225)).toBeLessThan(64);
+    const evicted = evictMany(connections, 350).filter((connection) =>
+      connection?.startsWith('second'),
+    );
+    expect(Math.abs(evicted.length - 225)).toBeLessThan(64);
   });
 });

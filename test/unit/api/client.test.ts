@@ -22,8 +22,8 @@ import {
 } from '../../../src/client/index.js';
 
 /** A function that is only type-checked and never called. */
-type Body = (client: Client, session: Session) => unknown;
-const typed = (_body: Body): void => undefined;
+type TypeCheckBody = (client: Client, session: Session) => unknown;
+const typeCheck = (_body: TypeCheckBody): void => undefined;
 
 describe('connect', () => {
   test('connect() accepts a string, an array or no endpoints, and returns a Client', () => {
@@ -33,7 +33,7 @@ describe('connect', () => {
   });
 
   test('connect() rejects unknown options at compile time', () => {
-    typed(() => {
+    typeCheck(() => {
       // @ts-expect-error: the option is called timeoutMs
       connect('a:1', { timeout: 5 });
       // @ts-expect-error: the option is called initialMs
@@ -58,12 +58,12 @@ describe('a client', () => {
   });
 
   test('client.value() has the type that its parse function returns', () => {
-    typed(async (client) => {
+    typeCheck(async (client) => {
       expectTypeOf(client.value('/a').value).toEqualTypeOf<string | undefined>();
       const limits = client.value('/a', { parse: (text) => ({ rps: Number(text) }) });
       expectTypeOf(limits.value).toEqualTypeOf<{ rps: number } | undefined>();
-      const led = client.election('/e').run(async ({ fencingToken }) => fencingToken);
-      expectTypeOf(led).toEqualTypeOf<Promise<number>>();
+      const runResult = client.election('/e').run(async ({ fencingToken }) => fencingToken);
+      expectTypeOf(runResult).toEqualTypeOf<Promise<number>>();
       await client.register('web', 8080);
       // @ts-expect-error: tags belong inside the filter option
       client.discover('web', { tags: { v: '7' } });
@@ -71,7 +71,7 @@ describe('a client', () => {
   });
 
   test('each client method rejects unknown options and values at compile time', () => {
-    typed((client, session) => {
+    typeCheck((client, session) => {
       void client.get('/', { consistency: 'session', timeoutMs: 5, signal: undefined });
       // @ts-expect-error: no such consistency
       void client.get('/', { consistency: 'stale' });
@@ -97,12 +97,12 @@ describe('a client', () => {
 
 describe('types of returned values', () => {
   test('values that the SDK returns are deeply read-only', () => {
-    typed((client) => {
-      const found = {} as InstanceSet;
+    typeCheck((client) => {
+      const instanceSet = {} as InstanceSet;
       // @ts-expect-error: read only
-      found.revision = 1;
+      instanceSet.revision = 1;
       // @ts-expect-error: read only
-      found.instances.push({} as Instance);
+      instanceSet.instances.push({} as Instance);
       const instance = {} as Instance;
       // @ts-expect-error: read only
       instance.weight = 1;
@@ -129,7 +129,7 @@ describe('types of returned values', () => {
 
 describe('events', () => {
   test('a WatchEvent narrows by its type field', () => {
-    const show = (event: WatchEvent): void => {
+    const handleEvent = (event: WatchEvent): void => {
       switch (event.type) {
         case 'snapshot':
           expectTypeOf(event.nodes).toEqualTypeOf<readonly TreeNode[]>();
@@ -149,24 +149,24 @@ describe('events', () => {
           expectTypeOf(event).toBeNever();
       }
     };
-    expectTypeOf(show).toBeFunction();
+    expectTypeOf(handleEvent).toBeFunction();
   });
 
   test('an instance event narrows by its type field, and always has a time and a revision', () => {
-    const show = (event: InstanceEvent): void => {
+    const handleEvent = (event: InstanceEvent): void => {
       expectTypeOf(event.time).toEqualTypeOf<number>();
       expectTypeOf(event.revision).toEqualTypeOf<number>();
       if (event.type === 'leave') expectTypeOf(event.reason).toExtend<string>();
       // @ts-expect-error: only a leave event has a reason
       if (event.type === 'join') void event.reason;
     };
-    expectTypeOf(show).toBeFunction();
+    expectTypeOf(handleEvent).toBeFunction();
   });
 });
 
 describe('errors', () => {
   test('isRollcallError() narrows an unknown error, and optionally its code', () => {
-    const look = (error: unknown): void => {
+    const handleError = (error: unknown): void => {
       if (isRollcallError(error, 'NO_NODE')) {
         expectTypeOf(error.code).toEqualTypeOf<'NO_NODE'>();
       } else if (isRollcallError(error)) {
@@ -177,7 +177,7 @@ describe('errors', () => {
       // @ts-expect-error: no such code
       isRollcallError(error, 'NO_NODES');
     };
-    expectTypeOf(look).toBeFunction();
+    expectTypeOf(handleError).toBeFunction();
     expectTypeOf<RollcallError>().toExtend<Error>();
   });
 });

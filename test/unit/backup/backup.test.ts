@@ -12,25 +12,25 @@ import { createSampleState, generateBackupBlocks } from '../../support/backup.js
 import { errorWith } from '../../support/errors.js';
 import { redact } from '../../support/redact.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
-const file = join(folder, 'whole');
-let whole: Buffer;
+const dir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+const file = join(dir, 'whole');
+let intact: Buffer;
 
 beforeAll(async () => {
-  const grown: number[] = [];
-  const bytes = await writeBackup(file, generateBackupBlocks(createSampleState()), (more) =>
-    grown.push(more),
+  const progressSizes: number[] = [];
+  const bytes = await writeBackup(file, generateBackupBlocks(createSampleState()), (size) =>
+    progressSizes.push(size),
   );
-  whole = readFileSync(file);
-  expect([whole.length, grown.at(-1)]).toEqual([bytes, bytes]);
+  intact = readFileSync(file);
+  expect([intact.length, progressSizes.at(-1)]).toEqual([bytes, bytes]);
 });
 
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(dir, { recursive: true }));
 
-const survey = (bytes: Uint8Array) => {
-  const harmed = join(folder, 'harmed');
-  writeFileSync(harmed, bytes);
-  return verifyBackup(harmed);
+const inspectBytes = (bytes: Uint8Array) => {
+  const corrupted = join(dir, 'harmed');
+  writeFileSync(corrupted, bytes);
+  return verifyBackup(corrupted);
 };
 
 test('inspecting a backup reports its cluster, member, epoch and the counts of its contents', async () => {
@@ -39,31 +39,34 @@ test('inspecting a backup reports its cluster, member, epoch and the counts of i
     nodes: 29,
     instances: 3,
     sessions: 3,
-    bytes: whole.length,
+    bytes: intact.length,
   });
 });
 
 test('any corrupted byte in a backup is detected, and the reported byte range contains it', async () => {
   const step = 31;
-  for (let at = 0; at < whole.length; at += step) {
-    const harmed = Buffer.from(whole);
-    harmed[at]! ^= 1 << (at % 8);
-    const error: Error = await survey(harmed).then(
-      () => expect.fail(`the corruption at byte ${at} was not detected`),
-      (found) => found,
+  for (let offset = 0; offset < intact.length; offset += step) {
+    const corrupted = Buffer.from(intact);
+    corrupted[offset]! ^= 1 << (offset % 8);
+    const error: Error = await inspectBytes(corrupted).then(
+      () => expect.fail(`the corruption at byte ${offset} was not detected`),
+      (thrown) => thrown,
     );
-    if (at < 17) continue;
+    if (offset < 17) continue;
     const [, from, to] = /\b(\d+)\D+(\d+)\b/.exec(redact(error.message)) ?? [];
-    expect([Number(from) <= at, at < Number(to)], `${at}: ${error.message}`).toEqual([true, true]);
+    expect([Number(from) <= offset, offset < Number(to)], `${offset}: ${error.message}`).toEqual([
+      true,
+      true,
+    ]);
   }
 });
 
 test('a backup truncated at any length is reported as incomplete, not as corrupted data', async () => {
   const messages = new Set<string>();
-  for (let length = 1; length < whole.length; length += 301) {
-    const error = await survey(whole.subarray(0, length)).catch((reason) => reason);
+  for (let length = 1; length < intact.length; length += 301) {
+    const error = await inspectBytes(intact.subarray(0, length)).catch((reason) => reason);
     expect(error).toEqual(errorWith('CORRUPT', String(length)));
-    messages.add(redact(error.message, { folder, length }));
+    messages.add(redact(error.message, { folder: dir, length }));
   }
   expect([...messages]).toMatchInlineSnapshot(`
     [
@@ -75,39 +78,41 @@ test('a backup truncated at any length is reported as incomplete, not as corrupt
 test.each([
   ['an empty file', () => Buffer.alloc(0), 'CORRUPT'],
   ['a file that is not a backup', () => Buffer.from('{"name":"web"}'), 'INVALID_ARGUMENT'],
-  ['two concatenated backups', () => Buffer.concat([whole, whole]), 'CORRUPT'],
+  ['two concatenated backups', () => Buffer.concat([intact, intact]), 'CORRUPT'],
   [
     'a backup in a newer format',
-    () => Buffer.concat([whole.subarray(0, 16), Buffer.from([9]), whole.subarray(17)]),
+    () => Buffer.concat([intact.subarray(0, 16), Buffer.from([9]), intact.subarray(17)]),
     'NEWER_VERSION',
   ],
   [
     'a backup in a pre-release format',
-    () => Buffer.concat([whole.subarray(0, 16), Buffer.from([1]), whole.subarray(17)]),
+    () => Buffer.concat([intact.subarray(0, 16), Buffer.from([1]), intact.subarray(17)]),
     'OLDER_VERSION',
   ],
 ])('reading %s as a backup fails with a specific error', async (_, bytes, code) => {
-  const error = await survey(bytes()).catch((reason) => reason);
+  const error = await inspectBytes(bytes()).catch((reason) => reason);
   expect(error).toEqual(errorWith(code));
-  expect(redact(error.message, { folder, length: whole.length })).toMatchSnapshot();
+  expect(redact(error.message, { folder: dir, length: intact.length })).toMatchSnapshot();
 });
 
 test('a backup of a newer cluster version is rejected with NEWER_VERSION', async () => {
-  const newer = join(folder, 'newer');
+  const newer = join(dir, 'newer');
   await writeBackup(newer, generateBackupBlocks(createSampleState(), MAX_SUPPORTED_VERSION + 1));
   await expect(verifyBackup(newer)).rejects.toMatchObject({ code: 'NEWER_VERSION' });
 });
 
 test('a backup whose source fails midway leaves no new file and keeps the existing one', async () => {
-  async function* broken() {
+  async function* failingSource() {
     yield* generateBackupBlocks(createSampleState());
     throw new Error('gone');
   }
-  const before = readdirSync(folder);
-  await expect(writeBackup(join(folder, 'new'), broken())).rejects.toThrow('gone');
-  await expect(writeBackup(file, broken())).rejects.toThrow('gone');
-  await expect(writeBackup(folder, broken())).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
-  expect(existsSync(join(folder, 'new'))).toBe(false);
-  expect(readdirSync(folder)).toEqual(before);
-  expect(readFileSync(file).equals(whole)).toBe(true);
+  const before = readdirSync(dir);
+  await expect(writeBackup(join(dir, 'new'), failingSource())).rejects.toThrow('gone');
+  await expect(writeBackup(file, failingSource())).rejects.toThrow('gone');
+  await expect(writeBackup(dir, failingSource())).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+  });
+  expect(existsSync(join(dir, 'new'))).toBe(false);
+  expect(readdirSync(dir)).toEqual(before);
+  expect(readFileSync(file).equals(intact)).toBe(true);
 });

@@ -11,14 +11,22 @@ import { describeProfile } from '../../bench/profile.mjs';
 import { describeFigures, writeMarkdown } from '../../bench/report.mjs';
 import { median, summarize } from '../../bench/summary.mjs';
 
-function sample(system: string, values: number[], more: object = {}) {
-  const named = { workload: 'w', case: 'c', unit: '/s', better: 'higher', system };
+function sample(system: string, values: number[], overrides: object = {}) {
+  const identity = { workload: 'w', case: 'c', unit: '/s', better: 'higher', system };
   const cost = { cpuSeconds: 1, residentMb: 100, longestPauseMs: 7 };
   const costs = [{ name: 'r1', isLeader: true, ...cost }];
-  return { ...named, values, details: { p50Ms: values[0] }, seconds: 1, costs, notes: [], ...more };
+  return {
+    ...identity,
+    values,
+    details: { p50Ms: values[0] },
+    seconds: 1,
+    costs,
+    notes: [],
+    ...overrides,
+  };
 }
 
-const ABOUT = {
+const RUN_INFO = {
   command: 'npm run bench --',
   date: '2026-01-01',
   node: '20.20.2',
@@ -34,25 +42,25 @@ test('the median is the middle value, or the mean of the two middle values', () 
 });
 
 test('the rounds of a benchmark case are summarized as a median with its range and typical details', () => {
-  const [found] = summarize([
+  const [summary] = summarize([
     sample('rollcall', [10]),
     sample('rollcall', [30]),
     sample('rollcall', [20]),
   ]);
-  expect(found?.systems.rollcall).toMatchObject({ median: 20, lowest: 10, highest: 30 });
-  expect(found?.systems.rollcall.details).toEqual({ p50Ms: 20 });
+  expect(summary?.systems.rollcall).toMatchObject({ median: 20, lowest: 10, highest: 30 });
+  expect(summary?.systems.rollcall.details).toEqual({ p50Ms: 20 });
 });
 
 test.each([
   ['higher', 2],
   ['lower', 0.5],
 ])('the ratio against another system is oriented correctly when %s is better', (better, ratio) => {
-  const [found] = summarize([
+  const [summary] = summarize([
     sample('etcd', [10], { better }),
     sample('rollcall', [20], { better }),
   ]);
-  expect(found?.ratios.etcd.median).toBe(ratio);
-  expect(Object.keys(found?.systems)).toEqual(['rollcall', 'etcd']);
+  expect(summary?.ratios.etcd.median).toBe(ratio);
+  expect(Object.keys(summary?.systems)).toEqual(['rollcall', 'etcd']);
 });
 
 test('ratios against other systems are computed per round, and the report shows their range', () => {
@@ -64,7 +72,7 @@ test('ratios against other systems are computed per round, and the report shows 
     sample('zookeeper', [20], { round: 1 }),
   ]);
   expect(cases[0]?.ratios.zookeeper).toMatchObject({ median: 2, lowest: 1, highest: 3 });
-  const text = describeFigures({ cases, about: ABOUT });
+  const text = describeFigures({ cases, about: RUN_INFO });
   expect(text).toContain('2.00 × zookeeper (1.00 – 3.00), 2.00 × etcd');
 });
 
@@ -72,18 +80,18 @@ test('the benchmark report flags a CPU-bound load generator and shows why a case
   const busy = sample('rollcall', [1], { generatorCpu: 0.97 });
   const failed = sample('etcd', [], { costs: [], notes: ['failed: gone'] });
   const cases = summarize([busy, failed]);
-  const text = describeFigures({ cases, about: ABOUT });
+  const text = describeFigures({ cases, about: RUN_INFO });
   expect(text).toContain('the generator is the limit: it took 97 % of a core');
   expect(text).toContain('w, c, etcd: failed: gone');
   expect(cases[0]?.ratios).toEqual({});
 });
 
 test('writeMarkdown replaces only the text between the begin and end markers', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-figures-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, 'page.md');
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-figures-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const file = join(dir, 'page.md');
   writeFileSync(file, '# Title\n<!-- figures: begin -->\nold\n<!-- figures: end -->\nend\n');
-  writeMarkdown(file, { cases: summarize([sample('rollcall', [1])]), about: ABOUT });
+  writeMarkdown(file, { cases: summarize([sample('rollcall', [1])]), about: RUN_INFO });
   const text = readFileSync(file, 'utf8');
   expect(text).toMatch(/^# Title\n<!-- figures: begin -->\n/);
   expect(text).toMatch(/<!-- figures: end -->\nend\n$/);

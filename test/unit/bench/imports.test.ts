@@ -18,16 +18,16 @@ test('scripts import only what the built code exports', async () => {
   const scripts = files.filter((path) => path.endsWith('.mjs'));
   const imports = scripts.flatMap((script) =>
     [...readFileSync(join(ROOT, script), 'utf8').matchAll(IMPORT)].map(([, names, path]) => {
-      const wanted = names!.split(',').map((name) => name.trim().split(' ')[0]!);
-      return { script, file: join(ROOT, dirname(script), path!), wanted };
+      const importedNames = names!.split(',').map((name) => name.trim().split(' ')[0]!);
+      return { script, file: join(ROOT, dirname(script), path!), importedNames };
     }),
   );
   expect(imports.length).toBeGreaterThan(10);
-  const problems: string[] = [];
-  for (const { script, file, wanted } of imports) {
+  const failures: string[] = [];
+  for (const { script, file, importedNames } of imports) {
     const exported: object = await import(file).catch(() => ({}));
-    const missing = wanted.filter((name) => name !== '' && !(name in exported));
-    if (missing.length > 0) problems.push(`${script}: ${missing.join(', ')}`);
+    const missing = importedNames.filter((name) => name !== '' && !(name in exported));
+    if (missing.length > 0) failures.push(`${script}: ${missing.join(', ')}`);
   }
-  expect(problems).toEqual([]);
+  expect(failures).toEqual([]);
 });

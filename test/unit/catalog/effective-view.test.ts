@@ -26,19 +26,19 @@ class Service {
 
   put(id: string, version: string, fields: Partial<Instance> = {}): void {
     const revision = asRevision(++this.lastChangeRevision);
-    const before = this.instances.find((each) => each.id === id);
+    const before = this.instances.find((entry) => entry.id === id);
     const createRevision = before?.createRevision ?? revision;
-    const now = instance({ id, tags: { version }, revision, createRevision, ...fields });
+    const updated = instance({ id, tags: { version }, revision, createRevision, ...fields });
     this.instances = before
-      ? this.instances.map((each) => (each === before ? now : each))
-      : [...this.instances, now];
+      ? this.instances.map((entry) => (entry === before ? updated : entry))
+      : [...this.instances, updated];
   }
 
   remove(id: string): void {
     const revision = ++this.lastChangeRevision;
-    for (const left of this.instances.filter((each) => each.id === id))
-      this.leaves.push({ type: 'leave', instance: left, revision, reason: 'closed' });
-    this.instances = this.instances.filter((each) => each.id !== id);
+    for (const removed of this.instances.filter((entry) => entry.id === id))
+      this.leaves.push({ type: 'leave', instance: removed, revision, reason: 'closed' });
+    this.instances = this.instances.filter((entry) => entry.id !== id);
   }
 
   split(weight: number | undefined): void {
@@ -63,7 +63,7 @@ class Client {
     this.#service = service;
     this.#filter = filter;
     this.#view = effectiveView(service, filter);
-    this.instances = new Map(this.#view.instances.map((each) => [each.id, each]));
+    this.instances = new Map(this.#view.instances.map((entry) => [entry.id, entry]));
   }
 
   read(): readonly InstanceChange[] {
@@ -82,30 +82,35 @@ class Client {
   }
 
   expectEffective(): void {
-    const matching = this.#service.instances.filter((each) => matchesFilter(each, this.#filter));
-    const exact = effectiveInstances(matching, parseSplit(this.#service.settings));
-    const held = [...this.instances.values()];
-    expect(outline(held)).toEqual(outline(exact));
+    const matching = this.#service.instances.filter((entry) => matchesFilter(entry, this.#filter));
+    const expectedInstances = effectiveInstances(matching, parseSplit(this.#service.settings));
+    const cached = [...this.instances.values()];
+    expect(summarize(cached)).toEqual(summarize(expectedInstances));
     for (const version of ['7', '8']) {
-      const target = shareOf(exact, version);
-      expect(Math.abs(shareOf(held, version) - target)).toBeLessThanOrEqual(0.020_001 * target);
+      const target = trafficShare(expectedInstances, version);
+      expect(Math.abs(trafficShare(cached, version) - target)).toBeLessThanOrEqual(
+        0.020_001 * target,
+      );
     }
   }
 }
 
-function outline(instances: readonly Instance[]): string[] {
-  return instances.map((it) => `${it.id} ${it.revision} ${it.state} ${it.weight > 0}`).sort();
+function summarize(instances: readonly Instance[]): string[] {
+  return instances
+    .map((entry) => `${entry.id} ${entry.revision} ${entry.state} ${entry.weight > 0}`)
+    .sort();
 }
 
-function shareOf(instances: readonly Instance[], version: string): number {
+function trafficShare(instances: readonly Instance[], version: string): number {
   const endpoints = instances.filter(receivesTraffic);
-  const sum = (some: readonly Instance[]) => some.reduce((all, { weight }) => all + weight, 0);
+  const sum = (subset: readonly Instance[]) =>
+    subset.reduce((total, { weight }) => total + weight, 0);
   return sum(endpoints.filter(({ tags }) => tags.version === version)) / (sum(endpoints) || 1);
 }
 
-function serviceOf(old: number, fresh: number, percent: number): Service {
+function createService(oldCount: number, newCount: number, percent: number): Service {
   const service = new Service();
-  for (let i = 0; i < old + fresh; i++) service.put(`i${i}`, i < old ? '7' : '8');
+  for (let i = 0; i < oldCount + newCount; i++) service.put(`i${i}`, i < oldCount ? '7' : '8');
   service.split(percent);
   return service;
 }
@@ -128,12 +133,12 @@ test('slow, fast and filtered clients all converge on the effective instances, w
   const filters = fc.constantFrom(undefined, { zone: 'a' });
   const steps = fc.array(step, { maxLength: 60, size: 'max' });
   fc.assert(
-    fc.property(filters, steps, (filter, all) => {
-      const service = serviceOf(3, 2, 5);
+    fc.property(filters, steps, (filter, stepList) => {
+      const service = createService(3, 2, 5);
       const [slow, fast] = [new Client(service, filter), new Client(service, filter)];
-      for (const { action, id, version, fields, isRestored, percent, slowReads } of all) {
-        const marks = isRestored ? ({ suspect: true, restored: true } as const) : {};
-        if (action === 'put') service.put(id, version, { ...fields, ...marks });
+      for (const { action, id, version, fields, isRestored, percent, slowReads } of stepList) {
+        const restoreFlags = isRestored ? ({ suspect: true, restored: true } as const) : {};
+        if (action === 'put') service.put(id, version, { ...fields, ...restoreFlags });
         else if (action === 'remove') service.remove(id);
         else service.split(percent);
         for (const client of slowReads ? [slow, fast] : [fast]) {
@@ -146,33 +151,36 @@ test('slow, fast and filtered clients all converge on the effective instances, w
 });
 
 test.each([
-  { old: 475, fresh: 25, percent: 5, joining: '7', max: 400 },
-  { old: 475, fresh: 25, percent: 5, joining: '8', max: 4_500 },
-  { old: 250, fresh: 250, percent: 50, joining: '8', max: 2_300 },
-])('100 joins of version $joining into $old + $fresh instances send at most $max changes', (shape) => {
-  const service = serviceOf(shape.old, shape.fresh, shape.percent);
-  const client = new Client(service);
-  let sent = 0;
-  for (let i = 0; i < 100; i++) {
-    service.put(`joined${i}`, shape.joining);
-    const changes = client.read();
-    expect(client.instances.has(`joined${i}`)).toBe(true);
-    sent += changes.length;
-  }
-  client.expectEffective();
-  expect(sent).toBeLessThanOrEqual(shape.max);
-});
+  { oldCount: 475, newCount: 25, percent: 5, joining: '7', max: 400 },
+  { oldCount: 475, newCount: 25, percent: 5, joining: '8', max: 4_500 },
+  { oldCount: 250, newCount: 250, percent: 50, joining: '8', max: 2_300 },
+])(
+  '100 joins of version $joining into $old + $fresh instances send at most $max changes',
+  (scenario) => {
+    const service = createService(scenario.oldCount, scenario.newCount, scenario.percent);
+    const client = new Client(service);
+    let sent = 0;
+    for (let i = 0; i < 100; i++) {
+      service.put(`joined${i}`, scenario.joining);
+      const changes = client.read();
+      expect(client.instances.has(`joined${i}`)).toBe(true);
+      sent += changes.length;
+    }
+    client.expectEffective();
+    expect(sent).toBeLessThanOrEqual(scenario.max);
+  },
+);
 
 test('a change of the split weight is sent to clients even if it is within the 2% tolerance', () => {
-  const service = serviceOf(1, 1, 50);
+  const service = createService(1, 1, 50);
   const client = new Client(service);
   service.split(50.1);
   client.read();
-  expect(shareOf([...client.instances.values()], '8')).toBeCloseTo(0.501, 4);
+  expect(trafficShare([...client.instances.values()], '8')).toBeCloseTo(0.501, 4);
 });
 
 test('an instance leaves the effective view with its own reason, or "filtered" if its version gets no traffic', () => {
-  const service = serviceOf(1, 2, 50);
+  const service = createService(1, 2, 50);
   const client = new Client(service);
   service.remove('i1');
   service.split(0);
@@ -184,7 +192,7 @@ test('an instance leaves the effective view with its own reason, or "filtered" i
 });
 
 test('an instance leaves with the reason "unknown" if its departure is no longer retained', () => {
-  const service = serviceOf(2, 0, 50);
+  const service = createService(2, 0, 50);
   const client = new Client(service);
   service.remove('i1');
   service.leaves.length = 0;
@@ -192,7 +200,7 @@ test('an instance leaves with the reason "unknown" if its departure is no longer
 });
 
 test('clients with the same filter share one list of changes', () => {
-  const service = serviceOf(2, 2, 5);
+  const service = createService(2, 2, 5);
   const [a, b] = [new Client(service, { states: ['UP'] }), new Client(service, { states: ['UP'] })];
   service.put('joined', '8');
   expect(a.read()).toBe(b.read());

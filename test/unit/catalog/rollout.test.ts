@@ -26,23 +26,23 @@ import {
   STEP_INTERVAL_MS,
   toSplitReports,
 } from '../../support/rollouts.js';
-import { seeded } from '../client/balancers/support.js';
+import { seededRandom } from '../client/balancers/support.js';
 
-const NOTHING: CallCounts = { requests: 0, failures: 0 };
+const NO_CALLS: CallCounts = { requests: 0, failures: 0 };
 
-const reportOf = (old: CallCounts, fresh: CallCounts) => ({
+const createReport = (old: CallCounts, newCalls: CallCounts) => ({
   identityHash: 1,
   old: calls(old.requests, old),
-  new: calls(fresh.requests, fresh),
+  new: calls(newCalls.requests, newCalls),
 });
 
-function next(
+function evaluate(
   rollout: Rollout,
-  fresh: CallCounts,
+  newCalls: CallCounts,
   { old = { requests: 9_000, failures: 9 }, forMs = STEP_INTERVAL_MS } = {},
 ) {
   return computeNextState(rollout, {
-    reports: [reportOf(old, fresh)],
+    reports: [createReport(old, newCalls)],
     elapsedMs: forMs,
     now: 1_700_000_600_000,
   });
@@ -50,14 +50,14 @@ function next(
 
 test('a rollout advances once a step has had its time and enough calls, and also evaluates the 100% step', () => {
   const enough = { requests: 500, failures: 0 };
-  expect(next(INITIAL_ROLLOUT, { requests: 499, failures: 0 })).toBeUndefined();
-  expect(next(INITIAL_ROLLOUT, enough, { forMs: STEP_INTERVAL_MS - 1 })).toBeUndefined();
-  expect(next({ ...INITIAL_ROLLOUT, state: 'paused' }, enough)).toBeUndefined();
+  expect(evaluate(INITIAL_ROLLOUT, { requests: 499, failures: 0 })).toBeUndefined();
+  expect(evaluate(INITIAL_ROLLOUT, enough, { forMs: STEP_INTERVAL_MS - 1 })).toBeUndefined();
+  expect(evaluate({ ...INITIAL_ROLLOUT, state: 'paused' }, enough)).toBeUndefined();
   const weights: number[] = [];
   let rollout: Rollout = INITIAL_ROLLOUT;
   while (!isRolloutFinished(rollout)) {
     weights.push(rollout.split.weight);
-    rollout = next(rollout, enough)!;
+    rollout = evaluate(rollout, enough)!;
   }
   expect(weights).toEqual([1, 5, 25, 100]);
   expect(rollout).toMatchObject({ state: 'done', split: { weight: 100, seed: 'x' } });
@@ -69,9 +69,9 @@ test.each(['running', 'paused'] as const)(
   'a rollout that is %s rolls back a failing version immediately, at any step',
   (state) => {
     for (const weight of INITIAL_ROLLOUT.steps) {
-      const at = { ...INITIAL_ROLLOUT, state, split: { ...INITIAL_ROLLOUT.split, weight } };
-      const old = weight === 100 ? NOTHING : undefined;
-      expect(next(at, { requests: 100, failures: 5 }, { old, forMs: 1 })).toMatchObject({
+      const atStep = { ...INITIAL_ROLLOUT, state, split: { ...INITIAL_ROLLOUT.split, weight } };
+      const old = weight === 100 ? NO_CALLS : undefined;
+      expect(evaluate(atStep, { requests: 100, failures: 5 }, { old, forMs: 1 })).toMatchObject({
         state: 'returned',
         split: { weight: 0 },
         reason: expect.stringMatching(/\b5\b.*\b100\b.*\b5 ?%/),
@@ -81,11 +81,11 @@ test.each(['running', 'paused'] as const)(
 );
 
 test("a single reporter cannot skew the old version's baseline against which the 100% step is evaluated", () => {
-  const well = { old: calls(9_000, { failures: 9 }), new: calls(900) };
+  const healthy = { old: calls(9_000, { failures: 9 }), new: calls(900) };
   const broken = { old: calls(90_000, { failures: 90_000 }), new: calls(0) };
-  const at = { ...INITIAL_ROLLOUT, split: { ...INITIAL_ROLLOUT.split, weight: 25 } };
-  const reports = toSplitReports([well, well, broken]);
-  const last = computeNextState(at, {
+  const atStep = { ...INITIAL_ROLLOUT, split: { ...INITIAL_ROLLOUT.split, weight: 25 } };
+  const reports = toSplitReports([healthy, healthy, broken]);
+  const last = computeNextState(atStep, {
     reports,
     elapsedMs: STEP_INTERVAL_MS,
     now: 1_700_000_600_000,
@@ -119,18 +119,18 @@ test("a rollout's step status explains what is blocking the promotion", () => {
     describeStep(
       getStepStatus(INITIAL_ROLLOUT, { reports: toSplitReports(sides), elapsedMs, hasInstances }),
     );
-  const calm = { old: calls(9_000), new: calls(300) };
-  const objector = { old: calls(9_000), new: calls(300, { clientErrors: 300 }) };
-  expect(lines([calm, calm, objector])).toMatchInlineSnapshot(`
+  const healthy = { old: calls(9_000), new: calls(300) };
+  const withClientErrors = { old: calls(9_000), new: calls(300, { clientErrors: 300 }) };
+  expect(lines([healthy, healthy, withClientErrors])).toMatchInlineSnapshot(`
     [
       "new version: 0 of 900 calls failed (0 %), 33 % 4xx, median 10 ms",
       "old version: 0 of 27000 calls failed (0 %), 0 % 4xx, median 10 ms",
       "promotion waits: the new version returns more 4xx according to 1 of 3 identities, which is not enough for a rollback yet",
     ]
   `);
-  expect(lines([calm, calm]).slice(2)).toEqual([]);
+  expect(lines([healthy, healthy]).slice(2)).toEqual([]);
   expect(lines([]).slice(2)).toEqual([mentioning('report')]);
-  expect(lines([calm], STEP_INTERVAL_MS - 7_000, false).slice(2)).toEqual([
+  expect(lines([healthy], STEP_INTERVAL_MS - 7_000, false).slice(2)).toEqual([
     mentioning('300', '500'),
     mentioning('UP'),
     mentioning('7 s'),
@@ -140,11 +140,13 @@ test("a rollout's step status explains what is blocking the promotion", () => {
 test('a passed verification promotes a rollout only if no caller reports, and never overrides reports', () => {
   const verified = { ...INITIAL_ROLLOUT, requiresVerify: true };
   const weight = (
-    fresh: VersionCallResults['new'] | undefined,
+    newCalls: VersionCallResults['new'] | undefined,
     verification: Verification | undefined,
     { rollout = verified, forMs = STEP_INTERVAL_MS } = {},
   ) => {
-    const reports = toSplitReports(fresh === undefined ? [] : [{ old: calls(9_000), new: fresh }]);
+    const reports = toSplitReports(
+      newCalls === undefined ? [] : [{ old: calls(9_000), new: newCalls }],
+    );
     return (
       computeNextState(rollout, { reports, elapsedMs: forMs, now: 0, verification }) ?? rollout
     ).split.weight;
@@ -202,8 +204,8 @@ test('a rollout round-trips through the service settings, and is dropped if the 
 const RUNS = 5_000;
 const PER_SECOND = 10;
 
-type Draw = () => number;
-interface Shares {
+type RandomSource = () => number;
+interface FailureRates {
   readonly old: number;
   readonly new: number;
 }
@@ -211,60 +213,66 @@ interface Shares {
 /**
  * Draws the number of requests up to and including the next failure, for the given failure rate.
  */
-function answersTo(share: number, draw: Draw): number {
-  return 1 + Math.floor(Math.log(1 - draw()) / Math.log(1 - share));
+function requestsUntilFailure(failureRate: number, draw: RandomSource): number {
+  return 1 + Math.floor(Math.log(1 - draw()) / Math.log(1 - failureRate));
 }
 
 /**
  * Simulates one rollout step. It evaluates the step after each failure of the new version and when
  * the step's time is up, because a success can never trigger a rollback.
  */
-function stepOn(rollout: Rollout, shares: Shares, draw: Draw): Rollout {
+function simulateStep(rollout: Rollout, failureRates: FailureRates, draw: RandomSource): Rollout {
   const { weight } = rollout.split;
   const newPerMs = (PER_SECOND * weight) / 100 / 1_000;
   const oldPerNew = (100 - weight) / weight;
-  let last = Math.max(500, Math.ceil(STEP_INTERVAL_MS * newPerMs));
-  let [answers, newFailures, oldFailures] = [0, 0, 0];
-  for (let oldFailsAt = answersTo(shares.old, draw); ; ) {
-    const to = answers + answersTo(shares.new, draw);
-    answers = Math.min(to, last);
-    if (to <= last) newFailures++;
-    const oldAnswers = Math.floor(answers * oldPerNew);
-    for (; oldFailsAt <= oldAnswers; oldFailsAt += answersTo(shares.old, draw)) oldFailures++;
-    const old = { requests: oldAnswers, failures: oldFailures };
-    const fresh = { requests: answers, failures: newFailures };
-    const elapsedMs = answers / newPerMs;
-    const written = computeNextState(rollout, {
-      reports: [reportOf(old, fresh)],
+  let requestLimit = Math.max(500, Math.ceil(STEP_INTERVAL_MS * newPerMs));
+  let [requestCount, newFailures, oldFailures] = [0, 0, 0];
+  for (let oldFailsAt = requestsUntilFailure(failureRates.old, draw); ; ) {
+    const nextFailureAt = requestCount + requestsUntilFailure(failureRates.new, draw);
+    requestCount = Math.min(nextFailureAt, requestLimit);
+    if (nextFailureAt <= requestLimit) newFailures++;
+    const oldRequests = Math.floor(requestCount * oldPerNew);
+    for (; oldFailsAt <= oldRequests; oldFailsAt += requestsUntilFailure(failureRates.old, draw))
+      oldFailures++;
+    const old = { requests: oldRequests, failures: oldFailures };
+    const newCalls = { requests: requestCount, failures: newFailures };
+    const elapsedMs = requestCount / newPerMs;
+    const nextState = computeNextState(rollout, {
+      reports: [createReport(old, newCalls)],
       elapsedMs,
       now: 0,
     });
-    if (written !== undefined) return written;
-    if (to < last) continue;
+    if (nextState !== undefined) return nextState;
+    if (nextFailureAt < requestLimit) continue;
     // A version that looks bad stays at its step and receives more requests.
-    if (last > 1e6) throw new Error(`no decision after ${newFailures} failures in ${answers} requests`);
-    last += 500;
+    if (requestLimit > 1e6)
+      throw new Error(`no decision after ${newFailures} failures in ${requestCount} requests`);
+    requestLimit += 500;
   }
 }
 
-function endOf(shares: Shares, draw: Draw): Rollout['state'] {
+function simulateRollout(failureRates: FailureRates, draw: RandomSource): Rollout['state'] {
   let rollout: Rollout = {
     ...INITIAL_ROLLOUT,
-    baseline: baseline(900_000, { failures: 900_000 * shares.old }),
+    baseline: baseline(900_000, { failures: 900_000 * failureRates.old }),
   };
-  while (!isRolloutFinished(rollout)) rollout = stepOn(rollout, shares, draw);
+  while (!isRolloutFinished(rollout)) rollout = simulateStep(rollout, failureRates, draw);
   return rollout.state;
 }
 
 test.each([0.001, 0.01])(
   'at most 10 of 5000 rollouts are rolled back when both versions have the failure rate %d',
-  (share) => {
-    const random = seeded();
+  (failureRate) => {
+    const random = seededRandom();
     const draw = () => random.below(2 ** 32) / 2 ** 32;
-    const ends = Array.from({ length: RUNS }, () => endOf({ old: share, new: share }, draw));
-    expect(ends.filter((end) => end === 'returned').length).toBeLessThanOrEqual(10);
-    const bad = Array.from({ length: 200 }, () => endOf({ old: share, new: share + 0.05 }, draw));
-    expect(new Set(bad)).toEqual(new Set(['returned']));
+    const outcomes = Array.from({ length: RUNS }, () =>
+      simulateRollout({ old: failureRate, new: failureRate }, draw),
+    );
+    expect(outcomes.filter((outcome) => outcome === 'returned').length).toBeLessThanOrEqual(10);
+    const faultyOutcomes = Array.from({ length: 200 }, () =>
+      simulateRollout({ old: failureRate, new: failureRate + 0.05 }, draw),
+    );
+    expect(new Set(faultyOutcomes)).toEqual(new Set(['returned']));
   },
 );
 

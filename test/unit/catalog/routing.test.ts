@@ -15,21 +15,25 @@ import { INSTANCE_STATES, type Instance } from '../../../src/model/instance.js';
 import type { Split } from '../../../src/model/split.js';
 import { instance } from '../../support/instance.js';
 
-const at = (weight: number): Split => ({ tag: 'version', value: '8', weight, seed: 'monday' });
+const splitAt = (weight: number): Split => ({ tag: 'version', value: '8', weight, seed: 'monday' });
 const ids = (instances: readonly Instance[]) => instances.map(({ id }) => id);
 const weights = (instances: readonly Instance[]) => instances.map(({ weight }) => weight);
 const FORMATS = [{}, { maxWeight: 'none' }] as const;
 const RESTORED = { suspect: true, restored: true } as const;
 
-function side(version: string, count: number, fields: Partial<Instance> = {}): Instance[] {
+function instancesOfVersion(
+  version: string,
+  count: number,
+  fields: Partial<Instance> = {},
+): Instance[] {
   return Array.from({ length: count }, (_, i) =>
     instance({ id: `v${version}-${i}`, tags: { version }, ...fields }),
   );
 }
 
 function percentNew(instances: readonly Instance[]): number {
-  const sum = (some: readonly Instance[]) => weights(some).reduce((a, b) => a + b, 0);
-  return (sum(instances.filter((each) => isNewVersion(each, at(0)))) / sum(instances)) * 100;
+  const sum = (subset: readonly Instance[]) => weights(subset).reduce((a, b) => a + b, 0);
+  return (sum(instances.filter((entry) => isNewVersion(entry, splitAt(0)))) / sum(instances)) * 100;
 }
 
 const anyService = fc
@@ -41,26 +45,33 @@ const anyService = fc
       marks: fc.constantFrom<Partial<Instance>>({}, {}, { suspect: true }, RESTORED),
     }),
   )
-  .map((all) => all.map(({ marks, ...rest }, i) => instance({ ...rest, ...marks, id: `i${i}` })));
-const anySplit = fc.option(fc.constantFrom(0, 0.01, 5, 50, 100).map(at), { nil: undefined });
+  .map((allInstances) =>
+    allInstances.map(({ marks, ...rest }, i) => instance({ ...rest, ...marks, id: `i${i}` })),
+  );
+const anySplit = fc.option(fc.constantFrom(0, 0.01, 5, 50, 100).map(splitAt), { nil: undefined });
 
 describe('routing of any service', () => {
   test('a service has endpoints exactly when an instance is UP, and every endpoint is UP', () => {
     fc.assert(
-      fc.property(anyService, anySplit, fc.constantFrom(...FORMATS), (all, split, format) => {
-        const endpoints = effectiveEndpoints(all, split, format);
-        const up = all.filter(({ state }) => state === 'UP');
-        expect(endpoints.length > 0).toBe(up.length > 0);
-        expect(ids(up)).toEqual(expect.arrayContaining(ids(endpoints)));
-      }),
+      fc.property(
+        anyService,
+        anySplit,
+        fc.constantFrom(...FORMATS),
+        (allInstances, split, format) => {
+          const endpoints = effectiveEndpoints(allInstances, split, format);
+          const up = allInstances.filter(({ state }) => state === 'UP');
+          expect(endpoints.length > 0).toBe(up.length > 0);
+          expect(ids(up)).toEqual(expect.arrayContaining(ids(endpoints)));
+        },
+      ),
     );
   });
 
   test('effectiveEndpoints matches route() in order, with integer weights up to maxWeight', () => {
     fc.assert(
-      fc.property(anyService, anySplit, (all, split) => {
-        const endpoints = effectiveEndpoints(all, split, { maxWeight: 5_000 });
-        expect(ids(endpoints)).toEqual(ids(route(all, split).endpoints));
+      fc.property(anyService, anySplit, (allInstances, split) => {
+        const endpoints = effectiveEndpoints(allInstances, split, { maxWeight: 5_000 });
+        expect(ids(endpoints)).toEqual(ids(route(allInstances, split).endpoints));
         expect(weights(endpoints).filter((w) => !Number.isInteger(w) || w > 5_000)).toEqual([]);
       }),
     );
@@ -68,9 +79,9 @@ describe('routing of any service', () => {
 
   test('without a split, routing leaves ordinary instances unchanged', () => {
     fc.assert(
-      fc.property(anyService, (all) => {
-        const plain = all.filter((each) => !needsRouting(each));
-        expect(effectiveInstances(plain, undefined)).toEqual(plain);
+      fc.property(anyService, (allInstances) => {
+        const unrouted = allInstances.filter((entry) => !needsRouting(entry));
+        expect(effectiveInstances(unrouted, undefined)).toEqual(unrouted);
       }),
     );
   });
@@ -78,18 +89,29 @@ describe('routing of any service', () => {
 
 describe('without a split', () => {
   test('an instance with weight 0 gets no traffic while another has a weight', () => {
-    const all = [...side('7', 1, { weight: 0 }), ...side('8', 1)];
-    expect(ids(effectiveEndpoints(all, undefined))).toEqual(['v8-0']);
+    const allInstances = [
+      ...instancesOfVersion('7', 1, { weight: 0 }),
+      ...instancesOfVersion('8', 1),
+    ];
+    expect(ids(effectiveEndpoints(allInstances, undefined))).toEqual(['v8-0']);
   });
 
   test('instances that all have weight 0 get equal shares of the traffic', () => {
-    const all = [...side('7', 2, { weight: 0 }), ...side('8', 1, { state: 'DRAINING' })];
-    expect(weights(effectiveEndpoints(all, undefined))).toEqual([1, 1]);
+    const allInstances = [
+      ...instancesOfVersion('7', 2, { weight: 0 }),
+      ...instancesOfVersion('8', 1, { state: 'DRAINING' }),
+    ];
+    expect(weights(effectiveEndpoints(allInstances, undefined))).toEqual([1, 1]);
   });
 
   test('restored instances get traffic until half of the instances have registered again', () => {
     const weightsWith = (current: number) =>
-      weights(effectiveInstances([...side('7', 2, RESTORED), ...side('8', current)], undefined));
+      weights(
+        effectiveInstances(
+          [...instancesOfVersion('7', 2, RESTORED), ...instancesOfVersion('8', current)],
+          undefined,
+        ),
+      );
     expect(weightsWith(1)).toEqual([100, 100, 100]);
     expect(weightsWith(2)).toEqual([0, 0, 100, 100]);
   });
@@ -101,65 +123,89 @@ describe('under a split', () => {
     const count = fc.integer({ min: 1, max: 30 });
     const weight = fc.integer({ min: 1, max: 1_000 });
     fc.assert(
-      fc.property(percent, count, count, weight, weight, (share, old, fresh, a, b) => {
-        const all = [...side('7', old, { weight: a }), ...side('8', fresh, { weight: b })];
-        const actual = percentNew(effectiveEndpoints(all, at(share)));
+      fc.property(percent, count, count, weight, weight, (share, oldSide, newSide, a, b) => {
+        const allInstances = [
+          ...instancesOfVersion('7', oldSide, { weight: a }),
+          ...instancesOfVersion('8', newSide, { weight: b }),
+        ];
+        const actual = percentNew(effectiveEndpoints(allInstances, splitAt(share)));
         expect(Math.abs(actual - share)).toBeLessThan(0.05);
       }),
     );
   });
 
-  test.each(['DRAINING', 'STARTING'] as const)('under a split, a %s instance with a huge weight does not affect the traffic shares', (state) => {
-    const all = [...side('7', 1), ...side('8', 1), ...side('6', 1, { state, weight: 1_000_000 })];
-    const endpoints = effectiveEndpoints(all, at(1));
-    expect(Math.max(...weights(endpoints))).toBe(65_535);
-    expect(percentNew(endpoints)).toBeCloseTo(1, 1);
-  });
+  test.each(['DRAINING', 'STARTING'] as const)(
+    'under a split, a %s instance with a huge weight does not affect the traffic shares',
+    (state) => {
+      const allInstances = [
+        ...instancesOfVersion('7', 1),
+        ...instancesOfVersion('8', 1),
+        ...instancesOfVersion('6', 1, { state, weight: 1_000_000 }),
+      ];
+      const endpoints = effectiveEndpoints(allInstances, splitAt(1));
+      expect(Math.max(...weights(endpoints))).toBe(65_535);
+      expect(percentNew(endpoints)).toBeCloseTo(1, 1);
+    },
+  );
 
   test('under a split, a version whose weights are all 0 gets no traffic while the other has weight', () => {
-    const all = [...side('7', 2), ...side('8', 2, { weight: 0 })];
-    expect(percentNew(effectiveEndpoints(all, at(50)))).toBe(0);
+    const allInstances = [
+      ...instancesOfVersion('7', 2),
+      ...instancesOfVersion('8', 2, { weight: 0 }),
+    ];
+    expect(percentNew(effectiveEndpoints(allInstances, splitAt(50)))).toBe(0);
   });
 
   test('a protocol without weights includes the new version once its share reaches its fraction of instances', () => {
-    const [old, fresh] = [side('7', 18), side('8', 2)];
-    const all = [...old, ...fresh];
-    const listAt = (share: number) => effectiveInstances(all, at(share), { maxWeight: 'none' });
-    expect([9.99, 10, 99.99, 100].map(listAt)).toEqual([old, all, all, fresh]);
+    const [oldSide, newSide] = [instancesOfVersion('7', 18), instancesOfVersion('8', 2)];
+    const allInstances = [...oldSide, ...newSide];
+    const listAt = (share: number) =>
+      effectiveInstances(allInstances, splitAt(share), { maxWeight: 'none' });
+    expect([9.99, 10, 99.99, 100].map(listAt)).toEqual([
+      oldSide,
+      allInstances,
+      allInstances,
+      newSide,
+    ]);
   });
 
   test.each(FORMATS)('a split of 0 or 100 percent selects only one version (%o)', (format) => {
-    const [old, fresh] = [side('7', 3), side('8', 2)];
-    expect(effectiveInstances([...old, ...fresh], at(0), format)).toEqual(old);
-    expect(effectiveInstances([...old, ...fresh], at(100), format)).toEqual(fresh);
+    const [oldSide, newSide] = [instancesOfVersion('7', 3), instancesOfVersion('8', 2)];
+    expect(effectiveInstances([...oldSide, ...newSide], splitAt(0), format)).toEqual(oldSide);
+    expect(effectiveInstances([...oldSide, ...newSide], splitAt(100), format)).toEqual(newSide);
   });
 
-  test.each(FORMATS)('under a split, a version with no UP instance falls back to the other (%o)', (format) => {
-    const [old, fresh] = [side('7', 2), side('8', 2)];
-    const down = side('7', 2, { state: 'DOWN' });
-    expect(effectiveEndpoints([...down, ...fresh], at(0), format)).toEqual(fresh);
-    expect(effectiveEndpoints(old, at(100), format)).toEqual(old);
-  });
+  test.each(FORMATS)(
+    'under a split, a version with no UP instance falls back to the other (%o)',
+    (format) => {
+      const [oldSide, newSide] = [instancesOfVersion('7', 2), instancesOfVersion('8', 2)];
+      const down = instancesOfVersion('7', 2, { state: 'DOWN' });
+      expect(effectiveEndpoints([...down, ...newSide], splitAt(0), format)).toEqual(newSide);
+      expect(effectiveEndpoints(oldSide, splitAt(100), format)).toEqual(oldSide);
+    },
+  );
 
   test("at a split of 0 percent, the old version's listed suspects are used instead of the new version", () => {
-    const suspects = side('7', 3, { suspect: true });
-    expect(effectiveEndpoints([...suspects, ...side('8', 2)], at(0))).toEqual(suspects);
+    const suspects = instancesOfVersion('7', 3, { suspect: true });
+    expect(effectiveEndpoints([...suspects, ...instancesOfVersion('8', 2)], splitAt(0))).toEqual(
+      suspects,
+    );
   });
 
   test('a routing key gets the endpoints of its version, or of the other version if its own has none', () => {
-    const [old, fresh] = [side('7', 2), side('8', 2)];
+    const [oldSide, newSide] = [instancesOfVersion('7', 2), instancesOfVersion('8', 2)];
     fc.assert(
       fc.property(fc.string(), (key) => {
-        const own = isAssignedToNewVersion(at(50), key) ? fresh : old;
-        expect(endpointsForKey([...old, ...fresh], at(50), key)).toEqual(own);
-        expect(endpointsForKey(old, at(50), key)).toEqual(old);
+        const expectedSide = isAssignedToNewVersion(splitAt(50), key) ? newSide : oldSide;
+        expect(endpointsForKey([...oldSide, ...newSide], splitAt(50), key)).toEqual(expectedSide);
+        expect(endpointsForKey(oldSide, splitAt(50), key)).toEqual(oldSide);
       }),
     );
   });
 
   test('an instance filter applies before routing, and the result is cached', () => {
-    const instances = [...side('7', 1), ...side('8', 1)];
-    const set = { instances, settings: { ...UNSET_SETTINGS, fields: toSplitFields(at(0)) } };
+    const instances = [...instancesOfVersion('7', 1), ...instancesOfVersion('8', 1)];
+    const set = { instances, settings: { ...UNSET_SETTINGS, fields: toSplitFields(splitAt(0)) } };
     const filtered = getEffectiveInstances(set, { tags: { version: '8' } });
     expect(ids(filtered)).toEqual(['v8-0']);
     expect(ids(getEffectiveInstances(set, undefined))).toEqual(['v7-0']);

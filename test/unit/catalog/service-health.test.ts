@@ -8,7 +8,7 @@ import { makeServiceHealth } from '../../support/summary.js';
 const calls = (requests: number, failures: number, windowMs = 60_000) => ({
   calls: { requests, failures, windowMs },
 });
-const left = (ageMs: number, isLoss: boolean) => ({ lastDeparture: { ageMs, isLoss } });
+const departedAgo = (ageMs: number, isLoss: boolean) => ({ lastDeparture: { ageMs, isLoss } });
 
 const CASES: readonly (readonly [string, string, Partial<HealthInput>])[] = [
   ['all expected instances UP', 'healthy ok', { up: 6, expected: 6 }],
@@ -18,7 +18,7 @@ const CASES: readonly (readonly [string, string, Partial<HealthInput>])[] = [
   ['59 failed calls in two minutes', 'healthy ok', { up: 1, ...calls(59, 59, 120_000) }],
   ['exactly 5 % failed calls', 'healthy ok', { up: 1, ...calls(100, 5) }],
   ['only settings', 'healthy idle', {}],
-  ['a scale-down to zero a while ago', 'healthy idle', left(DEPARTURE_WINDOW_MS, false)],
+  ['a scale-down to zero a while ago', 'healthy idle', departedAgo(DEPARTURE_WINDOW_MS, false)],
   ['6 % failed calls', 'degraded calls_failing', { up: 1, ...calls(100, 6) }],
   ['failed calls and 5 of 6', 'degraded calls_failing', { up: 5, expected: 6, ...calls(30, 9) }],
   ['5 of 6 UP', 'degraded below_expected', { up: 5, expected: 6 }],
@@ -32,13 +32,13 @@ const CASES: readonly (readonly [string, string, Partial<HealthInput>])[] = [
   ['one instance DOWN', 'degraded instances_down', { up: 3, down: 1 }],
   ['0 of 1 UP', 'down none_up', { expected: 1 }],
   ['only a DOWN instance', 'down none_up', { down: 1 }],
-  ['its only instance lost', 'down none_up', { lost: 1, ...left(0, true) }],
+  ['its only instance lost', 'down none_up', { lost: 1, ...departedAgo(0, true) }],
   ['no instance and failing calls', 'down none_up', calls(100, 100)],
   ['only suspects', 'down only_suspects', { suspect: 3, expected: 3 }],
   ['only a starting instance', 'down not_ready', { starting: 1 }],
   ['only a draining instance', 'down not_ready', { draining: 1 }],
-  ['its last instance just deregistered', 'down empty', left(0, false)],
-  ['its last instance lost a while ago', 'down empty', left(DEPARTURE_WINDOW_MS, true)],
+  ['its last instance just deregistered', 'down empty', departedAgo(0, false)],
+  ['its last instance lost a while ago', 'down empty', departedAgo(DEPARTURE_WINDOW_MS, true)],
 ];
 
 test.each(CASES)('a service with %s is %s', (_, expected, input) => {

@@ -15,7 +15,7 @@ import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
 import type { TreeNode } from '../../../src/model/node.js';
 import { instanceNode } from '../../support/instance.js';
 
-interface Made {
+interface NodeOptions {
   readonly created?: number;
   readonly ordinal?: number;
   readonly modified?: number;
@@ -24,24 +24,24 @@ interface Made {
 
 function node(
   id: string,
-  { created = 1, ordinal = 0, modified = created, spec }: Made = {},
+  { created = 1, ordinal = 0, modified = created, spec }: NodeOptions = {},
 ): TreeNode {
   const [createRevision, modifyRevision] = [asRevision(created), asRevision(modified)];
   return instanceNode({ service: 's', id, ...spec }, { createRevision, modifyRevision, ordinal });
 }
 
-function change(type: EventType, changed: TreeNode, cause: Cause = 'client'): TreeChange {
-  return { type, path: changed.path, node: changed, cause };
+function change(type: EventType, changedNode: TreeNode, cause: Cause = 'client'): TreeChange {
+  return { type, path: changedNode.path, node: changedNode, cause };
 }
 
 function ids(view: ServiceView): string[] {
   return view.instances.map(({ id }) => id);
 }
 
-function told(changes: readonly InstanceChange[]): string[] {
-  return changes.map((each) => {
-    const reason = each.type === 'leave' ? ` ${each.reason}` : '';
-    return `${each.revision} ${each.type} ${each.instance.id}${reason}`;
+function formatChanges(changes: readonly InstanceChange[]): string[] {
+  return changes.map((instanceChange) => {
+    const reason = instanceChange.type === 'leave' ? ` ${instanceChange.reason}` : '';
+    return `${instanceChange.revision} ${instanceChange.type} ${instanceChange.instance.id}${reason}`;
   });
 }
 
@@ -74,12 +74,12 @@ describe('service view', () => {
   test('reports join, change and leave events when a node is created, changed and deleted', () => {
     const view = new ServiceView();
     view.replace({ nodes: [], revision: 1 });
-    expect(told(view.apply([change('created', node('a', { created: 2 }))], 2))).toEqual([
+    expect(formatChanges(view.apply([change('created', node('a', { created: 2 }))], 2))).toEqual([
       '2 join a',
     ]);
     const drained = node('a', { created: 2, modified: 3, spec: { state: 'DRAINING' } });
-    expect(told(view.apply([change('changed', drained)], 3))).toEqual(['3 change a']);
-    expect(told(view.apply([change('deleted', drained, 'expiry')], 4))).toEqual([
+    expect(formatChanges(view.apply([change('changed', drained)], 3))).toEqual(['3 change a']);
+    expect(formatChanges(view.apply([change('deleted', drained, 'expiry')], 4))).toEqual([
       '4 leave a expired',
     ]);
     expect(ids(view)).toEqual([]);
@@ -103,19 +103,19 @@ describe('service view', () => {
   test('never mutates an instance list that it has already returned', () => {
     const view = new ServiceView();
     view.replace({ nodes: [node('a')], revision: 1 });
-    const before = view.instances;
+    const earlierList = view.instances;
     view.apply([change('created', node('b', { created: 2 }))], 2);
-    expect(before.map(({ id }) => id)).toEqual(['a']);
-    expect(view.instances).not.toBe(before);
+    expect(earlierList.map(({ id }) => id)).toEqual(['a']);
+    expect(view.instances).not.toBe(earlierList);
     expect(view.instances).toBe(view.instances);
   });
 
   test('ignores nodes whose data is not a valid instance', () => {
     const view = new ServiceView();
-    const empty = { ...node('a'), data: Buffer.from('nonsense') };
-    expect(view.replace({ nodes: [empty, node('b')], revision: 1 }).length).toBe(1);
+    const invalidNode = { ...node('a'), data: Buffer.from('nonsense') };
+    expect(view.replace({ nodes: [invalidNode, node('b')], revision: 1 }).length).toBe(1);
     expect(
-      told(view.apply([change('changed', { ...node('b'), data: Buffer.alloc(0) })], 2)),
+      formatChanges(view.apply([change('changed', { ...node('b'), data: Buffer.alloc(0) })], 2)),
     ).toEqual(['2 leave b deregistered']);
   });
 });
@@ -128,9 +128,9 @@ describe('instance filter', () => {
     view.replace({ nodes: [node('a', { spec: { state: 'STARTING' } })], revision: 1 });
     expect(ids(view)).toEqual([]);
     const ready = node('a', { modified: 2 });
-    expect(told(view.apply([change('changed', ready)], 2))).toEqual(['2 join a']);
+    expect(formatChanges(view.apply([change('changed', ready)], 2))).toEqual(['2 join a']);
     const down = node('a', { modified: 3, spec: { state: 'DOWN' } });
-    expect(told(view.apply([change('changed', down)], 3))).toEqual(['3 leave a filtered']);
+    expect(formatChanges(view.apply([change('changed', down)], 3))).toEqual(['3 leave a filtered']);
     expect(view.apply([change('deleted', down)], 4)).toEqual([]);
   });
 
@@ -143,14 +143,17 @@ describe('instance filter', () => {
     [{ tags: { role: 'db', more: 'x' } }, false],
     [{ tags: { role: 'db' }, zone: 'z1', states: ['UP', 'DRAINING'] }, true],
     [{ states: ['DOWN'] }, false],
-  ] as const)('filter %j returns %j for an UP instance in zone z1 with the tag role=db', (filter, expected) => {
-    const view = new ServiceView();
-    view.replace({
-      nodes: [node('a', { spec: { zone: 'z1', tags: { role: 'db' } } })],
-      revision: 1,
-    });
-    expect(matchesFilter(view.instances[0]!, filter)).toBe(expected);
-  });
+  ] as const)(
+    'filter %j returns %j for an UP instance in zone z1 with the tag role=db',
+    (filter, expected) => {
+      const view = new ServiceView();
+      view.replace({
+        nodes: [node('a', { spec: { zone: 'z1', tags: { role: 'db' } } })],
+        revision: 1,
+      });
+      expect(matchesFilter(view.instances[0]!, filter)).toBe(expected);
+    },
+  );
 });
 
 describe('service view after missed events', () => {
@@ -167,7 +170,7 @@ describe('service view after missed events', () => {
       node('came', { created: 6 }),
     ];
     const changes = view.replace({ nodes, revision: 10 });
-    expect(told(changes)).toEqual([
+    expect(formatChanges(changes)).toEqual([
       '6 join came',
       '7 change new state',
       '8 leave back unknown',
@@ -180,13 +183,13 @@ describe('service view after missed events', () => {
     const view = new ServiceView();
     const first = { type: 'snapshot', revision: 1, nodes: [node('a')], resync: false } as const;
     expect(toInstanceEvents(view, first, 0).map(({ type }) => type)).toEqual(['snapshot']);
-    const again = {
+    const resyncSnapshot = {
       type: 'snapshot',
       revision: 9,
       nodes: [node('b', { created: 9 })],
       resync: true,
     } as const;
-    const events = toInstanceEvents(view, again, 0);
+    const events = toInstanceEvents(view, resyncSnapshot, 0);
     expect(events.map(({ type }) => type)).toEqual(['leave', 'join', 'snapshot']);
     expect(events.every((event) => 'resync' in event && event.resync)).toBe(true);
   });
@@ -195,20 +198,25 @@ describe('service view after missed events', () => {
 test('replaying the reported changes on the previous instance list yields the new list', () => {
   const id = fc.constantFrom('a', 'b', 'c', 'd');
   const nodes = fc.uniqueArray(fc.record({ id, created: fc.integer({ min: 1, max: 5 }) }), {
-    selector: (each) => each.id,
+    selector: (entry) => entry.id,
   });
   fc.assert(
     fc.property(fc.array(nodes, { minLength: 2, maxLength: 6 }), (lists) => {
       const view = new ServiceView();
-      let known: Instance[] = [];
+      let replayedInstances: Instance[] = [];
       lists.forEach((list, i) => {
         const revision = 10 + i;
-        const changes = view.replace({ nodes: list.map((each) => node(each.id, each)), revision });
-        for (const each of changes) {
-          known = known.filter((instance) => instance.id !== each.instance.id);
-          if (each.type !== 'leave') known.push(each.instance);
+        const changes = view.replace({
+          nodes: list.map((entry) => node(entry.id, entry)),
+          revision,
+        });
+        for (const instanceChange of changes) {
+          replayedInstances = replayedInstances.filter(
+            (instance) => instance.id !== instanceChange.instance.id,
+          );
+          if (instanceChange.type !== 'leave') replayedInstances.push(instanceChange.instance);
         }
-        expect(new Set(known)).toEqual(new Set(view.instances));
+        expect(new Set(replayedInstances)).toEqual(new Set(view.instances));
       });
     }),
   );

@@ -13,9 +13,9 @@ describe('traffic split fields in service settings', () => {
   test('a traffic split round-trips through service settings and passes validation', () => {
     fc.assert(
       fc.property(weights, fc.string({ minLength: 1 }), (weight, seed) => {
-        const one = { ...split, value: 'a=b', weight, seed };
-        const settings = { ...NO_SETTINGS, fields: toSplitFields(one) };
-        expect(parseSplit(settings)).toEqual(one);
+        const original = { ...split, value: 'a=b', weight, seed };
+        const settings = { ...NO_SETTINGS, fields: toSplitFields(original) };
+        expect(parseSplit(settings)).toEqual(original);
         expect(validateSettings(settings)).toBeUndefined();
       }),
     );
@@ -48,9 +48,13 @@ describe('assignment of users to a traffic split', () => {
   test('a user on the new version stays on it when the split weight increases', () => {
     fc.assert(
       fc.property(fc.string(), fc.string(), weights, weights, (key, seed, a, b) => {
-        const [less, more] = [Math.min(a, b), Math.max(a, b)];
-        const isIn = isAssignedToNewVersion({ ...split, seed, weight: less }, key);
-        if (isIn) expect(isAssignedToNewVersion({ ...split, seed, weight: more }, key)).toBe(true);
+        const [lowerWeight, higherWeight] = [Math.min(a, b), Math.max(a, b)];
+        const isInAtLowerWeight = isAssignedToNewVersion(
+          { ...split, seed, weight: lowerWeight },
+          key,
+        );
+        if (isInAtLowerWeight)
+          expect(isAssignedToNewVersion({ ...split, seed, weight: higherWeight }, key)).toBe(true);
         expect(isAssignedToNewVersion({ ...split, seed, weight: 0 }, key)).toBe(false);
         expect(isAssignedToNewVersion({ ...split, seed, weight: 100 }, key)).toBe(true);
       }),
@@ -58,10 +62,11 @@ describe('assignment of users to a traffic split', () => {
   });
 
   test('a split selects the configured percentage of users, and different users for each seed', () => {
-    const keys = Array.from({ length: 20_000 }, (_, place) => `user-${place}`);
-    const isIn = (seed: string) => (key: string) => isAssignedToNewVersion({ ...split, seed }, key);
-    const monday = keys.filter(isIn('monday'));
+    const keys = Array.from({ length: 20_000 }, (_, index) => `user-${index}`);
+    const isInShareForSeed = (seed: string) => (key: string) =>
+      isAssignedToNewVersion({ ...split, seed }, key);
+    const monday = keys.filter(isInShareForSeed('monday'));
     expect(monday.length / keys.length).toBeCloseTo(0.05, 2);
-    expect(monday.filter(isIn('tuesday')).length / monday.length).toBeLessThan(0.1);
+    expect(monday.filter(isInShareForSeed('tuesday')).length / monday.length).toBeLessThan(0.1);
   });
 });

@@ -35,12 +35,16 @@ describe('impact of an operator action', () => {
   });
 
   it('rejects an action that would leave a service with no UP instance', () => {
-    const only = { ...impact, up: 1, remaining: 0 };
-    expect(() => checkInstancesRemain([impact, only], 'drain')).toThrowErrorMatchingInlineSnapshot(
+    const lastInstanceImpact = { ...impact, up: 1, remaining: 0 };
+    expect(() =>
+      checkInstancesRemain([impact, lastInstanceImpact], 'drain'),
+    ).toThrowErrorMatchingInlineSnapshot(
       `[Exit: this would drain the only instance that is UP: web: 0 of 1 remain UP; 14 subscribers]`,
     );
-    const all = { ...impact, remaining: 0 };
-    expect(() => checkInstancesRemain([all], 'drain')).toThrowErrorMatchingInlineSnapshot(
+    const allInstancesImpact = { ...impact, remaining: 0 };
+    expect(() =>
+      checkInstancesRemain([allInstancesImpact], 'drain'),
+    ).toThrowErrorMatchingInlineSnapshot(
       `[Exit: this would drain all 3 instances that are UP: web: 0 of 3 remain UP; 14 subscribers]`,
     );
   });
@@ -95,14 +99,14 @@ describe('changes to service settings', () => {
   });
 
   it('--expect sets the expected instance count, and 0 clears it', () => {
-    const ten = applySettingsFlags(before, { expect: 10 });
-    expect(ten.fields.expected).toBe('10');
-    expect(describeDifference(before, ten)).toMatchInlineSnapshot(`
+    const expectingTen = applySettingsFlags(before, { expect: 10 });
+    expect(expectingTen.fields.expected).toBe('10');
+    expect(describeDifference(before, expectingTen)).toMatchInlineSnapshot(`
       [
         "expected instances: any number -> 10",
       ]
     `);
-    expect(applySettingsFlags(ten, { expect: 0 })).toEqual(before);
+    expect(applySettingsFlags(expectingTen, { expect: 0 })).toEqual(before);
   });
 });
 
@@ -112,8 +116,8 @@ describe('service summary', () => {
     const instances = states.map((state) => instance({ state }));
     expect(describeStates(instances)).toMatchInlineSnapshot(`"3: 2 UP, 1 DRAINING"`);
     expect(describeStates([])).toMatchInlineSnapshot(`"none"`);
-    const left = [departure({ id: 'b' }), departure({ reason: 'closed' }), departure({})];
-    expect(describeDepartures(left, NOW)).toMatchInlineSnapshot(
+    const departures = [departure({ id: 'b' }), departure({ reason: 'closed' }), departure({})];
+    expect(describeDepartures(departures, NOW)).toMatchInlineSnapshot(
       `"2 expired, 1 closed; the latest a 3m20s ago: see \`rollcall why web/a\`"`,
     );
     expect(describeDepartures([], NOW)).toMatchInlineSnapshot(`"none recorded"`);
@@ -121,7 +125,7 @@ describe('service summary', () => {
 });
 
 describe('tree usage by branch', () => {
-  function groups(root: string, depth: number) {
+  function usageByBranch(root: string, depth: number) {
     const sums = new UsageAggregator(root, depth);
     for (const [path, bytes] of [
       ['/', 0],
@@ -136,7 +140,7 @@ describe('tree usage by branch', () => {
   }
 
   it('tree usage sums each subtree, lists the largest first and ends with the total', () => {
-    expect(groups('/', 1)).toEqual([
+    expect(usageByBranch('/', 1)).toEqual([
       ['/ab', 1, 500],
       ['/a', 3, 111],
       ['/', 5, 611],
@@ -144,12 +148,12 @@ describe('tree usage by branch', () => {
   });
 
   it('tree usage stops at the requested depth and excludes siblings that only share a name prefix', () => {
-    expect(groups('/a', 2)).toEqual([
+    expect(usageByBranch('/a', 2)).toEqual([
       ['/a/x', 2, 110],
       ['/a/x/deep', 1, 100],
       ['/a', 3, 111],
     ]);
-    expect(groups('/a', 0)).toEqual([['/a', 3, 111]]);
+    expect(usageByBranch('/a', 0)).toEqual([['/a', 3, 111]]);
   });
 });
 
@@ -163,20 +167,23 @@ describe('quota formatting', () => {
 });
 
 describe('parsing the command that `tree create --ephemeral` runs', () => {
-  const line = (...words: string[]) => ['node', 'rollcall', 'tree', 'create', '/x', ...words];
+  const buildArgv = (...args: string[]) => ['node', 'rollcall', 'tree', 'create', '/x', ...args];
 
   it.each([
-    [['data'], line('data'), 'data', []],
-    [['sleep', '5'], line('--ephemeral', '--', 'sleep', '5'), undefined, ['sleep', '5']],
-    [['data', 'sleep', '5'], line('data', '--', 'sleep', '5'), 'data', ['sleep', '5']],
-    [['a', '--', 'b'], line('--', 'a', '--', 'b'), undefined, ['a', '--', 'b']],
-    [[], line(), undefined, []],
-  ])('splits the arguments %j into node data and the command after "--"', (given, typed, data, commandLine) => {
-    expect(splitCommand(given, typed)).toEqual({ text: data, commandLine });
-  });
+    [['data'], buildArgv('data'), 'data', []],
+    [['sleep', '5'], buildArgv('--ephemeral', '--', 'sleep', '5'), undefined, ['sleep', '5']],
+    [['data', 'sleep', '5'], buildArgv('data', '--', 'sleep', '5'), 'data', ['sleep', '5']],
+    [['a', '--', 'b'], buildArgv('--', 'a', '--', 'b'), undefined, ['a', '--', 'b']],
+    [[], buildArgv(), undefined, []],
+  ])(
+    'splits the arguments %j into node data and the command after "--"',
+    (positionals, argv, data, commandLine) => {
+      expect(splitCommand(positionals, argv)).toEqual({ text: data, commandLine });
+    },
+  );
 
   it('rejects several data arguments without "--" instead of treating them as a command', () => {
-    expect(() => splitCommand(['a', 'b'], line('a', 'b'))).toThrowErrorMatchingInlineSnapshot(
+    expect(() => splitCommand(['a', 'b'], buildArgv('a', 'b'))).toThrowErrorMatchingInlineSnapshot(
       `[UsageError: DATA must be one argument, got 2]`,
     );
   });

@@ -11,26 +11,26 @@ const members = ['r1', 'r2', 'r3'].map((name) => ({ name, address: `${name}:8655
 const client = { members: () => Promise.resolve(members) } as unknown as Client;
 
 test('a query that every member rejects fails with that single error', async () => {
-  const refusal = new RollcallError('DENIED', 'not permitted: token:web lacks "operate"');
-  await expect(callEachMember(client, () => Promise.reject(refusal))).rejects.toBe(refusal);
+  const rejection = new RollcallError('DENIED', 'not permitted: token:web lacks "operate"');
+  await expect(callEachMember(client, () => Promise.reject(rejection))).rejects.toBe(rejection);
 });
 
 test('unreachable members are listed alongside the responses of the other members', async () => {
-  const asked = await callEachMember(client, ({ member, endpoint }) =>
+  const result = await callEachMember(client, ({ member, endpoint }) =>
     member === 'r2' || endpoint === 'r2:8655'
       ? Promise.reject(new Error('too slow'))
       : Promise.resolve({ member }),
   );
-  expect(asked.answers).toHaveLength(2);
-  expect(asked.unreachableMembers).toEqual(['r2 (too slow)']);
+  expect(result.answers).toHaveLength(2);
+  expect(result.unreachableMembers).toEqual(['r2 (too slow)']);
 });
 
 test('queries a member at its own address when the connected member cannot forward the request', async () => {
   const unreachable = new RollcallError('UNAVAILABLE', 'no route to the member');
-  const asked = await callEachMember(client, ({ endpoint }) =>
+  const result = await callEachMember(client, ({ endpoint }) =>
     endpoint === undefined ? Promise.reject(unreachable) : Promise.resolve({ endpoint }),
   );
-  expect(asked).toEqual({
+  expect(result).toEqual({
     answers: members.map(({ address }) => ({ endpoint: address })),
     unreachableMembers: [],
   });

@@ -9,12 +9,12 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { writeContexts } from '../../../src/cli/contexts.js';
 import { createProgram } from '../../../src/cli/program.js';
 
-const SHOWN = ['ROLLCALL_ENDPOINTS', 'ROLLCALL_TOKEN', 'ROLLCALL_TOKEN_FILE'] as const;
-let folder: string;
+const CHECKED_ENV_VARS = ['ROLLCALL_ENDPOINTS', 'ROLLCALL_TOKEN', 'ROLLCALL_TOKEN_FILE'] as const;
+let configDir: string;
 
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-contexts-'));
-  vi.stubEnv('XDG_CONFIG_HOME', folder);
+  configDir = mkdtempSync(join(tmpdir(), 'rollcall-contexts-'));
+  vi.stubEnv('XDG_CONFIG_HOME', configDir);
   vi.stubEnv('ROLLCALL_CONTEXT', '');
   vi.stubEnv('ROLLCALL_ENDPOINTS', 'dev:1');
   vi.stubEnv('ROLLCALL_TOKEN', 'of-dev');
@@ -26,37 +26,41 @@ beforeEach(async () => {
 afterEach(() => {
   vi.restoreAllMocks();
   vi.unstubAllEnvs();
-  rmSync(folder, { recursive: true });
+  rmSync(configDir, { recursive: true });
 });
 
 /**
  * Runs a command with `flags` and returns the environment variables that its clients would read.
  */
-async function after(...flags: string[]): Promise<readonly (string | undefined)[]> {
-  const line = [...flags, 'completion', 'bash'];
-  await (await createProgram(line)).parseAsync(line, { from: 'user' });
-  return SHOWN.map((name) => process.env[name]);
+async function getEnvAfterCommand(...flags: string[]): Promise<readonly (string | undefined)[]> {
+  const args = [...flags, 'completion', 'bash'];
+  await (await createProgram(args)).parseAsync(args, { from: 'user' });
+  return CHECKED_ENV_VARS.map((name) => process.env[name]);
 }
 
 test('--context overrides the endpoints and token in the environment', async () => {
-  expect(await after('--context', 'prod')).toEqual(['prod:1', 'of-prod', '']);
+  expect(await getEnvAfterCommand('--context', 'prod')).toEqual(['prod:1', 'of-prod', '']);
 });
 
 test('ROLLCALL_CONTEXT does not override endpoints and a token that are also set in the environment', async () => {
   vi.stubEnv('ROLLCALL_CONTEXT', 'prod');
-  expect(await after()).toEqual(['dev:1', 'of-dev', '']);
+  expect(await getEnvAfterCommand()).toEqual(['dev:1', 'of-dev', '']);
 });
 
 test('--token-file takes precedence over the token from the environment or a context', async () => {
-  expect(await after('--token-file', '/t')).toEqual(['dev:1', '', '/t']);
-  expect(await after('--context', 'prod', '--token-file', '/t')).toEqual(['prod:1', '', '/t']);
+  expect(await getEnvAfterCommand('--token-file', '/t')).toEqual(['dev:1', '', '/t']);
+  expect(await getEnvAfterCommand('--context', 'prod', '--token-file', '/t')).toEqual([
+    'prod:1',
+    '',
+    '/t',
+  ]);
 });
 
 test('a context sets the namespace, and --namespace overrides it', async () => {
   vi.stubEnv('ROLLCALL_NAMESPACE', '');
   await writeContexts({ stage: { ROLLCALL_ENDPOINTS: 'prod:1', ROLLCALL_NAMESPACE: 'staging' } });
-  await after('--context', 'stage');
+  await getEnvAfterCommand('--context', 'stage');
   expect(process.env.ROLLCALL_NAMESPACE).toBe('staging');
-  await after('--context', 'stage', '--namespace', 'default');
+  await getEnvAfterCommand('--context', 'stage', '--namespace', 'default');
   expect(process.env.ROLLCALL_NAMESPACE).toBe('default');
 });

@@ -13,7 +13,7 @@ test('diagnosis.md lists exactly the known log events, each with its meaning', (
   );
   const rows = text.split('\n').filter((line) => /^\| `[a-z_]+\.[a-z_]+` \|/.test(line));
   expect(rows).toEqual(
-    Object.entries(LOG_EVENTS).map(([name, what]) => `| \`${name}\` | ${what} |`),
+    Object.entries(LOG_EVENTS).map(([name, description]) => `| \`${name}\` | ${description} |`),
   );
   expect(Object.keys(LOG_EVENTS)).toEqual(Object.keys(LOG_EVENTS).sort());
 });

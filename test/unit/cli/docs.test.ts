@@ -7,26 +7,26 @@ import { CLI_DOCS, renderCliDocs } from '../../../scripts/cli-docs.mjs';
 import { createProgram } from '../../../src/cli/program.js';
 
 const program = await createProgram([]);
-const page: string = renderCliDocs(program);
+const renderedDocs: string = renderCliDocs(program);
 
 it('docs/reference/cli.md matches the output of `node scripts/cli-docs.mjs --write`', () => {
-  const written = readFileSync(new URL(`../../../${CLI_DOCS}`, import.meta.url), 'utf8');
-  expect(written).toBe(page);
+  const committedDocs = readFileSync(new URL(`../../../${CLI_DOCS}`, import.meta.url), 'utf8');
+  expect(committedDocs).toBe(renderedDocs);
 });
 
 it('the CLI reference includes every visible command and no hidden one', () => {
   const names = program
     .createHelp()
     .visibleCommands(program)
-    .map((each) => each.name());
-  for (const name of names.filter((each) => each !== 'help')) {
-    expect(page).toContain(`\n## rollcall ${name}\n`);
+    .map((command) => command.name());
+  for (const name of names.filter((commandName) => commandName !== 'help')) {
+    expect(renderedDocs).toContain(`\n## rollcall ${name}\n`);
   }
-  expect(page).not.toContain('__complete');
-  expect(page).not.toContain('--exit-with-parent');
+  expect(renderedDocs).not.toContain('__complete');
+  expect(renderedDocs).not.toContain('--exit-with-parent');
 });
 
 it('the CLI reference shows option defaults and examples', () => {
-  expect(page).toMatch(/^\| `--check-interval <duration>` \| .+ \(default: 5s\) \|$/m);
-  expect(page).toContain('$ rollcall register web -- node server.js');
+  expect(renderedDocs).toMatch(/^\| `--check-interval <duration>` \| .+ \(default: 5s\) \|$/m);
+  expect(renderedDocs).toContain('$ rollcall register web -- node server.js');
 });

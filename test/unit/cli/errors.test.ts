@@ -2,69 +2,74 @@ import { describe, expect, it } from 'vitest';
 import { describeFailure, EXIT, Exit, UsageError } from '../../../src/cli/errors.js';
 import { ERROR_CODES, RollcallError } from '../../../src/model/errors.js';
 
-const WHERE = '127.0.0.1:8655';
+const ENDPOINT = '127.0.0.1:8655';
 
 describe('CLI error reporting', () => {
-  it.each(ERROR_CODES)('error code %s produces a message, a hint and a non-zero exit code', (code) => {
-    const failure = describeFailure(new RollcallError(code, 'because'), WHERE);
-    expect(failure.message).not.toBe('');
-    expect(failure.hint).not.toBe('');
-    expect(failure.exitCode).toBeGreaterThan(0);
-  });
+  it.each(ERROR_CODES)(
+    'error code %s produces a message, a hint and a non-zero exit code',
+    (code) => {
+      const failure = describeFailure(new RollcallError(code, 'because'), ENDPOINT);
+      expect(failure.message).not.toBe('');
+      expect(failure.hint).not.toBe('');
+      expect(failure.exitCode).toBeGreaterThan(0);
+    },
+  );
 
   it('an UNAVAILABLE error names the endpoint and suggests `rollcall dev` and ROLLCALL_ENDPOINTS', () => {
-    const failure = describeFailure(new RollcallError('UNAVAILABLE', 'refused'), WHERE);
-    expect(failure.message).toContain(WHERE);
+    const failure = describeFailure(new RollcallError('UNAVAILABLE', 'refused'), ENDPOINT);
+    expect(failure.message).toContain(ENDPOINT);
     expect(failure.hint).toContain('rollcall dev');
     expect(failure.hint).toContain('ROLLCALL_ENDPOINTS');
     expect(failure.exitCode).toBe(EXIT.noQuorum);
   });
 
   it('NO_QUORUM exits with 3, TIMEOUT with 124 and other errors with 1', () => {
-    expect(describeFailure(new RollcallError('NO_QUORUM', 'x'), WHERE).exitCode).toBe(3);
-    expect(describeFailure(new RollcallError('TIMEOUT', 'x'), WHERE).exitCode).toBe(124);
-    expect(describeFailure(new RollcallError('ID_IN_USE', 'x'), WHERE).exitCode).toBe(1);
+    expect(describeFailure(new RollcallError('NO_QUORUM', 'x'), ENDPOINT).exitCode).toBe(3);
+    expect(describeFailure(new RollcallError('TIMEOUT', 'x'), ENDPOINT).exitCode).toBe(124);
+    expect(describeFailure(new RollcallError('ID_IN_USE', 'x'), ENDPOINT).exitCode).toBe(1);
   });
 
   it('suggests --ca instead of a token when a member requires TLS', () => {
     const error = new RollcallError('UNAUTHENTICATED', 'x', { reason: 'TLS_REQUIRED' });
-    expect(describeFailure(error, WHERE).hint).toContain('--ca');
-    const other = new RollcallError('UNAUTHENTICATED', 'this token is not known here');
-    expect(describeFailure(other, WHERE).hint).toContain('rollcall access token');
+    expect(describeFailure(error, ENDPOINT).hint).toContain('--ca');
+    const unknownTokenError = new RollcallError('UNAUTHENTICATED', 'this token is not known here');
+    expect(describeFailure(unknownTokenError, ENDPOINT).hint).toContain('rollcall access token');
   });
 
   it('a DENIED error suggests setting a token only if the client presented none', () => {
-    const remedyFor = (who: string) =>
-      describeFailure(new RollcallError('DENIED', `not permitted: ${who} lacks "read *"`), WHERE)
-        .hint;
-    expect(remedyFor('ip:127.0.0.1')).toContain('ROLLCALL_TOKEN');
-    expect(remedyFor('anonymous')).toContain('ROLLCALL_TOKEN');
-    expect(remedyFor('token:web')).toContain('rollcall access grant');
+    const hintFor = (identity: string) =>
+      describeFailure(
+        new RollcallError('DENIED', `not permitted: ${identity} lacks "read *"`),
+        ENDPOINT,
+      ).hint;
+    expect(hintFor('ip:127.0.0.1')).toContain('ROLLCALL_TOKEN');
+    expect(hintFor('anonymous')).toContain('ROLLCALL_TOKEN');
+    expect(hintFor('token:web')).toContain('rollcall access grant');
   });
 
   it('a NO_NODE error gets the generic hint, not the hint of a specific command', () => {
-    const { hint } = describeFailure(new RollcallError('NO_NODE', 'x'), WHERE);
+    const { hint } = describeFailure(new RollcallError('NO_NODE', 'x'), ENDPOINT);
     expect(hint).toContain('rollcall tree ls');
   });
 
   it('an error with an unknown outcome says that the write may have been applied', () => {
     const error = new RollcallError('TIMEOUT', 'no answer', { outcome: 'unknown' });
-    expect(describeFailure(error, WHERE).message).toMatchInlineSnapshot(
+    expect(describeFailure(error, ENDPOINT).message).toMatchInlineSnapshot(
       `"TIMEOUT: no answer (it may have been applied)"`,
     );
   });
 
   it('an unknown error code from a newer member exits with 1', () => {
     const error = new RollcallError('FROM_THE_FUTURE' as 'INTERNAL', 'x');
-    expect(describeFailure(error, WHERE).exitCode).toBe(1);
+    expect(describeFailure(error, ENDPOINT).exitCode).toBe(1);
   });
 
   it('a usage error exits with 2, and an explicit Exit keeps its exit code', () => {
-    expect(describeFailure(new UsageError('no', 'do'), WHERE)).toEqual({
+    expect(describeFailure(new UsageError('no', 'do'), ENDPOINT)).toEqual({
       message: 'no',
       hint: 'do',
       exitCode: 2,
     });
-    expect(describeFailure(new Exit(137), WHERE).exitCode).toBe(137);
+    expect(describeFailure(new Exit(137), ENDPOINT).exitCode).toBe(137);
   });
 });

@@ -8,7 +8,7 @@ import { validateHelpArgs } from '../../../src/cli/help-line.js';
 import { createProgram } from '../../../src/cli/program.js';
 
 const ROOT = new URL('../../../', import.meta.url);
-const PAGES = [
+const DOC_FILES = [
   'README.md',
   ...readdirSync(new URL('docs', ROOT), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.md'))
@@ -20,8 +20,8 @@ const program = await createProgram([]);
  * Returns the arguments of each `rollcall` command that starts a line in a shell code block of the
  * document.
  */
-function linesOf(page: string): string[] {
-  const text = readFileSync(new URL(page, ROOT), 'utf8').replace(/\\\n\s*/g, ' ');
+function extractCommandLines(docFile: string): string[] {
+  const text = readFileSync(new URL(docFile, ROOT), 'utf8').replace(/\\\n\s*/g, ' ');
   const blocks = [...text.matchAll(/^```(?:sh|text|console)\n([\s\S]*?)^```$/gm)];
   return blocks.flatMap(([, block]) =>
     [...block!.matchAll(/^\s*(?:\$ )?(?:npx )?rollcall ([a-z-].*)$/gm)].map(([, line]) => line!),
@@ -29,33 +29,35 @@ function linesOf(page: string): string[] {
 }
 
 /** Splits a command line into unquoted words, up to the first shell operator or comment. */
-function wordsOf(line: string): string[] {
+function splitShellWords(line: string): string[] {
   const words = line.match(/(?:'[^']*'|"[^"]*"|[^\s'"])+/g) ?? [];
   const end = words.findIndex((word) => /^(?:#|\||&&|;|>|<|2>|>\/)/.test(word));
-  const own = end < 0 ? words : words.slice(0, end);
-  return own.map((word) => word.replace(/["']/g, ''));
+  const commandWords = end < 0 ? words : words.slice(0, end);
+  return commandWords.map((word) => word.replace(/["']/g, ''));
 }
 
-test.each(PAGES)('every rollcall command line in %s parses without error', (page) => {
-  const wrong = linesOf(page).flatMap((line) => {
+test.each(DOC_FILES)('every rollcall command line in %s parses without error', (docFile) => {
+  const invalidLines = extractCommandLines(docFile).flatMap((line) => {
     try {
-      validateHelpArgs(program, wordsOf(line));
+      validateHelpArgs(program, splitShellWords(line));
       return [];
     } catch (error) {
       return [`${line}: ${(error as Error).message}`];
     }
   });
-  expect(wrong).toEqual([]);
+  expect(invalidLines).toEqual([]);
 });
 
 test('no example or deployment file combines TLS certificates with --insecure', () => {
   const files = ['cluster/systemd/member.env', 'cluster/kubernetes/base/members.yaml'];
-  const given = files.map((file) => readFileSync(new URL(file, ROOT), 'utf8'));
-  const secured = [...PAGES.flatMap(linesOf), ...given].filter((text) => /tls[-_]/i.test(text));
-  expect(secured.length).toBeGreaterThan(files.length);
-  expect(secured.filter((text) => /insecure/i.test(text))).toEqual([]);
+  const deploymentConfigs = files.map((file) => readFileSync(new URL(file, ROOT), 'utf8'));
+  const tlsExamples = [...DOC_FILES.flatMap(extractCommandLines), ...deploymentConfigs].filter(
+    (text) => /tls[-_]/i.test(text),
+  );
+  expect(tlsExamples.length).toBeGreaterThan(files.length);
+  expect(tlsExamples.filter((text) => /insecure/i.test(text))).toEqual([]);
 });
 
 test('the docs contain more than 100 rollcall command lines to check', () => {
-  expect(PAGES.flatMap(linesOf).length).toBeGreaterThan(100);
+  expect(DOC_FILES.flatMap(extractCommandLines).length).toBeGreaterThan(100);
 });

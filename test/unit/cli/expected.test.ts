@@ -25,8 +25,8 @@ it('a service summary shows instance counts by state, and the expected count if 
 });
 
 it('lists the first five unhealthy services and gives a count of the rest', () => {
-  const many = Array.from({ length: 7 }, (_, i) => ({ ...web, service: `s${i}` }));
-  expect(describeUnhealthy(many)).toMatchInlineSnapshot(
+  const unhealthyServices = Array.from({ length: 7 }, (_, i) => ({ ...web, service: `s${i}` }));
+  expect(describeUnhealthy(unhealthyServices)).toMatchInlineSnapshot(
     `
     [
       "s0 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",
@@ -38,7 +38,7 @@ it('lists the first five unhealthy services and gives a count of the rest', () =
     ]
   `,
   );
-  expect(describeUnhealthy(many.slice(1))).toMatchInlineSnapshot(
+  expect(describeUnhealthy(unhealthyServices.slice(1))).toMatchInlineSnapshot(
     `
     [
       "s1 is degraded, fewer than half of the instances are UP (1 of 10 UP, 2 DRAINING)",

@@ -3,7 +3,7 @@ import { expandLegacyAliases, validateHelpArgs } from '../../../src/cli/help-lin
 import { createProgram } from '../../../src/cli/program.js';
 
 const program = await createProgram([]);
-const shown = program.commands.map((command) => command.name());
+const listedCommands = program.commands.map((command) => command.name());
 
 it.each([
   ['member remove r2 --dry-run', 'members remove r2 --dry-run'],
@@ -19,12 +19,15 @@ it.each([
   ['export /config', 'tree export /config'],
   ['import - --to /copy', 'tree import - --to /copy'],
   ['demo --for 1s', 'dev --demo --for 1s'],
-])('the legacy command `%s` is rewritten to the valid command `%s` and is no longer listed', (old, present) => {
-  const line = expandLegacyAliases(old.split(' '));
-  expect(line.join(' ')).toBe(present);
-  expect(() => validateHelpArgs(program, line)).not.toThrow();
-  expect(shown).not.toContain(old.replace(/^--endpoints \S+ /, '').split(' ')[0]);
-});
+])(
+  'the legacy command `%s` is rewritten to the valid command `%s` and is no longer listed',
+  (legacyLine, currentLine) => {
+    const line = expandLegacyAliases(legacyLine.split(' '));
+    expect(line.join(' ')).toBe(currentLine);
+    expect(() => validateHelpArgs(program, line)).not.toThrow();
+    expect(listedCommands).not.toContain(legacyLine.replace(/^--endpoints \S+ /, '').split(' ')[0]);
+  },
+);
 
 it.each(['register member -- audit', 'tree ls /service', '', '--help', 'constructor'])(
   'leaves `%s` unchanged, because only a legacy name in the command position is rewritten',

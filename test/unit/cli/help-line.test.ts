@@ -7,7 +7,7 @@ import { normalizeHelpCommand, validateHelpArgs } from '../../../src/cli/help-li
 import { createProgram } from '../../../src/cli/program.js';
 
 const program = await createProgram([]);
-const check = (line: string) => () =>
+const validateHelpRequest = (line: string) => () =>
   validateHelpArgs(program, normalizeHelpCommand(line.split(' ')));
 
 describe('help requests', () => {
@@ -21,9 +21,12 @@ describe('help requests', () => {
     'members remov --help',
     'status --outptu json --help',
     'status more --help',
-  ])('rejects the help request `%s`, which contains an unknown command, option or argument', (line) => {
-    expect(check(line)).toThrowErrorMatchingSnapshot();
-  });
+  ])(
+    'rejects the help request `%s`, which contains an unknown command, option or argument',
+    (line) => {
+      expect(validateHelpRequest(line)).toThrowErrorMatchingSnapshot();
+    },
+  );
 
   it.each([
     '--help',
@@ -39,17 +42,17 @@ describe('help requests', () => {
     'members -o json --help',
     'events --since 1h --help',
   ])('accepts the help request `%s`', (line) => {
-    expect(check(line)).not.toThrow();
+    expect(validateHelpRequest(line)).not.toThrow();
   });
 
   it('the default help lists only common commands and options, and points to --help --all for the rest', async () => {
-    const first = program.helpInformation();
-    for (const name of ['register', 'split', 'rollout']) expect(first).toContain(`  ${name} `);
-    expect(first).not.toContain('deregister [options]');
-    expect(first).toMatch(/\d+ .*\d+ .*rollcall --help --all/);
-    const register = program.commands.find((each) => each.name() === 'register')!;
+    const shortHelp = program.helpInformation();
+    for (const name of ['register', 'split', 'rollout']) expect(shortHelp).toContain(`  ${name} `);
+    expect(shortHelp).not.toContain('deregister [options]');
+    expect(shortHelp).toMatch(/\d+ .*\d+ .*rollcall --help --all/);
+    const register = program.commands.find((command) => command.name() === 'register')!;
     expect(register.helpInformation()).toMatch(/\d+ .*rollcall register --help --all/);
-    const whole = await createProgram(['--help', '--all']);
-    expect(whole.helpInformation()).toContain('deregister [options]');
+    const fullHelpProgram = await createProgram(['--help', '--all']);
+    expect(fullHelpProgram.helpInformation()).toContain('deregister [options]');
   });
 });

@@ -11,13 +11,16 @@ describe('formatting instance events as text lines', () => {
   const base = { time: 0, revision: 9, resync: false } as const;
 
   it('prints the address for a join, the changed field for a change, and the reason for a leave', () => {
-    const roll = new InstanceEventFormatter('web');
+    const formatter = new InstanceEventFormatter('web');
     const blue = instance();
     const draining = instance({ state: 'DRAINING' });
     const lines = [
-      ...roll.describe({ ...base, type: 'join', revision: 115, instance: blue }, '12:04:05'),
-      ...roll.describe({ ...base, type: 'change', revision: 116, instance: draining }, '12:04:09'),
-      ...roll.describe(
+      ...formatter.describe({ ...base, type: 'join', revision: 115, instance: blue }, '12:04:05'),
+      ...formatter.describe(
+        { ...base, type: 'change', revision: 116, instance: draining },
+        '12:04:09',
+      ),
+      ...formatter.describe(
         { ...base, type: 'leave', revision: 117, instance: draining, reason: 'closed' },
         '12:04:09',
       ),
@@ -32,9 +35,9 @@ describe('formatting instance events as text lines', () => {
   });
 
   it('prints a snapshot as a header line followed by one line per instance', () => {
-    const roll = new InstanceEventFormatter('web');
+    const formatter = new InstanceEventFormatter('web');
     const instances = [instance({ id: 'a', state: 'STARTING' }), instance({ id: 'b' })];
-    const lines = roll.describe({ ...base, type: 'snapshot', instances }, 'now');
+    const lines = formatter.describe({ ...base, type: 'snapshot', instances }, 'now');
     expect(lines).toHaveLength(3);
     expect(lines[0]).toMatchInlineSnapshot(
       `"now      roll   web            2 instances              rev 9"`,
@@ -43,32 +46,35 @@ describe('formatting instance events as text lines', () => {
   });
 
   it('flags a resync snapshot and warns when the view is stale', () => {
-    const roll = new InstanceEventFormatter('web');
-    const marked = { ...base, type: 'snapshot', instances: [], resync: true } as const;
-    expect(roll.describe(marked, 'now')[0]).toMatchInlineSnapshot(
+    const formatter = new InstanceEventFormatter('web');
+    const resyncSnapshot = { ...base, type: 'snapshot', instances: [], resync: true } as const;
+    expect(formatter.describe(resyncSnapshot, 'now')[0]).toMatchInlineSnapshot(
       `"now      roll   web            0 instances, after a gap rev 9"`,
     );
     const stale = { time: 0, revision: 9, type: 'stale', ageMs: 1600 } as const;
-    expect(roll.describe(stale, 'now')[0]).toMatchInlineSnapshot(
+    expect(formatter.describe(stale, 'now')[0]).toMatchInlineSnapshot(
       `"now      stale  web            not recently confirmed by a leader: the data may be out of date rev 9"`,
     );
   });
 
   it('prints a "live" line only after the view was stale', () => {
-    const roll = new InstanceEventFormatter('web');
+    const formatter = new InstanceEventFormatter('web');
     const live = { time: 0, revision: 9, type: 'live' } as const;
-    expect(roll.describe(live, 'now')).toEqual([]);
-    roll.describe({ time: 0, revision: 9, type: 'stale', ageMs: 1600 }, 'now');
-    expect(roll.describe(live, 'now')[0]).toMatchInlineSnapshot(
+    expect(formatter.describe(live, 'now')).toEqual([]);
+    formatter.describe({ time: 0, revision: 9, type: 'stale', ageMs: 1600 }, 'now');
+    expect(formatter.describe(live, 'now')[0]).toMatchInlineSnapshot(
       `"now      live   web            current again            rev 9"`,
     );
-    expect(roll.describe(live, 'now')).toEqual([]);
+    expect(formatter.describe(live, 'now')).toEqual([]);
   });
 
   it('escapes control characters in instance fields', () => {
-    const roll = new InstanceEventFormatter('web');
-    const evil = instance({ address: '\u001b[2J' });
-    const [line] = roll.describe({ ...base, type: 'join', instance: evil }, 'now');
+    const formatter = new InstanceEventFormatter('web');
+    const maliciousInstance = instance({ address: '\u001b[2J' });
+    const [line] = formatter.describe(
+      { ...base, type: 'join', instance: maliciousInstance },
+      'now',
+    );
     expect(line).not.toContain('\u001b');
   });
 });

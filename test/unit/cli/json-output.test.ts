@@ -85,11 +85,11 @@ describe('JSON lines of `rollcall watch`', () => {
   });
 
   it('JSON watch output flags a resync snapshot and omits the individual changes that it replaces', () => {
-    const gap = { ...base, resync: true };
-    expect(toWatchEventJson({ ...gap, type: 'snapshot', instances: [] })).toMatchObject({
+    const resyncBase = { ...base, resync: true };
+    expect(toWatchEventJson({ ...resyncBase, type: 'snapshot', instances: [] })).toMatchObject({
       resync: true,
     });
-    expect(toWatchEventJson({ ...gap, type: 'join', instance: instance() })).toBeUndefined();
+    expect(toWatchEventJson({ ...resyncBase, type: 'join', instance: instance() })).toBeUndefined();
   });
 
   it('JSON watch lines for stale and live events contain only type, time and revision', () => {

@@ -47,7 +47,11 @@ it.each([
       'sessionTimeoutMs graceMs member actor actorReason',
   ],
   ['override', toOverrideJson(override()), 'service id action who reason untilTime revision'],
-  ['recorded operator action', withIsoTime({ ...audit, action: 'drain' }), 'revision time action subject actor reason'],
+  [
+    'recorded operator action',
+    withIsoTime({ ...audit, action: 'drain' }),
+    'revision time action subject actor reason',
+  ],
   [
     'service',
     toServiceSummaryJson(makeServiceSummary()),

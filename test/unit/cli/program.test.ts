@@ -2,34 +2,34 @@ import type { Command, CommanderError } from 'commander';
 import { expect, it } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
 
-function quiet(program: Command): Command {
+function silenceOutput(program: Command): Command {
   const output = { writeOut: () => {}, writeErr: () => {} };
-  for (const command of [program, ...allBelow(program)]) command.configureOutput(output);
+  for (const command of [program, ...listSubcommands(program)]) command.configureOutput(output);
   return program;
 }
 
-function allBelow(command: Command): Command[] {
-  return command.commands.flatMap((child) => [child, ...allBelow(child)]);
+function listSubcommands(command: Command): Command[] {
+  return command.commands.flatMap((child) => [child, ...listSubcommands(child)]);
 }
 
 /**
  * Returns true if the help lists the command. Hidden commands exist for the shell completion
  * scripts.
  */
-function isShown(command: Command): boolean {
+function isVisible(command: Command): boolean {
   const { parent } = command;
   return parent === null || parent.createHelp().visibleCommands(parent).includes(command);
 }
 
 /** Returns the full name of a command, such as "tree ls". */
-function nameOf(command: Command): string {
+function getFullName(command: Command): string {
   const { parent } = command;
-  return parent?.parent ? `${nameOf(parent)} ${command.name()}` : command.name();
+  return parent?.parent ? `${getFullName(parent)} ${command.name()}` : command.name();
 }
 
-async function codeOf(...line: string[]): Promise<string> {
-  const failure = await quiet(await createProgram(line))
-    .parseAsync(line, { from: 'user' })
+async function getErrorCode(...args: string[]): Promise<string> {
+  const failure = await silenceOutput(await createProgram(args))
+    .parseAsync(args, { from: 'user' })
     .then(
       () => undefined,
       (error: CommanderError) => error,
@@ -38,12 +38,12 @@ async function codeOf(...line: string[]): Promise<string> {
 }
 
 it.each(
-  allBelow(await createProgram())
-    .filter(isShown)
-    .map(nameOf),
+  listSubcommands(await createProgram())
+    .filter(isVisible)
+    .map(getFullName),
 )('the help of `rollcall %s` has a description and examples', async (name) => {
-  const program = quiet(await createProgram());
-  const command = allBelow(program).find((candidate) => nameOf(candidate) === name)!;
+  const program = silenceOutput(await createProgram());
+  const command = listSubcommands(program).find((candidate) => getFullName(candidate) === name)!;
   let help = '';
   command.configureOutput({ writeOut: (text) => (help += text) });
   command.outputHelp();
@@ -72,7 +72,11 @@ it.each([
   ],
   [['register', 'web', '--named-port', 'metrics'], 'commander.invalidArgument', 'no port'],
   [['register', 'web', '--static', '--', 'true'], 'UsageError', 'static outlives the command'],
-  [['register', 'web', '--port', '1', '--check', '/', '--state', 'UP'], 'UsageError', '--check conflicts with --state'],
+  [
+    ['register', 'web', '--port', '1', '--check', '/', '--state', 'UP'],
+    'UsageError',
+    '--check conflicts with --state',
+  ],
   [
     ['register', 'web', '--port', '1', '--static', '--grace', '1s'],
     'commander.conflictingOption',
@@ -111,36 +115,50 @@ it.each([
   [['tree', 'ls', 'config'], 'commander.invalidArgument', 'no path'],
   [['tree', 'rm', '/a', '-r', '--version', '1'], 'UsageError', '--version conflicts with -r'],
   [['tree', 'set', '/a', 'x', '--version', 'y'], 'commander.invalidArgument', 'no version'],
-  [['tree', 'set', '/a', 'x', '--version', '1', '--create'], 'commander.conflictingOption', '--version conflicts with --create'],
-  [['tree', 'create', '/a', '--ttl', '1s', '--container'], 'commander.conflictingOption', '--ttl conflicts with --container'],
+  [
+    ['tree', 'set', '/a', 'x', '--version', '1', '--create'],
+    'commander.conflictingOption',
+    '--version conflicts with --create',
+  ],
+  [
+    ['tree', 'create', '/a', '--ttl', '1s', '--container'],
+    'commander.conflictingOption',
+    '--ttl conflicts with --container',
+  ],
   [['tree', 'create', '/a/'], 'UsageError', 'its name is empty'],
   [['tree', 'quota', '--nodes', '5'], 'UsageError', 'missing PATH'],
   [['services', 'set', 'web', '--suspect-timeout', '61m'], 'commander.invalidArgument', 'too long'],
-  [['tree', 'watch', '/a', '--from', 'then'], 'commander.invalidArgument', 'invalid start revision'],
-])('rejects the command line %j with %s (%s)', async (line, code) => {
-  expect(await codeOf(...line)).toBe(code);
+  [
+    ['tree', 'watch', '/a', '--from', 'then'],
+    'commander.invalidArgument',
+    'invalid start revision',
+  ],
+])('rejects the command line %j with %s (%s)', async (args, code) => {
+  expect(await getErrorCode(...args)).toBe(code);
 });
 
 it('--version prints the CLI version before a command, and is an option of the command after it', async () => {
-  expect(await codeOf('--version')).toBe('commander.version');
-  expect(await codeOf('tree', 'set', '/a', 'x', '--version', 'y')).not.toBe('commander.version');
+  expect(await getErrorCode('--version')).toBe('commander.version');
+  expect(await getErrorCode('tree', 'set', '/a', 'x', '--version', 'y')).not.toBe(
+    'commander.version',
+  );
 });
 
 it('error messages escape control characters in the arguments that they repeat', async () => {
   const program = await createProgram([]);
-  let said = '';
-  for (const command of [program, ...allBelow(program)]) {
-    command.configureOutput({ writeErr: (text) => (said += text) });
+  let stderr = '';
+  for (const command of [program, ...listSubcommands(program)]) {
+    command.configureOutput({ writeErr: (text) => (stderr += text) });
   }
   await program.parseAsync(['why', 'a\u001b]0;x\u0007'], { from: 'user' }).catch(() => {});
-  expect(said).toContain('\\u001b');
-  expect(said).not.toContain('\u001b');
+  expect(stderr).toContain('\\u001b');
+  expect(stderr).not.toContain('\u001b');
 });
 
 it.each([
   [['--endpoints', 'watch:1', 'tree', 'get', '/'], ['tree']],
   [['tree', '--help'], ['tree']],
-])('loads only the invoked command for the arguments %j', async (line, names) => {
-  const program = await createProgram(line);
+])('loads only the invoked command for the arguments %j', async (args, names) => {
+  const program = await createProgram(args);
   expect(program.commands.map((command) => command.name())).toEqual(names);
 });

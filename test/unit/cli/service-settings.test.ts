@@ -7,8 +7,12 @@ import { formatUndoCommand } from '../../../src/cli/commands/services.js';
 
 test('the undo hint for a new service is one command that reverts all its settings', () => {
   expect(formatUndoCommand('helo', { expect: 3 })).toBe('rollcall services set helo --expect 0');
-  const all = { policy: 'p2c', minimumHealthy: 50, field: { 'x-owner': 'ann', 'x-team': 'a' } };
-  expect(formatUndoCommand('helo', all)).toBe(
+  const allFlags = {
+    policy: 'p2c',
+    minimumHealthy: 50,
+    field: { 'x-owner': 'ann', 'x-team': 'a' },
+  };
+  expect(formatUndoCommand('helo', allFlags)).toBe(
     'rollcall services set helo --policy "" --minimum-healthy 0 --unset x-owner --unset x-team',
   );
   expect(formatUndoCommand('helo', { expect: 0, unset: ['x-owner'] })).toBeUndefined();

@@ -11,14 +11,14 @@ const ROW = Object.fromEntries(UNSAFE_TEXTS.map((text) => [`of ${text}`, [text, 
  * Returns everything that `print` writes to stdout and stderr, and asserts that it has no unescaped
  * control characters.
  */
-async function shown(print: () => unknown): Promise<string> {
+async function captureEscapedOutput(print: () => unknown): Promise<string> {
   let text = '';
-  const take = (chunk: unknown) => {
+  const capture = (chunk: unknown) => {
     text += String(chunk);
     return true;
   };
   const spies = [process.stdout, process.stderr].map((stream) =>
-    vi.spyOn(stream, 'write').mockImplementation(take),
+    vi.spyOn(stream, 'write').mockImplementation(capture),
   );
   try {
     await print();
@@ -32,11 +32,14 @@ async function shown(print: () => unknown): Promise<string> {
 it.each([
   ['json', (text: string): unknown => JSON.parse(text)],
   ['yaml', (text: string): unknown => parse(text)],
-] as const)('%s output escapes terminal control characters and parses back to the same value', async (format, read) => {
-  expect(read(await shown(() => printObject(ROW, format)))).toEqual(ROW);
-  expect(read(await shown(() => printList([ROW], format)))).toEqual([ROW]);
-  expect(read(await shown(() => printEvent(ROW, format)))).toEqual(ROW);
-});
+] as const)(
+  '%s output escapes terminal control characters and parses back to the same value',
+  async (format, parseOutput) => {
+    expect(parseOutput(await captureEscapedOutput(() => printObject(ROW, format)))).toEqual(ROW);
+    expect(parseOutput(await captureEscapedOutput(() => printList([ROW], format)))).toEqual([ROW]);
+    expect(parseOutput(await captureEscapedOutput(() => printEvent(ROW, format)))).toEqual(ROW);
+  },
+);
 
 it('an NDJSON export escapes terminal control characters and parses back to the same data', () => {
   const data = new TextEncoder().encode(UNSAFE_TEXTS.join());
@@ -62,10 +65,10 @@ it('printLine escapes control characters on a TTY, but not when piped', async ()
   const { isTTY } = process.stdout;
   try {
     process.stdout.isTTY = true;
-    expect(await shown(() => printLine('\u202ea'))).toBe('\\u202ea\n');
-    expect(await shown(() => note('\u009ba'))).toBe('\\u009ba\n');
+    expect(await captureEscapedOutput(() => printLine('\u202ea'))).toBe('\\u202ea\n');
+    expect(await captureEscapedOutput(() => note('\u009ba'))).toBe('\\u009ba\n');
     process.stdout.isTTY = false;
-    await expect(shown(() => printLine('\u202ea'))).rejects.toThrow('not to match');
+    await expect(captureEscapedOutput(() => printLine('\u202ea'))).rejects.toThrow('not to match');
   } finally {
     process.stdout.isTTY = isTTY;
   }

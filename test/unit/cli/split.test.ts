@@ -19,7 +19,7 @@ import type { Client } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { instance } from '../../support/instance.js';
 
-function served(
+function makeService(
   versions: Readonly<Record<string, number>>,
   fields: Partial<Instance> = {},
 ): ServiceSnapshot {
@@ -31,34 +31,39 @@ function served(
   return { service: 'web', settings: UNSET_SETTINGS, instances, suspects: [] };
 }
 
-const both = served({ 7: 18, 8: 2 });
-const made = (who: ServiceSnapshot, ...steps: readonly SplitUpdate[]) =>
-  steps.reduce((settings, next) => applySplitUpdate(who, settings, next), {
+const twoVersionService = makeService({ 7: 18, 8: 2 });
+const applySplitSteps = (service: ServiceSnapshot, ...steps: readonly SplitUpdate[]) =>
+  steps.reduce((settings, next) => applySplitUpdate(service, settings, next), {
     policy: 'p2c',
     minimumHealthy: 0,
     fields: { 'x-owner': 'ann' } as Readonly<Record<string, string>>,
   });
 
 test('a split keeps its seed when its weight changes, and gets a new seed for the next version', () => {
-  const five = parseSplit(made(both, setVersionWeight('version=8', 5)))!;
-  expect(five).toMatchObject({ tag: 'version', value: '8', weight: 5 });
-  const steps = [() => five, setVersionWeight('version=8', 25)];
-  expect(parseSplit(made(both, ...steps))).toEqual({ ...five, weight: 25 });
+  const fivePercentSplit = parseSplit(
+    applySplitSteps(twoVersionService, setVersionWeight('version=8', 5)),
+  )!;
+  expect(fivePercentSplit).toMatchObject({ tag: 'version', value: '8', weight: 5 });
+  const steps = [() => fivePercentSplit, setVersionWeight('version=8', 25)];
+  expect(parseSplit(applySplitSteps(twoVersionService, ...steps))).toEqual({
+    ...fivePercentSplit,
+    weight: 25,
+  });
   const next = parseSplit(
-    made(
-      served({ 8: 2, 9: 1 }),
+    applySplitSteps(
+      makeService({ 8: 2, 9: 1 }),
       ...steps,
       setVersionWeight('version=8', 100),
       setVersionWeight('version=9', 5),
     ),
   )!;
   expect(next.value).toBe('9');
-  expect(next.seed).not.toBe(five.seed);
+  expect(next.seed).not.toBe(fivePercentSplit.seed);
 });
 
 test('ending a split removes its fields and keeps the other service settings', () => {
-  const gone = served({ 8: 2 });
-  const settings = made(gone, setVersionWeight('version=8', 100), endSplit);
+  const newVersionOnly = makeService({ 8: 2 });
+  const settings = applySplitSteps(newVersionOnly, setVersionWeight('version=8', 100), endSplit);
   expect(settings).toEqual({ policy: 'p2c', minimumHealthy: 0, fields: { 'x-owner': 'ann' } });
 });
 
@@ -68,15 +73,15 @@ describe('rejected split changes', () => {
     ['a split on a misspelled tag', setVersionWeight('versoin=8', 5)],
     ['ending a split when none exists', endSplit],
   ])('rejects %s', (_, next) => {
-    expect(() => made(both, next)).toThrowErrorMatchingSnapshot();
+    expect(() => applySplitSteps(twoVersionService, next)).toThrowErrorMatchingSnapshot();
   });
 
   test('rejects a split to a version that has no server yet, and suggests starting with --weight 0', () => {
-    const start = () => made(both, setVersionWeight('version=9', 5));
-    expect(start).toThrowErrorMatchingInlineSnapshot(
+    const startSplit = () => applySplitSteps(twoVersionService, setVersionWeight('version=9', 5));
+    expect(startSplit).toThrowErrorMatchingInlineSnapshot(
       `[Exit: no instance of web has the tag version=9; its instances have version=7, version=8]`,
     );
-    expect(start).toThrow(
+    expect(startSplit).toThrow(
       expect.objectContaining({
         hint: expect.stringContaining('`rollcall split web version=9 --weight 0`'),
       }),
@@ -84,30 +89,44 @@ describe('rejected split changes', () => {
   });
 
   test('rejects a split to a version whose servers are all DOWN', () => {
-    const down = served({ 8: 2 }, { state: 'DOWN' });
-    expect(() => made(down, setVersionWeight('version=8', 5))).toThrowErrorMatchingInlineSnapshot(
-      `[Exit: no server of web with the tag version=8 is UP]`,
-    );
+    const downService = makeService({ 8: 2 }, { state: 'DOWN' });
+    expect(() =>
+      applySplitSteps(downService, setVersionWeight('version=8', 5)),
+    ).toThrowErrorMatchingInlineSnapshot(`[Exit: no server of web with the tag version=8 is UP]`);
   });
 
   test.each([
-    ['a split to a third version while two versions receive traffic', 25, setVersionWeight('version=9', 5)],
+    [
+      'a split to a third version while two versions receive traffic',
+      25,
+      setVersionWeight('version=9', 5),
+    ],
     ['ending a split while two versions receive traffic', 25, endSplit],
     ['ending a split at 100% while old servers are still registered', 100, endSplit],
-    ['a split to a third version while old servers are still registered', 100, setVersionWeight('version=9', 5)],
-    ['a split to a third version while a rolled-back version is still registered', 0, setVersionWeight('version=9', 5)],
+    [
+      'a split to a third version while old servers are still registered',
+      100,
+      setVersionWeight('version=9', 5),
+    ],
+    [
+      'a split to a third version while a rolled-back version is still registered',
+      0,
+      setVersionWeight('version=9', 5),
+    ],
     ['ending a split while a rolled-back version is still registered', 0, endSplit],
   ])('rejects %s', (_, weight, next) => {
-    const three = served({ 7: 1, 8: 1, 9: 1 });
+    const threeVersionService = makeService({ 7: 1, 8: 1, 9: 1 });
     expect(() =>
-      made(three, setVersionWeight('version=8', weight), next),
+      applySplitSteps(threeVersionService, setVersionWeight('version=8', weight), next),
     ).toThrowErrorMatchingSnapshot();
   });
 
   test('allows rolling a split back to 0% after the servers of the new version are gone', () => {
-    const split = parseSplit(made(both, setVersionWeight('version=8', 5)))!;
+    const split = parseSplit(applySplitSteps(twoVersionService, setVersionWeight('version=8', 5)))!;
     expect(
-      parseSplit(made(served({ 7: 18 }), () => split, setVersionWeight('version=8', 0)))?.weight,
+      parseSplit(
+        applySplitSteps(makeService({ 7: 18 }), () => split, setVersionWeight('version=8', 0)),
+      )?.weight,
     ).toBe(0);
   });
 });
@@ -130,37 +149,39 @@ test('the error for an unknown service explains that a service exists once its f
 
 test('the description of a split gives the share of calls per server, or explains why one side gets none', () => {
   const split = { tag: 'version', value: '8', weight: 5, seed: 's' };
-  expect(describeSplit(both, split)).toMatchInlineSnapshot(`
+  expect(describeSplit(twoVersionService, split)).toMatchInlineSnapshot(`
     [
       "web: version=8 gets 5 % of the users",
       "with version=8: 2 servers, each with 2.5 % of the calls",
       "others: 18 servers, each with 5.28 % of the calls",
     ]
   `);
-  expect(describeSplit(served({ 7: 1, 8: 1 }), split)[1]).toMatchInlineSnapshot(
+  expect(describeSplit(makeService({ 7: 1, 8: 1 }), split)[1]).toMatchInlineSnapshot(
     `"with version=8: 1 server, with 5 % of the calls"`,
   );
-  expect(describeSplit(served({ 7: 1 }), split)).toMatchInlineSnapshot(`
+  expect(describeSplit(makeService({ 7: 1 }), split)).toMatchInlineSnapshot(`
     [
       "web: no server with version=8 is UP; until one is, the others serve all users; then version=8 gets 5 % of the users",
     ]
   `);
-  const planned = parseSplit(made(served({ 7: 1 }), setVersionWeight('version=8', 0)));
-  expect(describeSplit(served({ 7: 1 }), planned)[0]).toMatchInlineSnapshot(
+  const zeroWeightSplit = parseSplit(
+    applySplitSteps(makeService({ 7: 1 }), setVersionWeight('version=8', 0)),
+  );
+  expect(describeSplit(makeService({ 7: 1 }), zeroWeightSplit)[0]).toMatchInlineSnapshot(
     `"web: no server with version=8 is UP; until one is, the others serve all users; then version=8 gets 0 % of the users"`,
   );
-  expect(describeSplit(served({ 8: 1 }), planned)).toMatchInlineSnapshot(`
+  expect(describeSplit(makeService({ 8: 1 }), zeroWeightSplit)).toMatchInlineSnapshot(`
     [
       "web: only servers with version=8 are UP; they serve all users until another server is UP; then version=8 gets 0 % of the users",
       "\`rollcall split web --end\` ends the split",
     ]
   `);
-  expect(describeSplit(served({}), split)).toMatchInlineSnapshot(`
+  expect(describeSplit(makeService({}), split)).toMatchInlineSnapshot(`
     [
       "web: no server is UP; version=8 gets 5 % of the users once both versions have one",
     ]
   `);
-  expect(describeSplit(both, undefined)).toMatchInlineSnapshot(`
+  expect(describeSplit(twoVersionService, undefined)).toMatchInlineSnapshot(`
     [
       "web: no split",
     ]
@@ -168,22 +189,25 @@ test('the description of a split gives the share of calls per server, or explain
 });
 
 test('a version whose instances all have weight 0 is not described as receiving traffic', () => {
-  const instances = [...served({ 7: 2 }).instances, ...served({ 8: 1 }, { weight: 0 }).instances];
+  const instances = [
+    ...makeService({ 7: 2 }).instances,
+    ...makeService({ 8: 1 }, { weight: 0 }).instances,
+  ];
   const split = { tag: 'version', value: '8', weight: 5, seed: 's' };
-  expect(describeSplit({ ...both, instances }, split)).toEqual([
+  expect(describeSplit({ ...twoVersionService, instances }, split)).toEqual([
     expect.stringContaining('the others serve all users'),
   ]);
 });
 
 test('the instance list shows the side of the split and the share of users for each instance', () => {
-  const { instances } = served({ 7: 1, 8: 1 });
+  const { instances } = makeService({ 7: 1, 8: 1 });
   const split = { tag: 'version', value: '8', weight: 0.07, seed: 's' };
   const { columns, row } = withSplitColumn(split, instances);
-  const shown = instances.map((one) => [
-    columns.at(-1)!.value(one),
-    (row(one) as { side: string }).side,
+  const cells = instances.map((item) => [
+    columns.at(-1)!.value(item),
+    (row(item) as { side: string }).side,
   ]);
-  expect(shown).toMatchInlineSnapshot(`
+  expect(cells).toMatchInlineSnapshot(`
     [
       [
         "all others: 99.93 %",
@@ -204,12 +228,12 @@ test.for([
 ])(
   'the instance list shows 100% for version $version when it is the only one, under a split at $weight percent',
   ({ version, weight, shown }) => {
-    const { instances } = served({ [version]: 1 });
+    const { instances } = makeService({ [version]: 1 });
     const { columns } = withSplitColumn(
       { tag: 'version', value: '8', weight, seed: 's' },
       instances,
     );
-    expect(instances.map((one) => columns.at(-1)!.value(one))).toEqual([shown]);
+    expect(instances.map((item) => columns.at(-1)!.value(item))).toEqual([shown]);
   },
 );
 
@@ -218,14 +242,14 @@ test('listing instances queries only one member, so an unresponsive member canno
   // member.
   const client = {
     get: async () => undefined,
-    instances: async () => ({ instances: both.instances }),
+    instances: async () => ({ instances: twoVersionService.instances }),
     admin: { suspects: async () => [] },
   } as unknown as Client;
-  const shown = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const stdoutSpy = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   try {
     await listInstances(client, 'web', { output: 'name' });
-    expect(shown.mock.calls.flat().join('').split('\n')).toContain('v8-1');
+    expect(stdoutSpy.mock.calls.flat().join('').split('\n')).toContain('v8-1');
   } finally {
-    shown.mockRestore();
+    stdoutSpy.mockRestore();
   }
 });

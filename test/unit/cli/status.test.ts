@@ -24,38 +24,43 @@ it.each([
 
 it('warns about a certificate that expires within two weeks and shows the renewal command', () => {
   const now = Date.parse('2026-12-22T12:00:00Z');
-  const notice = (days: number) =>
+  const certificateWarning = (days: number) =>
     findCertificateIssue({ name: 'r1', certificateExpiresAt: now + days * 86_400_000 }, now);
-  expect(notice(15)).toBeUndefined();
-  expect(notice(13)).toMatchInlineSnapshot(`
+  expect(certificateWarning(15)).toBeUndefined();
+  expect(certificateWarning(13)).toMatchInlineSnapshot(`
     {
       "hint": "renew it, for example with \`rollcall cert member r1 --renew\`",
       "what": "its certificate ends on 2027-01-04",
     }
   `);
-  expect(notice(-1)?.what).toMatchInlineSnapshot(`"its certificate has ended on 2026-12-21"`);
+  expect(certificateWarning(-1)?.what).toMatchInlineSnapshot(
+    `"its certificate has ended on 2026-12-21"`,
+  );
   expect(findCertificateIssue({ name: 'r1', certificateExpiresAt: 0 }, now)).toBeUndefined();
 });
 
 it('the JSON status has null, not an empty list, for unhealthy services when their health is unknown', () => {
   const status = { leader: undefined } as never;
-  const none = { reference: status, members: [] };
-  expect(toStatusJson(none, undefined)).toMatchObject({ unhealthy: null });
-  expect(toStatusJson(none, [])).toMatchObject({ unhealthy: [] });
+  const leaderlessStatus = { reference: status, members: [] };
+  expect(toStatusJson(leaderlessStatus, undefined)).toMatchObject({ unhealthy: null });
+  expect(toStatusJson(leaderlessStatus, [])).toMatchObject({ unhealthy: [] });
 });
 
 it('the member table fits 80 columns without truncation, even with large values', () => {
   const member = { name: 'r1', address: '192.168.100.101:8655', role: 'follower' };
-  const numbers = {
+  const counters = {
     appliedIndex: 12_345_678,
     commitIndex: 12_345_678,
     uptimeMs: 1e9,
     connections: 12_000,
   };
-  const view = { ...numbers, leader: 'r2', disk: 'ok', diskFreeBytes: 1e12 };
-  const ahead = { member: {}, view: { ...view, commitIndex: 12_400_000 } } as MemberView;
-  const own = { member, view, fromHere: 'another cluster' } as MemberView;
-  const lines = renderTable([...getMemberColumns([own, ahead]), REACHABLE_COLUMN], [own]);
+  const view = { ...counters, leader: 'r2', disk: 'ok', diskFreeBytes: 1e12 };
+  const memberAhead = { member: {}, view: { ...view, commitIndex: 12_400_000 } } as MemberView;
+  const laggingMember = { member, view, fromHere: 'another cluster' } as MemberView;
+  const lines = renderTable(
+    [...getMemberColumns([laggingMember, memberAhead]), REACHABLE_COLUMN],
+    [laggingMember],
+  );
   expect(lines[1]).toMatch(/192\.168\.100\.101:8655 {2}\S.* r2 +54322/);
   expect(Math.max(...lines.map(({ length }) => length))).toBeLessThanOrEqual(80);
 });

@@ -33,9 +33,9 @@ describe('table rendering', () => {
 
   it('a table truncates its widest column only when a terminal width is given', () => {
     const rows = [{ name: 'a-rather-long-name-of-a-service', count: 1 }];
-    const cut = renderTable(COLUMNS, rows, { width: 20 });
-    expect(cut[1]).toBe('a-rather-lon…      1');
-    expect(cut.every((line) => line.length <= 20)).toBe(true);
+    const truncatedLines = renderTable(COLUMNS, rows, { width: 20 });
+    expect(truncatedLines[1]).toBe('a-rather-lon…      1');
+    expect(truncatedLines.every((line) => line.length <= 20)).toBe(true);
     expect(renderTable(COLUMNS, rows)[1]).toContain('a-rather-long-name-of-a-service');
   });
 

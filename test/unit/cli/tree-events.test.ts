@@ -7,7 +7,7 @@ import { createTreeEventFormatter, toTreeEventRows } from '../../../src/cli/comm
 import type { TreeNode, WatchEvent } from '../../../src/client/index.js';
 import { asRevision, NO_SESSION } from '../../../src/model/ids.js';
 
-const SEEN = { time: new Date(2026, 0, 2, 14, 2, 11).getTime(), revision: 12 };
+const RECEIVED_AT = { time: new Date(2026, 0, 2, 14, 2, 11).getTime(), revision: 12 };
 
 function node(path: string, data: string): TreeNode {
   const revision = asRevision(12);
@@ -36,46 +36,54 @@ function node(path: string, data: string): TreeNode {
 }
 
 function change(type: 'created' | 'changed' | 'deleted', cause: 'client' | 'reap'): WatchEvent {
-  const at = node('/a', 'new');
-  return { type: 'change', revision: 12, changes: [{ type, path: at.path, node: at, cause }] };
+  const changedNode = node('/a', 'new');
+  return {
+    type: 'change',
+    revision: 12,
+    changes: [{ type, path: changedNode.path, node: changedNode, cause }],
+  };
 }
 
-const texts = (events: WatchEvent[]) => {
+const formatEvents = (events: WatchEvent[]) => {
   const print = createTreeEventFormatter('/a');
-  return events.flatMap((event) => print(event, SEEN).map(({ text }) => text));
+  return events.flatMap((event) => print(event, RECEIVED_AT).map(({ text }) => text));
 };
 
 describe('tree events as text lines', () => {
   it('a tree event line shows the time, type, path, data and revision', () => {
-    expect(texts([change('changed', 'client')])).toEqual(['14:02:11 changed  /a  new  rev 12']);
+    expect(formatEvents([change('changed', 'client')])).toEqual([
+      '14:02:11 changed  /a  new  rev 12',
+    ]);
   });
 
   it('a deletion line shows the cause if it was not a client, and no data', () => {
-    expect(texts([change('deleted', 'reap')])).toEqual(['14:02:11 deleted  /a  (reap)  rev 12']);
+    expect(formatEvents([change('deleted', 'reap')])).toEqual([
+      '14:02:11 deleted  /a  (reap)  rev 12',
+    ]);
   });
 
   it('a snapshot is printed with its nodes, and flagged when it is a resync after missed events', () => {
     const snapshot = { type: 'snapshot', revision: 12, nodes: [node('/a', 'x')] } as const;
-    const [head, line] = texts([{ ...snapshot, resync: true }]);
-    expect(head).toMatchInlineSnapshot(`"14:02:11 snapshot /a  1 node, after a gap  rev 12"`);
+    const [header, line] = formatEvents([{ ...snapshot, resync: true }]);
+    expect(header).toMatchInlineSnapshot(`"14:02:11 snapshot /a  1 node, after a gap  rev 12"`);
     expect(line).toMatch(/^ +\/a {2}x {2}rev 12$/);
   });
 
   it('prints a "live" line only after the tree watch was stale', () => {
     const live = { type: 'live', revision: 13 } as const;
     const stale = { type: 'stale', ageMs: 1_600 } as const;
-    expect(texts([live])).toEqual([]);
-    expect(texts([stale, live])).toHaveLength(2);
-    expect(texts([stale, live, live])).toHaveLength(2);
+    expect(formatEvents([live])).toEqual([]);
+    expect(formatEvents([stale, live])).toHaveLength(2);
+    expect(formatEvents([stale, live, live])).toHaveLength(2);
   });
 });
 
 describe('tree events as JSON rows', () => {
   it('each changed node becomes one JSON row with the time and revision', () => {
-    const [row] = toTreeEventRows(change('created', 'client'), SEEN);
+    const [row] = toTreeEventRows(change('created', 'client'), RECEIVED_AT);
     expect(row).toEqual({
       type: 'created',
-      time: new Date(SEEN.time).toISOString(),
+      time: new Date(RECEIVED_AT.time).toISOString(),
       revision: 12,
       path: '/a',
       data: 'new',
@@ -88,7 +96,12 @@ describe('tree events as JSON rows', () => {
 
   it('the JSON row of a snapshot has the resync flag only after missed events', () => {
     const snapshot = { type: 'snapshot', revision: 12, nodes: [] } as const;
-    expect(toTreeEventRows({ ...snapshot, resync: true }, SEEN)[0]).toHaveProperty('marked', true);
-    expect(toTreeEventRows({ ...snapshot, resync: false }, SEEN)[0]).not.toHaveProperty('marked');
+    expect(toTreeEventRows({ ...snapshot, resync: true }, RECEIVED_AT)[0]).toHaveProperty(
+      'marked',
+      true,
+    );
+    expect(toTreeEventRows({ ...snapshot, resync: false }, RECEIVED_AT)[0]).not.toHaveProperty(
+      'marked',
+    );
   });
 });

@@ -7,48 +7,64 @@ import { describeProgress, isReached, type WaitGoal } from '../../../src/cli/com
 import type { DiscoveryState, InstanceState } from '../../../src/client/index.js';
 import { instance } from '../../support/instance.js';
 
-function view(state: DiscoveryState, instances: Readonly<Record<string, InstanceState>> = {}) {
-  const list = Object.entries(instances).map(([id, each]) => instance({ id, state: each }));
+function makeView(state: DiscoveryState, instances: Readonly<Record<string, InstanceState>> = {}) {
+  const list = Object.entries(instances).map(([id, instanceState]) =>
+    instance({ id, state: instanceState }),
+  );
   return { state, instances: list };
 }
 
-const THREE: WaitGoal = { type: 'up', id: undefined, min: 3 };
-const BLUE: WaitGoal = { type: 'up', id: 'blue', min: 1 };
-const NOBODY: WaitGoal = { type: 'gone', id: undefined };
-const NO_BLUE: WaitGoal = { type: 'gone', id: 'blue' };
+const THREE_UP: WaitGoal = { type: 'up', id: undefined, min: 3 };
+const BLUE_UP: WaitGoal = { type: 'up', id: 'blue', min: 1 };
+const ALL_GONE: WaitGoal = { type: 'gone', id: undefined };
+const BLUE_GONE: WaitGoal = { type: 'gone', id: 'blue' };
 
 it.each<[WaitGoal, Parameters<typeof isReached>[1], boolean, string]>([
-  [THREE, view('LIVE', { a: 'UP', b: 'UP', c: 'UP' }), true, 'three are UP'],
-  [THREE, view('LIVE', { a: 'UP', b: 'UP', c: 'STARTING' }), false, 'STARTING is not UP'],
-  [THREE, view('STALE', { a: 'UP', b: 'UP', c: 'UP' }), true, 'they were UP in the last known list'],
-  [BLUE, view('LIVE', { blue: 'UP' }), true, 'that one is UP'],
-  [BLUE, view('LIVE', { blue: 'DRAINING', green: 'UP' }), false, 'another is UP'],
-  [NOBODY, view('CONFIRMED_EMPTY'), true, 'the cluster has confirmed it'],
-  [NOBODY, view('LIVE'), false, 'not confirmed yet'],
-  [NOBODY, view('STALE'), false, 'the view is stale'],
-  [NOBODY, view('LIVE', { a: 'DOWN' }), false, 'DOWN is still there'],
-  [NO_BLUE, view('LIVE', { green: 'UP' }), true, 'others may stay'],
-  [NO_BLUE, view('STALE', { green: 'UP' }), false, 'the view is stale'],
-  [NO_BLUE, view('LIVE', { blue: 'DRAINING' }), false, 'DRAINING is still there'],
-  [NO_BLUE, view('CONFIRMED_EMPTY'), true, 'the service has no instances'],
-  [NO_BLUE, view('LIVE'), false, 'not confirmed yet'],
-])('the wait condition %j is met by the view %j: %s (%s)', (goal, seen, reached) => {
-  expect(isReached(goal, seen)).toBe(reached);
+  [THREE_UP, makeView('LIVE', { a: 'UP', b: 'UP', c: 'UP' }), true, 'three are UP'],
+  [THREE_UP, makeView('LIVE', { a: 'UP', b: 'UP', c: 'STARTING' }), false, 'STARTING is not UP'],
+  [
+    THREE_UP,
+    makeView('STALE', { a: 'UP', b: 'UP', c: 'UP' }),
+    true,
+    'they were UP in the last known list',
+  ],
+  [BLUE_UP, makeView('LIVE', { blue: 'UP' }), true, 'that one is UP'],
+  [BLUE_UP, makeView('LIVE', { blue: 'DRAINING', green: 'UP' }), false, 'another is UP'],
+  [ALL_GONE, makeView('CONFIRMED_EMPTY'), true, 'the cluster has confirmed it'],
+  [ALL_GONE, makeView('LIVE'), false, 'not confirmed yet'],
+  [ALL_GONE, makeView('STALE'), false, 'the view is stale'],
+  [ALL_GONE, makeView('LIVE', { a: 'DOWN' }), false, 'DOWN is still there'],
+  [BLUE_GONE, makeView('LIVE', { green: 'UP' }), true, 'others may stay'],
+  [BLUE_GONE, makeView('STALE', { green: 'UP' }), false, 'the view is stale'],
+  [BLUE_GONE, makeView('LIVE', { blue: 'DRAINING' }), false, 'DRAINING is still there'],
+  [BLUE_GONE, makeView('CONFIRMED_EMPTY'), true, 'the service has no instances'],
+  [BLUE_GONE, makeView('LIVE'), false, 'not confirmed yet'],
+])('the wait condition %j is met by the view %j: %s (%s)', (goal, serviceView, reached) => {
+  expect(isReached(goal, serviceView)).toBe(reached);
 });
 
 it.each<[WaitGoal, Parameters<typeof isReached>[1], string]>([
-  [THREE, view('LIVE', { a: 'UP' }), '1 of 3 UP'],
-  [THREE, view('LIVE', { a: 'UP', b: 'UP', c: 'UP', d: 'UP' }), '4 UP'],
-  [THREE, view('STALE', { a: 'UP' }), '1 of 3 UP, possibly stale'],
-  [BLUE, view('LIVE', { blue: 'STARTING' }), 'blue is STARTING'],
-  [BLUE, view('LIVE'), 'blue is not registered'],
-  [NOBODY, view('LIVE', { a: 'DOWN', b: 'UP' }), '2 still registered'],
-])('describes the progress of the wait condition %j in the view %j as: %s', (goal, seen, _summary) => {
-  expect(describeProgress(goal, seen)).toMatchSnapshot();
-});
+  [THREE_UP, makeView('LIVE', { a: 'UP' }), '1 of 3 UP'],
+  [THREE_UP, makeView('LIVE', { a: 'UP', b: 'UP', c: 'UP', d: 'UP' }), '4 UP'],
+  [THREE_UP, makeView('STALE', { a: 'UP' }), '1 of 3 UP, possibly stale'],
+  [BLUE_UP, makeView('LIVE', { blue: 'STARTING' }), 'blue is STARTING'],
+  [BLUE_UP, makeView('LIVE'), 'blue is not registered'],
+  [ALL_GONE, makeView('LIVE', { a: 'DOWN', b: 'UP' }), '2 still registered'],
+])(
+  'describes the progress of the wait condition %j in the view %j as: %s',
+  (goal, serviceView, _summary) => {
+    expect(describeProgress(goal, serviceView)).toMatchSnapshot();
+  },
+);
 
 it('a wait does not count a suspect instance as UP', () => {
-  const seen = { state: 'LIVE', instances: [instance({ id: 'blue', suspect: true })] } as const;
-  expect([isReached(BLUE, seen), isReached({ ...THREE, min: 1 }, seen)]).toEqual([false, false]);
-  expect(describeProgress(BLUE, seen)).toBe('blue is SUSPECT');
+  const serviceView = {
+    state: 'LIVE',
+    instances: [instance({ id: 'blue', suspect: true })],
+  } as const;
+  expect([
+    isReached(BLUE_UP, serviceView),
+    isReached({ ...THREE_UP, min: 1 }, serviceView),
+  ]).toEqual([false, false]);
+  expect(describeProgress(BLUE_UP, serviceView)).toBe('blue is SUSPECT');
 });

@@ -17,7 +17,7 @@ function setUp() {
   const cluster = new FakeCluster([A]);
   const time = new TestTime();
   const machine = { addresses: () => [], findRoutesTo: async () => [] };
-  const parts = {
+  const deps = {
     open: cluster.open,
     time,
     entropy: systemEntropy,
@@ -25,7 +25,7 @@ function setUp() {
     machine,
   };
   const client = new RollcallClient(
-    { ...parts, endpoints: new Endpoints([A], firstChoice), random: firstChoice },
+    { ...deps, endpoints: new Endpoints([A], firstChoice), random: firstChoice },
     resolveClientConfig({ timeoutMs: 1_000 }),
   );
   onTestFinished(async () => {
@@ -38,25 +38,28 @@ function setUp() {
  * Returns the distinct secrets of the open requests that the member received. Each of them could
  * become a session.
  */
-function secretsAsked({ frames }: FakeMember): Set<string> {
+function getRequestedSecrets({ frames }: FakeMember): Set<string> {
   const operations = frames.flatMap((frame) => frame.operations ?? []);
   const opens = operations.flatMap(({ open }) => open ?? []);
   return new Set(opens.map(({ secret }) => Buffer.from(secret).toString('hex')));
 }
 
-test.each([1, 3])('retrying %i concurrent session opens until there is a leader reuses their secrets and leaks no session', async (count) => {
-  const { cluster, time, client } = setUp();
-  cluster.member(A).hasNoLeader = true;
-  for (let attempt = 0; attempt < 20; attempt++) {
-    const asked = Array.from({ length: count }, () => captureError(client.session()));
-    await time.advance(1_100);
-    expect((await Promise.all(asked)).map(({ code }) => code)).toEqual(
-      Array(count).fill('TIMEOUT'),
-    );
-  }
-  cluster.member(A).hasNoLeader = false;
-  const opened = Promise.all(Array.from({ length: count }, () => client.session()));
-  await time.advance(900);
-  expect(new Set((await opened).map(({ id }) => id)).size).toBe(count);
-  expect(secretsAsked(cluster.member(A)).size).toBe(count);
-});
+test.each([1, 3])(
+  'retrying %i concurrent session opens until there is a leader reuses their secrets and leaks no session',
+  async (count) => {
+    const { cluster, time, client } = setUp();
+    cluster.member(A).hasNoLeader = true;
+    for (let attempt = 0; attempt < 20; attempt++) {
+      const attempts = Array.from({ length: count }, () => captureError(client.session()));
+      await time.advance(1_100);
+      expect((await Promise.all(attempts)).map(({ code }) => code)).toEqual(
+        Array(count).fill('TIMEOUT'),
+      );
+    }
+    cluster.member(A).hasNoLeader = false;
+    const sessionsPromise = Promise.all(Array.from({ length: count }, () => client.session()));
+    await time.advance(900);
+    expect(new Set((await sessionsPromise).map(({ id }) => id)).size).toBe(count);
+    expect(getRequestedSecrets(cluster.member(A)).size).toBe(count);
+  },
+);

@@ -17,38 +17,46 @@ const ROWS = [...TEXT.matchAll(/^\| `([\w.]+)` \| (\S+) \| (\d+) \| (\S+) \|/gm)
  * Returns the resolved numeric balancing settings by name, for a service with the given settings
  * fields.
  */
-function numbers(fields: Readonly<Record<string, string>> = {}): Map<string, number> {
-  const terms = resolveBalancingConfig({}, { ...UNSET_SETTINGS, fields }, '');
-  const groups = Object.entries(terms).flatMap(([name, value]) =>
+function resolveNumericSettings(
+  fields: Readonly<Record<string, string>> = {},
+): Map<string, number> {
+  const config = resolveBalancingConfig({}, { ...UNSET_SETTINGS, fields }, '');
+  const groups = Object.entries(config).flatMap(([name, value]) =>
     typeof value === 'object' && value !== null
-      ? Object.entries(value).map(([key, each]) => [`${name}.${key}`, each])
+      ? Object.entries(value).map(([key, nestedValue]) => [`${name}.${key}`, nestedValue])
       : [[name, value]],
   );
-  const found = groups.filter((entry): entry is [string, number] => typeof entry[1] === 'number');
-  return new Map(found);
+  const numericEntries = groups.filter(
+    (entry): entry is [string, number] => typeof entry[1] === 'number',
+  );
+  return new Map(numericEntries);
 }
 
 test('the balancing guide lists every setting once, with its default', () => {
-  const listed = ROWS.map(({ name, fallback }) => [name, fallback]);
-  const wanted = [...numbers()].map(([name, value]) => [
+  const documentedRows = ROWS.map(({ name, fallback }) => [name, fallback]);
+  const expectedRows = [...resolveNumericSettings()].map(([name, value]) => [
     name,
     value === Number.POSITIVE_INFINITY ? 'none' : String(value),
   ]);
-  expect(listed.sort()).toEqual(wanted.sort());
+  expect(documentedRows.sort()).toEqual(expectedRows.sort());
 });
 
-test.each(ROWS)('the setting $name accepts values from $min to $max as documented, and ignores others', ({ name, min, max }) => {
-  const before = numbers().get(name);
-  const set = (value: number) => numbers({ [name]: String(value) }).get(name);
-  expect([set(min), set(min - 1)]).toEqual([min, before]);
-  const most = max === 'any' ? Number.MAX_VALUE : Number(max);
-  expect(set(most)).toBe(most);
-  if (max !== 'any') expect(set(most + 1)).toBe(before);
-});
+test.each(ROWS)(
+  'the setting $name accepts values from $min to $max as documented, and ignores others',
+  ({ name, min, max }) => {
+    const defaultValue = resolveNumericSettings().get(name);
+    const resolveWith = (value: number) =>
+      resolveNumericSettings({ [name]: String(value) }).get(name);
+    expect([resolveWith(min), resolveWith(min - 1)]).toEqual([min, defaultValue]);
+    const maxValue = max === 'any' ? Number.MAX_VALUE : Number(max);
+    expect(resolveWith(maxValue)).toBe(maxValue);
+    if (max !== 'any') expect(resolveWith(maxValue + 1)).toBe(defaultValue);
+  },
+);
 
 test('the balancing guide lists every policy in its policy table', () => {
   const [, table] = TEXT.split('## Choose a policy\n');
-  const advised = [...table!.split('\n## ')[0]!.matchAll(/^\| [^|]+ \| `([\w-]+)`/gm)];
-  const names = new Set(advised.map(([, name]) => name));
+  const policyRows = [...table!.split('\n## ')[0]!.matchAll(/^\| [^|]+ \| `([\w-]+)`/gm)];
+  const names = new Set(policyRows.map(([, name]) => name));
   expect(POLICY_NAMES.filter((name) => !names.has(name))).toEqual([]);
 });

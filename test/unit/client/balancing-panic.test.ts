@@ -9,8 +9,8 @@ import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-
 import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions, BalancingOptions } from '../../../src/client/index.js';
 import { TestTime } from '../../support/client/test-time.js';
-import { seeded } from './balancers/support.js';
-import { instances, MOST } from './health/fixtures.js';
+import { seededRandom } from './balancers/support.js';
+import { MAX_RANDOM, makeInstances } from './health/fixtures.js';
 
 test('calls that panic mode routes past the probe limit of a half-open breaker are released normally', async () => {
   const time = new TestTime();
@@ -18,7 +18,7 @@ test('calls that panic mode routes past the probe limit of a half-open breaker a
     {
       service: 's',
       time,
-      random: MOST,
+      random: MAX_RANDOM,
       getSubsetSeed: () => 0,
       onHealthEvent: () => {},
       trackCalls: () => {},
@@ -30,10 +30,10 @@ test('calls that panic mode routes past the probe limit of a half-open breaker a
       '',
     ),
   );
-  const list = instances(5);
+  const list = makeInstances(5);
   balancing.setInstances(list);
   const acquire = (id: string) =>
-    balancing.acquire({ exclude: list.map((each) => each.id).filter((each) => each !== id) })!;
+    balancing.acquire({ exclude: list.map((entry) => entry.id).filter((entry) => entry !== id) })!;
   for (let i = 0; i < 100; i++) acquire('i0').report('ok', 0);
   for (const id of ['i1', 'i2', 'i3', 'i4']) {
     for (let i = 0; i < 10; i++) acquire(id).report('error', 0);
@@ -43,8 +43,8 @@ test('calls that panic mode routes past the probe limit of a half-open breaker a
   expect(balancing.summary.isPanic).toBe(true);
   const states = list.map(({ id }) => balancing.describe(id).breaker);
   expect(states).toEqual(['CLOSED', 'HALF_OPEN', 'OPEN', 'OPEN', 'OPEN']);
-  const held = [1, 2, 3, 4, 5].map(() => acquire('i1'));
-  for (const picked of held) picked.report('cancelled');
+  const inFlight = [1, 2, 3, 4, 5].map(() => acquire('i1'));
+  for (const picked of inFlight) picked.report('cancelled');
   expect(balancing.describe('i1').active).toBe(0);
   balancing.close();
 });
@@ -53,16 +53,20 @@ test('calls that panic mode routes past the probe limit of a half-open breaker a
  * Creates a balancer over `count` instances and opens the circuit breakers of `ids`. They stay open
  * for at least 2.5 s.
  */
-function shutOff(count: number, ids: readonly string[], options: BalancingOptions = {}) {
+function setUpWithOpenBreakers(
+  count: number,
+  ids: readonly string[],
+  options: BalancingOptions = {},
+) {
   const time = new TestTime();
-  const told: string[] = [];
-  const onHealthEvent = ({ type }: { readonly type: string }) => void told.push(type);
+  const eventTypes: string[] = [];
+  const onHealthEvent = ({ type }: { readonly type: string }) => void eventTypes.push(type);
   const breaker = { minCalls: 10 };
   const balancing = new LoadBalancer(
     {
       service: 's',
       time,
-      random: seeded(),
+      random: seededRandom(),
       getSubsetSeed: () => 0,
       onHealthEvent,
       trackCalls: () => {},
@@ -74,52 +78,55 @@ function shutOff(count: number, ids: readonly string[], options: BalancingOption
       '',
     ),
   );
-  const list = instances(count);
+  const list = makeInstances(count);
   balancing.setInstances(list);
   for (const id of ids) {
-    const exclude = list.map((each) => each.id).filter((each) => each !== id);
+    const exclude = list.map((entry) => entry.id).filter((entry) => entry !== id);
     for (let i = 0; i < 10; i++) balancing.acquire({ exclude })!.report('error', 0);
   }
-  const take = (calls: number, attempt = 1) => {
+  const acquireMany = (calls: number, attempt = 1) => {
     const picked = Array.from({ length: calls }, () => balancing.acquire({ attempt })!);
     return { picked, ids: picked.map(({ instance }) => instance.id) };
   };
-  return { balancing, time, told, take };
+  return { balancing, time, eventTypes, acquireMany };
 }
 
 describe.each([1, 2])('when the breakers of all %s instances are half-open', (count) => {
   test('panic mode admits all calls while every breaker is half-open, and ends once the probes succeed', async () => {
     const ids = ['i0', 'i1'].slice(0, count);
-    const { balancing, time, told, take } = shutOff(count, ids);
-    expect([take(50).picked.length, balancing.summary.isPanic]).toEqual([50, true]);
+    const { balancing, time, eventTypes, acquireMany } = setUpWithOpenBreakers(count, ids);
+    expect([acquireMany(50).picked.length, balancing.summary.isPanic]).toEqual([50, true]);
     await time.advance(5_100);
     const states = ids.map((id) => balancing.describe(id).breaker);
     expect(states).toEqual(ids.map(() => 'HALF_OPEN'));
-    const { picked } = take(50);
+    const { picked } = acquireMany(50);
     expect([picked.length, balancing.summary.isPanic]).toEqual([50, true]);
-    for (const each of picked) each.report('ok');
+    for (const entry of picked) entry.report('ok');
     expect(balancing.summary.isPanic).toBe(false);
-    expect(told.filter((type) => type === 'panic' || type === 'calm')).toEqual(['panic', 'calm']);
+    expect(eventTypes.filter((type) => type === 'panic' || type === 'calm')).toEqual([
+      'panic',
+      'calm',
+    ]);
     balancing.close();
   });
 });
 
 test('a half-open primary gets only its probe calls, and the failover instance gets the rest', async () => {
-  const { balancing, time, take } = shutOff(3, ['i0'], { failover: 'place' });
-  expect([new Set(take(20).ids), balancing.summary.tier]).toEqual([new Set(['i1']), 'i1']);
+  const { balancing, time, acquireMany } = setUpWithOpenBreakers(3, ['i0'], { failover: 'place' });
+  expect([new Set(acquireMany(20).ids), balancing.summary.tier]).toEqual([new Set(['i1']), 'i1']);
   await time.advance(5_100);
-  const { picked, ids } = take(20);
+  const { picked, ids } = acquireMany(20);
   expect(ids).toEqual([...Array(3).fill('i0'), ...Array(17).fill('i1')]);
-  for (const each of picked) each.report('ok');
-  expect([new Set(take(20).ids), balancing.summary.tier]).toEqual([new Set(['i0']), 'i0']);
+  for (const entry of picked) entry.report('ok');
+  expect([new Set(acquireMany(20).ids), balancing.summary.tier]).toEqual([new Set(['i0']), 'i0']);
   balancing.close();
 });
 
 test('retries go to a healthy instance, even in panic mode', () => {
-  const { balancing, take } = shutOff(3, ['i0', 'i1'], { panicPercent: 50 });
+  const { balancing, acquireMany } = setUpWithOpenBreakers(3, ['i0', 'i1'], { panicPercent: 50 });
   expect(balancing.summary.isPanic).toBe(true);
-  expect(new Set(take(50).ids).size).toBe(3);
-  expect(new Set(take(50, 2).ids)).toEqual(new Set(['i2']));
+  expect(new Set(acquireMany(50).ids).size).toBe(3);
+  expect(new Set(acquireMany(50, 2).ids)).toEqual(new Set(['i2']));
   balancing.close();
 });
 
@@ -129,7 +136,7 @@ test('when two of three instances hang, they get few calls and no idempotent cal
     {
       service: 's',
       time,
-      random: seeded(),
+      random: seededRandom(),
       getSubsetSeed: () => 0,
       onHealthEvent: () => {},
       trackCalls: () => {},
@@ -137,47 +144,47 @@ test('when two of three instances hang, they get few calls and no idempotent cal
     },
     resolveBalancingConfig({}, UNSET_SETTINGS, ''),
   );
-  balancing.setInstances(instances(3));
+  balancing.setInstances(makeInstances(3));
   const acquire = (options: AcquireOptions) => balancing.acquire(options)!;
-  const hung: number[] = [];
-  const ask = ({ id }: { readonly id: string }, { attempt }: { readonly attempt: number }) => {
+  const hungAttempts: number[] = [];
+  const send = ({ id }: { readonly id: string }, { attempt }: { readonly attempt: number }) => {
     if (id === 'i0') return new Promise((resolve) => time.after(10, () => resolve(id)));
-    hung.push(attempt);
+    hungAttempts.push(attempt);
     return new Promise(() => {});
   };
   const options = { idempotent: true, attemptTimeoutMs: 500, timeoutMs: 2_000 };
-  const call = () => runWithRetries({ time, acquire, maxAttempts: 3 }, ask, options);
+  const call = () => runWithRetries({ time, acquire, maxAttempts: 3 }, send, options);
   const calls: Promise<unknown>[] = [];
   for (let i = 0; i < 1_000; i++) {
     // Do not count the first five seconds, in which the balancer discovers the hung instances.
-    if (i === 500) hung.length = 0;
+    if (i === 500) hungAttempts.length = 0;
     if (i < 500) call().catch(() => undefined);
     else calls.push(call());
     await time.advance(10);
   }
-  const ended = Promise.all(calls);
+  const completion = Promise.all(calls);
   await time.advance(2_500);
-  expect(new Set(await ended)).toEqual(new Set(['i0']));
-  expect(hung.length).toBeLessThan(75);
-  expect(hung.filter((attempt) => attempt > 1)).toEqual([]);
+  expect(new Set(await completion)).toEqual(new Set(['i0']));
+  expect(hungAttempts.length).toBeLessThan(75);
+  expect(hungAttempts.filter((attempt) => attempt > 1)).toEqual([]);
   balancing.close();
 });
 
 /** Sends 101 calls, one at a time, after the breakers of two hung instances of three have opened. */
-async function failuresWithTwoHung(options: BalancingOptions): Promise<number> {
-  const { balancing, time } = shutOff(3, ['i1', 'i2'], {
+async function countFailuresWithTwoHung(options: BalancingOptions): Promise<number> {
+  const { balancing, time } = setUpWithOpenBreakers(3, ['i1', 'i2'], {
     ...options,
     breaker: { minCalls: 10, openMs: 120_000 },
   });
-  const acquire = (wanted: AcquireOptions) => balancing.acquire(wanted)!;
+  const acquire = (acquireOptions: AcquireOptions) => balancing.acquire(acquireOptions)!;
   const send = ({ id }: { readonly id: string }) =>
     id === 'i0' ? Promise.resolve() : new Promise<void>(() => {});
   let failures = 0;
   for (let i = 0; i < 101; i++) {
     const call = runWithRetries({ time, acquire, maxAttempts: 3 }, send, { timeoutMs: 200 });
-    const ended = call.catch(() => failures++);
+    const completion = call.catch(() => failures++);
     await time.advance(250);
-    await ended;
+    await completion;
   }
   balancing.close();
   return failures;
@@ -185,10 +192,10 @@ async function failuresWithTwoHung(options: BalancingOptions): Promise<number> {
 
 describe('with two of three instances hung', () => {
   test('with default options, no call fails once the breakers of the hung instances are open', async () => {
-    expect(await failuresWithTwoHung({})).toBe(0);
+    expect(await countFailuresWithTwoHung({})).toBe(0);
   });
 
   test('with panicPercent 50, hung instances still get a share of the calls', async () => {
-    expect(await failuresWithTwoHung({ panicPercent: 50 })).toBeGreaterThan(15);
+    expect(await countFailuresWithTwoHung({ panicPercent: 50 })).toBeGreaterThan(15);
   });
 });

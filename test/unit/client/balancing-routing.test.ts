@@ -11,7 +11,7 @@ import type { BalancingOptions, PickOptions } from '../../../src/client/index.js
 import type { Instance } from '../../../src/model/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
-import { seeded } from './balancers/support.js';
+import { seededRandom } from './balancers/support.js';
 
 type Fields = Partial<Instance>;
 
@@ -20,30 +20,30 @@ const SUSPECT: Fields = { suspect: true };
 const RESTORED: Fields = { suspect: true, restored: true };
 
 /** Creates one instance per entry, with the IDs a, b, c and so on. */
-function listOf(fields: readonly Fields[]): Instance[] {
-  return fields.map((each, i) => instance({ id: String.fromCharCode(97 + i), ...each }));
+function makeInstances(fields: readonly Fields[]): Instance[] {
+  return fields.map((overrides, i) => instance({ id: String.fromCharCode(97 + i), ...overrides }));
 }
 
 function setUp(fields: readonly Fields[], options: BalancingOptions = {}, splitWeight?: number) {
   const time = new TestTime();
   const ignore = () => {};
-  const host = { service: 's', time, random: seeded(), getSubsetSeed: () => 0 };
+  const deps = { service: 's', time, random: seededRandom(), getSubsetSeed: () => 0 };
   const split =
     splitWeight === undefined
       ? {}
       : toSplitFields({ tag: 'v', value: '2', weight: splitWeight, seed: '1' });
   const settings = { ...UNSET_SETTINGS, minimumHealthy: 100, fields: split };
   const balancing = new LoadBalancer(
-    { ...host, onHealthEvent: ignore, trackCalls: ignore, onNewVersionFailure: ignore },
+    { ...deps, onHealthEvent: ignore, trackCalls: ignore, onNewVersionFailure: ignore },
     resolveBalancingConfig({ balancing: options }, settings, ''),
   );
   onTestFinished(() => balancing.close());
-  balancing.setInstances(listOf(fields));
-  const picked = (wanted?: PickOptions): string => {
-    const ids = Array.from({ length: 200 }, () => balancing.pick(wanted)?.instance.id);
+  balancing.setInstances(makeInstances(fields));
+  const getPickedIds = (pickOptions?: PickOptions): string => {
+    const ids = Array.from({ length: 200 }, () => balancing.pick(pickOptions)?.instance.id);
     return [...new Set(ids)].sort().join('');
   };
-  return { balancing, time, picked };
+  return { balancing, time, getPickedIds };
 }
 
 describe.each<BalancingOptions>([{}, { panicPercent: 100 }, { subset: 3 }])(
@@ -63,19 +63,23 @@ describe.each<BalancingOptions>([{}, { panicPercent: 100 }, { subset: 3 }])(
       ['restored instances until half have registered', [RESTORED, RESTORED, {}], 'abc'],
       ['no restored instance after half have registered', [RESTORED, {}], 'b'],
     ])('a pick selects %s', (_, fields, ids) => {
-      expect(setUp(fields, options).picked()).toBe(ids);
+      expect(setUp(fields, options).getPickedIds()).toBe(ids);
     });
 
     test('an unhealthy endpoint is preferred to an instance that is no endpoint', () => {
-      const { balancing, picked } = setUp([{}, { weight: 0 }, { state: 'DOWN' }, NEW], options, 0);
+      const { balancing, getPickedIds } = setUp(
+        [{}, { weight: 0 }, { state: 'DOWN' }, NEW],
+        options,
+        0,
+      );
       using _ = balancing.avoid('a');
-      expect([picked(), picked({ exclude: ['a'] })]).toEqual(['a', '']);
+      expect([getPickedIds(), getPickedIds({ exclude: ['a'] })]).toEqual(['a', '']);
     });
   },
 );
 
 test('a tag filter applies before the routing rules for weights and splits', () => {
-  expect(setUp([{}, { ...NEW, weight: 0 }], {}, 0).picked({ tags: { v: '2' } })).toBe('b');
+  expect(setUp([{}, { ...NEW, weight: 0 }], {}, 0).getPickedIds({ tags: { v: '2' } })).toBe('b');
 });
 
 test.each<[string, Fields[], number, string]>([
@@ -83,19 +87,19 @@ test.each<[string, Fields[], number, string]>([
   ['at 100 falls back when the new version is down', [{}, { ...NEW, state: 'DOWN' }], 100, 'a'],
   ['at 50 gives no share to a side with weight 0', [{}, { ...NEW, weight: 0 }], 50, 'a'],
 ])('a split %s', (_, fields, weight, ids) => {
-  expect(setUp(fields, {}, weight).picked()).toBe(ids);
+  expect(setUp(fields, {}, weight).getPickedIds()).toBe(ids);
 });
 
 test('failover by registration order skips instances that are not routable', () => {
   expect(
-    setUp([{ weight: 0 }, { state: 'DRAINING' }, {}, {}], { failover: 'place' }).picked(),
+    setUp([{ weight: 0 }, { state: 'DRAINING' }, {}, {}], { failover: 'place' }).getPickedIds(),
   ).toBe('c');
 });
 
 test('STARTING instances do not cause traffic to spill over to another zone', () => {
   const starting: Fields = { zone: 'here', state: 'STARTING' };
   const fields = [{ zone: 'here' }, starting, starting, { zone: 'there' }];
-  expect(setUp(fields, { zone: 'here' }).picked()).toBe('a');
+  expect(setUp(fields, { zone: 'here' }).getPickedIds()).toBe('a');
 });
 
 test('the only instance that is UP is not ejected', () => {
@@ -106,16 +110,16 @@ test('the only instance that is UP is not ejected', () => {
 
 test('slow start begins when an instance becomes UP, not when it registers', async () => {
   const { balancing, time } = setUp([{}], { slowStartMs: 10_000 });
-  balancing.setInstances(listOf([{}, { state: 'STARTING' }]));
+  balancing.setInstances(makeInstances([{}, { state: 'STARTING' }]));
   await time.advance(8_000);
-  balancing.setInstances(listOf([{}, {}]));
+  balancing.setInstances(makeInstances([{}, {}]));
   await time.advance(2_000);
   expect(balancing.describe('b').slowStartFactor).toBe(0.2);
 });
 
 test('an instance that becomes a suspect keeps its health record', () => {
-  const { balancing, picked } = setUp([{}, {}]);
+  const { balancing, getPickedIds } = setUp([{}, {}]);
   for (let i = 0; i < 5; i++) balancing.acquire({ exclude: ['b'] })!.report('error');
-  balancing.setInstances(listOf([SUSPECT, SUSPECT]));
-  expect(picked()).toBe('b');
+  balancing.setInstances(makeInstances([SUSPECT, SUSPECT]));
+  expect(getPickedIds()).toBe('b');
 });

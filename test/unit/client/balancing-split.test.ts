@@ -11,65 +11,78 @@ import type { DiscoverOptions } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
-import { deviations, seeded } from './balancers/support.js';
+import { seededRandom, zScore } from './balancers/support.js';
 
-const KEYS = Array.from({ length: 2_000 }, (_, place) => `user-${place}`);
+const KEYS = Array.from({ length: 2_000 }, (_, index) => `user-${index}`);
 
-function servers(count: number, version: string): Instance[] {
-  return Array.from({ length: count }, (_, place) =>
-    instance({ id: `v${version}-${place}`, tags: { version } }),
+function makeServers(count: number, version: string): Instance[] {
+  return Array.from({ length: count }, (_, index) =>
+    instance({ id: `v${version}-${index}`, tags: { version } }),
   );
 }
 
 function setUp(weight: number, instances: readonly Instance[], options: DiscoverOptions = {}) {
   const time = new TestTime();
-  const termsAt = (share: number) => {
-    const fields = toSplitFields({ tag: 'version', value: '8', weight: share, seed: 'monday' });
+  const configAtWeight = (splitWeight: number) => {
+    const fields = toSplitFields({
+      tag: 'version',
+      value: '8',
+      weight: splitWeight,
+      seed: 'monday',
+    });
     return resolveBalancingConfig(options, { ...UNSET_SETTINGS, fields }, '');
   };
-  const host = { service: 's', time, random: seeded(), getSubsetSeed: () => 7 };
-  const silent = { onHealthEvent: () => {}, trackCalls: () => {}, onNewVersionFailure: () => {} };
-  const balancing = new LoadBalancer({ ...host, ...silent }, termsAt(weight));
+  const deps = { service: 's', time, random: seededRandom(), getSubsetSeed: () => 7 };
+  const noopCallbacks = {
+    onHealthEvent: () => {},
+    trackCalls: () => {},
+    onNewVersionFailure: () => {},
+  };
+  const balancing = new LoadBalancer({ ...deps, ...noopCallbacks }, configAtWeight(weight));
   balancing.setInstances(instances);
-  const versionOf = (picked?: { readonly instance: Instance }) => picked?.instance.tags.version;
-  const usersOfNew = () => KEYS.filter((key) => versionOf(balancing.pick({ key })) === '8');
-  const fail = (id: string): void => {
-    const exclude = instances.flatMap((each) => (each.id === id ? [] : [each.id]));
+  const getVersion = (picked?: { readonly instance: Instance }) => picked?.instance.tags.version;
+  const getNewVersionKeys = () => KEYS.filter((key) => getVersion(balancing.pick({ key })) === '8');
+  const failInstance = (id: string): void => {
+    const exclude = instances.flatMap((server) => (server.id === id ? [] : [server.id]));
     const tags = { version: '8' };
     for (let i = 0; i < 5; i++) balancing.acquire({ exclude, tags })!.report('error', 1);
   };
-  const setWeight = (share: number): void => balancing.setConfig(termsAt(share));
-  return { balancing, time, versionOf, usersOfNew, fail, setWeight };
+  const setWeight = (splitWeight: number): void => balancing.setConfig(configAtWeight(splitWeight));
+  return { balancing, time, getVersion, getNewVersionKeys, failInstance, setWeight };
 }
 
-const BOTH = [...servers(18, '7'), ...servers(2, '8')];
+const BOTH_VERSIONS = [...makeServers(18, '7'), ...makeServers(2, '8')];
 
 describe('traffic share of a new version', () => {
   test('the new version gets the configured share of keys, and a key stays on it as the weight grows', () => {
-    const { usersOfNew, setWeight } = setUp(1, BOTH);
-    let before: string[] = [];
+    const { getNewVersionKeys, setWeight } = setUp(1, BOTH_VERSIONS);
+    let previousKeys: string[] = [];
     for (const weight of [1, 5, 25, 100]) {
       setWeight(weight);
-      const now = usersOfNew();
-      expect(deviations(now.length, KEYS.length, Math.min(weight / 100, 0.999))).toBeLessThan(4);
-      expect(now).toEqual(expect.arrayContaining(before));
-      before = now;
+      const currentKeys = getNewVersionKeys();
+      expect(zScore(currentKeys.length, KEYS.length, Math.min(weight / 100, 0.999))).toBeLessThan(
+        4,
+      );
+      expect(currentKeys).toEqual(expect.arrayContaining(previousKeys));
+      previousKeys = currentKeys;
     }
     setWeight(0);
-    expect(usersOfNew()).toEqual([]);
+    expect(getNewVersionKeys()).toEqual([]);
   });
 
   test('calls without a key are split randomly by the configured weight', () => {
-    const { balancing, versionOf } = setUp(5, BOTH);
-    const calls = Array.from({ length: 20_000 }, () => versionOf(balancing.pick()));
+    const { balancing, getVersion } = setUp(5, BOTH_VERSIONS);
+    const calls = Array.from({ length: 20_000 }, () => getVersion(balancing.pick()));
     const count = calls.filter((version) => version === '8').length;
-    expect(deviations(count, calls.length, 0.05)).toBeLessThan(4);
+    expect(zScore(count, calls.length, 0.05)).toBeLessThan(4);
   });
 
   test.each(['ring-hash', 'rendezvous'] as const)(
     'a split reaches all servers of the new version with %s, which hashes the same keys',
     (balancer) => {
-      const { balancing } = setUp(5, [...servers(16, '7'), ...servers(4, '8')], { balancer });
+      const { balancing } = setUp(5, [...makeServers(16, '7'), ...makeServers(4, '8')], {
+        balancer,
+      });
       const counts = new Map<string, number>();
       for (let i = 0; i < 40_000; i++) {
         const { id } = balancing.pick({ key: `user-${i}` })!.instance;
@@ -81,19 +94,19 @@ describe('traffic share of a new version', () => {
   );
 
   test('a pick that requests a version by tag bypasses the split', () => {
-    const { balancing, versionOf, setWeight } = setUp(0, BOTH);
-    const asked = (version: string) => versionOf(balancing.pick({ tags: { version } }));
-    expect(asked('8')).toBe('8');
+    const { balancing, getVersion, setWeight } = setUp(0, BOTH_VERSIONS);
+    const pickVersionByTag = (version: string) => getVersion(balancing.pick({ tags: { version } }));
+    expect(pickVersionByTag('8')).toBe('8');
     setWeight(100);
-    expect(asked('7')).toBe('7');
+    expect(pickVersionByTag('7')).toBe('7');
   });
 
   test('a split has no effect while one of its sides has no instances', () => {
-    const { balancing, versionOf, setWeight } = setUp(0, servers(2, '8'));
-    expect(versionOf(balancing.pick())).toBe('8');
-    balancing.setInstances(servers(2, '9'));
+    const { balancing, getVersion, setWeight } = setUp(0, makeServers(2, '8'));
+    expect(getVersion(balancing.pick())).toBe('8');
+    balancing.setInstances(makeServers(2, '9'));
     setWeight(100);
-    expect(versionOf(balancing.pick())).toBe('9');
+    expect(getVersion(balancing.pick())).toBe('9');
   });
 });
 
@@ -101,47 +114,49 @@ describe('when a version fails', () => {
   const balancing = { ejection: { maxPercent: 100 } };
 
   test('users fall back to the old version while the new one is ejected and then return, without panic mode', async () => {
-    const rig = setUp(25, [...servers(6, '7'), ...servers(2, '8')], { balancing });
-    const users = rig.usersOfNew();
-    rig.fail('v8-0');
-    expect(rig.usersOfNew()).toEqual(users);
-    rig.fail('v8-1');
-    expect(rig.usersOfNew()).toEqual([]);
-    expect(rig.balancing.summary.isPanic).toBe(false);
-    await rig.time.advance(31_000);
-    expect(rig.usersOfNew()).toEqual(users);
+    const fixture = setUp(25, [...makeServers(6, '7'), ...makeServers(2, '8')], { balancing });
+    const users = fixture.getNewVersionKeys();
+    fixture.failInstance('v8-0');
+    expect(fixture.getNewVersionKeys()).toEqual(users);
+    fixture.failInstance('v8-1');
+    expect(fixture.getNewVersionKeys()).toEqual([]);
+    expect(fixture.balancing.summary.isPanic).toBe(false);
+    await fixture.time.advance(31_000);
+    expect(fixture.getNewVersionKeys()).toEqual(users);
   });
 
   test('a call that failed on every instance of the new version is retried on the old version', () => {
-    const rig = setUp(25, BOTH);
-    const [key] = rig.usersOfNew();
+    const fixture = setUp(25, BOTH_VERSIONS);
+    const [key] = fixture.getNewVersionKeys();
     const exclude = ['v8-0', 'v8-1'];
-    expect(rig.versionOf(rig.balancing.acquire({ key, exclude, attempt: 3 }))).toBe('7');
+    expect(fixture.getVersion(fixture.balancing.acquire({ key, exclude, attempt: 3 }))).toBe('7');
   });
 
   test.each([{}, { balancing: { subset: 2 } }])(
     'a call that failed on every old instance is not retried on a new version at weight 0: %o',
     (options) => {
-      const rig = setUp(0, BOTH, options);
-      const exclude = servers(18, '7').map(({ id }) => id);
-      expect(rig.balancing.acquire({ exclude, attempt: 2 })).toBeUndefined();
+      const fixture = setUp(0, BOTH_VERSIONS, options);
+      const exclude = makeServers(18, '7').map(({ id }) => id);
+      expect(fixture.balancing.acquire({ exclude, attempt: 2 })).toBeUndefined();
     },
   );
 });
 
 test('a subset is chosen separately within each version of a split', () => {
-  const many = [...servers(40, '7'), ...servers(40, '8')];
-  const rig = setUp(50, many, { balancing: { subset: 3 } });
+  const largeFleet = [...makeServers(40, '7'), ...makeServers(40, '8')];
+  const fixture = setUp(50, largeFleet, { balancing: { subset: 3 } });
   const count = () => {
-    const called = rig.balancing.subset!.map(({ tags }) => tags.version);
-    return ['7', '8'].map((version) => called.filter((one) => one === version).length);
+    const called = fixture.balancing.subset!.map(({ tags }) => tags.version);
+    return ['7', '8'].map(
+      (version) => called.filter((calledVersion) => calledVersion === version).length,
+    );
   };
   expect(count()).toEqual([3, 3]);
-  expect(rig.balancing.subset).toBe(rig.balancing.subset);
-  const called = new Set(KEYS.map((key) => rig.balancing.pick({ key })!.instance));
-  expect(called).toEqual(new Set(rig.balancing.subset));
-  rig.setWeight(0);
+  expect(fixture.balancing.subset).toBe(fixture.balancing.subset);
+  const called = new Set(KEYS.map((key) => fixture.balancing.pick({ key })!.instance));
+  expect(called).toEqual(new Set(fixture.balancing.subset));
+  fixture.setWeight(0);
   expect(count()).toEqual([3, 0]);
-  rig.setWeight(100);
+  fixture.setWeight(100);
   expect(count()).toEqual([0, 3]);
 });

@@ -11,12 +11,15 @@ import {
 import type { BalancingOptions, DiscoverOptions } from '../../../src/client/index.js';
 import { errorWith } from '../../support/errors.js';
 
-const resolved = (options: DiscoverOptions, fields: Record<string, string> = {}, policy = '') =>
-  resolveBalancingConfig(options, { ...UNSET_SETTINGS, policy, fields }, 'here');
+const resolveConfig = (
+  options: DiscoverOptions,
+  fields: Record<string, string> = {},
+  policy = '',
+) => resolveBalancingConfig(options, { ...UNSET_SETTINGS, policy, fields }, 'here');
 
 describe('resolving the balancing configuration', () => {
   test('every balancing option has a default', () => {
-    expect(resolved({})).toMatchObject({
+    expect(resolveConfig({})).toMatchObject({
       policy: 'p2c',
       zone: 'here',
       overprovisioning: 140,
@@ -40,21 +43,24 @@ describe('resolving the balancing configuration', () => {
       failover: 'primary, replica',
       boundedLoad: 'off',
     };
-    const terms = resolved({}, fields, 'ring-hash');
-    expect(terms).toMatchObject({ policy: 'ring-hash', slowStartMs: 30_000 });
-    expect(terms.ejection!.baseMs).toBe(1_000);
-    expect(terms.breaker!.minCalls).toBe(5);
-    expect([terms.retry, terms.boundedLoad]).toEqual([undefined, Infinity]);
-    expect(terms.failover).toEqual(['primary', 'replica']);
+    const config = resolveConfig({}, fields, 'ring-hash');
+    expect(config).toMatchObject({ policy: 'ring-hash', slowStartMs: 30_000 });
+    expect(config.ejection!.baseMs).toBe(1_000);
+    expect(config.breaker!.minCalls).toBe(5);
+    expect([config.retry, config.boundedLoad]).toEqual([undefined, Infinity]);
+    expect(config.failover).toEqual(['primary', 'replica']);
   });
 
   test('the service-wide circuit breaker is enabled only by service settings or by code', () => {
-    expect(resolved({}).serviceBreaker).toBeUndefined();
-    const asked = { serviceBreaker: 'on', 'serviceBreaker.openMs': '7' };
-    expect(resolved({}, asked).serviceBreaker).toMatchObject({ openMs: 7, minCalls: 20 });
-    expect(resolved({ balancing: { serviceBreaker: {} } }).serviceBreaker!.openMs).toBe(5_000);
+    expect(resolveConfig({}).serviceBreaker).toBeUndefined();
+    const breakerFields = { serviceBreaker: 'on', 'serviceBreaker.openMs': '7' };
+    expect(resolveConfig({}, breakerFields).serviceBreaker).toMatchObject({
+      openMs: 7,
+      minCalls: 20,
+    });
+    expect(resolveConfig({ balancing: { serviceBreaker: {} } }).serviceBreaker!.openMs).toBe(5_000);
     expect(
-      resolved({ balancing: { serviceBreaker: false } }, asked).serviceBreaker,
+      resolveConfig({ balancing: { serviceBreaker: false } }, breakerFields).serviceBreaker,
     ).toBeUndefined();
   });
 
@@ -65,7 +71,7 @@ describe('resolving the balancing configuration', () => {
 
   test('subsetting is disabled with a key-based policy, whether code or service settings set either', () => {
     const subset = (options: DiscoverOptions, policy: string) =>
-      resolved(options, { subset: '20' }, policy).subset;
+      resolveConfig(options, { subset: '20' }, policy).subset;
     expect([subset({}, ''), subset({}, 'rendezvous')]).toEqual([20, 0]);
     expect(subset({ balancer: 'ring-hash' }, 'p2c')).toBe(0);
     expect(subset({ balancing: { subset: 5 } }, 'ring-hash')).toBe(0);
@@ -78,10 +84,10 @@ describe('resolving the balancing configuration', () => {
       balancing: { slowStartMs: 7, ejection: { baseMs: 5 }, breaker: false, zone: 'there' },
     };
     const fields = { slowStartMs: '9', 'ejection.baseMs': '9', 'ejection.maxMs': '9' };
-    const terms = resolved(options, fields, 'ring-hash');
-    expect(terms).toMatchObject({ policy: 'random', slowStartMs: 7, zone: 'there' });
-    expect(terms.ejection).toMatchObject({ baseMs: 5, maxMs: 9 });
-    expect(terms.breaker).toBeUndefined();
+    const config = resolveConfig(options, fields, 'ring-hash');
+    expect(config).toMatchObject({ policy: 'random', slowStartMs: 7, zone: 'there' });
+    expect(config.ejection).toMatchObject({ baseMs: 5, maxMs: 9 });
+    expect(config.breaker).toBeUndefined();
   });
 
   test.each([
@@ -91,16 +97,16 @@ describe('resolving the balancing configuration', () => {
     ['negative', '-1'],
     ['NaN', 'NaN'],
   ])('a balancing option keeps its default when the service setting is %s', (_, text) => {
-    expect(resolved({}, { slowStartMs: text }).slowStartMs).toBe(0);
+    expect(resolveConfig({}, { slowStartMs: text }).slowStartMs).toBe(0);
   });
 
   test('the default policy is used when service settings name an unknown policy', () => {
-    expect(resolved({}, {}, 'clairvoyant').policy).toBe('p2c');
+    expect(resolveConfig({}, {}, 'clairvoyant').policy).toBe('p2c');
   });
 });
 
 describe('validation of balancing options', () => {
-  const wrong: readonly (readonly [string, unknown])[] = [
+  const invalidOptions: readonly (readonly [string, unknown])[] = [
     ['balancing', 7],
     ['balancing.slowStartMs', { slowStartMs: -1 }],
     ['balancing.slowStartMs', { slowStartMs: '5' }],
@@ -118,25 +124,35 @@ describe('validation of balancing options', () => {
     ['balancing.limits.maxRequests', { limits: { maxRequests: 0 } }],
     ['balancing.retry.maxAttempts', { retry: { maxAttempts: 11 } }],
   ];
-  test.each(wrong)('rejects an invalid %s and names the option: %j', (name, balancing) => {
+  test.each(invalidOptions)('rejects an invalid %s and names the option: %j', (name, balancing) => {
     const options = { balancing: balancing as BalancingOptions };
     expect(() => checkBalancingOptions(options)).toThrow(errorWith('INVALID_ARGUMENT', name));
   });
 
   test('rejects a subset combined with a key-based policy, which needs all instances', () => {
-    const both = { balancer: 'ring-hash', balancing: { subset: 20 } } as const;
-    expect(() => checkBalancingOptions(both)).toThrow(
+    const conflictingOptions = { balancer: 'ring-hash', balancing: { subset: 20 } } as const;
+    expect(() => checkBalancingOptions(conflictingOptions)).toThrow(
       errorWith('INVALID_ARGUMENT', 'subset', 'ring-hash'),
     );
-    checkBalancingOptions({ ...both, balancing: { subset: 0 } });
-    checkBalancingOptions({ ...both, balancer: 'p2c' });
+    checkBalancingOptions({ ...conflictingOptions, balancing: { subset: 0 } });
+    checkBalancingOptions({ ...conflictingOptions, balancer: 'p2c' });
   });
 
   test('accepts balancing options that are disabled or unset', () => {
     checkBalancingOptions({});
-    const off = { ejection: false, breaker: false, limits: false, retry: false } as const;
+    const disabledFeatures = {
+      ejection: false,
+      breaker: false,
+      limits: false,
+      retry: false,
+    } as const;
     checkBalancingOptions({
-      balancing: { ...off, boundedLoad: false, failover: false, slowStartMs: undefined },
+      balancing: {
+        ...disabledFeatures,
+        boundedLoad: false,
+        failover: false,
+        slowStartMs: undefined,
+      },
     });
   });
 });

@@ -23,7 +23,7 @@ function setUp(options: DiscoverOptions, ...instances: readonly Instance[]) {
     },
   };
   const onHealthEvent = (event: HealthEvent): void => void events.push(event);
-  const terms = resolveBalancingConfig(options, UNSET_SETTINGS, '');
+  const config = resolveBalancingConfig(options, UNSET_SETTINGS, '');
   const balancing = new LoadBalancer(
     {
       service: 's',
@@ -34,11 +34,11 @@ function setUp(options: DiscoverOptions, ...instances: readonly Instance[]) {
       trackCalls: () => {},
       onNewVersionFailure: () => {},
     },
-    terms,
+    config,
   );
   balancing.setInstances(instances);
-  const call = (result: 'ok' | 'error', wanted?: { readonly id: string }): string => {
-    const exclude = wanted && instances.map(({ id }) => id).filter((id) => id !== wanted.id);
+  const call = (result: 'ok' | 'error', target?: { readonly id: string }): string => {
+    const exclude = target && instances.map(({ id }) => id).filter((id) => id !== target.id);
     const picked = balancing.acquire({ exclude })!;
     picked.report(result, 1);
     return picked.instance.id;
@@ -48,11 +48,11 @@ function setUp(options: DiscoverOptions, ...instances: readonly Instance[]) {
   return { balancing, time, events, call, picks };
 }
 
-const ABC = ['a', 'b', 'c'].map((id) => instance({ id }));
+const THREE_INSTANCES = ['a', 'b', 'c'].map((id) => instance({ id }));
 
 describe('an instance that fails', () => {
   test('an instance is ejected after five consecutive errors and readmitted after the ejection time', async () => {
-    const { call, picks, events, time } = setUp({}, ...ABC);
+    const { call, picks, events, time } = setUp({}, ...THREE_INSTANCES);
     for (let i = 0; i < 5; i++) call('error', { id: 'b' });
     expect(picks(100)).toEqual(new Set(['a', 'c']));
     expect(events).toMatchObject([{ service: 's', id: 'b', type: 'ejected' }]);
@@ -66,7 +66,7 @@ describe('an instance that fails', () => {
     const breaker = { minCalls: 10, openMs: 1_000 };
     const { call, picks, events, time } = setUp(
       { balancing: { ejection: false, breaker } },
-      ...ABC,
+      ...THREE_INSTANCES,
     );
     for (let i = 0; i < 100; i++) call('ok', { id: 'a' });
     for (let i = 0; i < 10; i++) call(i % 2 === 0 ? 'ok' : 'error', { id: 'b' });
@@ -88,7 +88,7 @@ test('panic mode uses all instances and emits an event when too few are healthy'
   const ejection = { maxPercent: 100 };
   const { call, picks, events, balancing } = setUp(
     { balancing: { ejection, breaker: false, panicPercent: 50 } },
-    ...ABC,
+    ...THREE_INSTANCES,
   );
   for (const id of ['a', 'b']) for (let i = 0; i < 5; i++) call('error', { id });
   expect(picks(200)).toEqual(new Set(['a', 'b', 'c']));
@@ -97,14 +97,14 @@ test('panic mode uses all instances and emits an event when too few are healthy'
 });
 
 test('an instance at its request limit is skipped, and a call fails with OVERLOADED when all are', () => {
-  const { balancing } = setUp({ balancing: { limits: { maxRequests: 2 } } }, ...ABC);
-  const held: PickHandle[] = [];
-  for (let i = 0; i < 6; i++) held.push(balancing.acquire()!);
+  const { balancing } = setUp({ balancing: { limits: { maxRequests: 2 } } }, ...THREE_INSTANCES);
+  const inFlight: PickHandle[] = [];
+  for (let i = 0; i < 6; i++) inFlight.push(balancing.acquire()!);
   expect(() => balancing.acquire()).toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: OVERLOADED: s: all instances are at their request limit or have a half-open circuit breaker]`,
   );
-  held[0]!.report('ok');
-  expect(balancing.acquire()!.instance.id).toBe(held[0]!.instance.id);
+  inFlight[0]!.report('ok');
+  expect(balancing.acquire()!.instance.id).toBe(inFlight[0]!.instance.id);
 });
 
 test('picks can be filtered by role and tags, and each filter has its own round-robin state', () => {
@@ -125,8 +125,8 @@ test('picks can be filtered by role and tags, and each filter has its own round-
 });
 
 test('picks with many one-off tag filters do not leak memory', () => {
-  const { balancing } = setUp({}, ...ABC);
-  const heap = (): number => {
+  const { balancing } = setUp({}, ...THREE_INSTANCES);
+  const measureHeapBytes = (): number => {
     collectGarbage();
     return process.memoryUsage().heapUsed;
   };
@@ -134,15 +134,19 @@ test('picks with many one-off tag filters do not leak memory', () => {
     for (let i = from; i < from + 14_000; i++) balancing.pick({ tags: { customer: `${i}` } });
   };
   pickMany(0);
-  const before = heap();
+  const before = measureHeapBytes();
   pickMany(14_000);
-  expect(heap() - before).toBeLessThan(4 * 1024 * 1024);
+  expect(measureHeapBytes() - before).toBeLessThan(4 * 1024 * 1024);
 });
 
 test('healthy instances in the local zone get all picks, and a retry may go to another zone', () => {
-  const near = ['a', 'b'].map((id) => instance({ id, zone: 'z1' }));
-  const far = instance({ id: 'c', zone: 'z2' });
-  const { picks, balancing } = setUp({ balancing: { zone: 'z1' } }, ...near, far);
+  const localInstances = ['a', 'b'].map((id) => instance({ id, zone: 'z1' }));
+  const remoteInstance = instance({ id: 'c', zone: 'z2' });
+  const { picks, balancing } = setUp(
+    { balancing: { zone: 'z1' } },
+    ...localInstances,
+    remoteInstance,
+  );
   expect(picks(200)).toEqual(new Set(['a', 'b']));
   expect(balancing.pick({ exclude: ['a', 'b'] })!.instance.id).toBe('c');
 });
@@ -150,7 +154,7 @@ test('healthy instances in the local zone get all picks, and a retry may go to a
 test('failover by registration order uses only the first instance, and the next one once it is ejected', () => {
   const { call, picks, balancing } = setUp(
     { balancing: { failover: 'place', ejection: { maxPercent: 50 } } },
-    ...ABC,
+    ...THREE_INSTANCES,
   );
   expect([picks(50), balancing.summary.tier]).toEqual([new Set(['a']), 'a']);
   for (let i = 0; i < 5; i++) call('error');
@@ -158,25 +162,25 @@ test('failover by registration order uses only the first instance, and the next 
 });
 
 test('a pick that is disposed without a report does not affect health or latency statistics', () => {
-  const { balancing, events } = setUp({}, ...ABC);
+  const { balancing, events } = setUp({}, ...THREE_INSTANCES);
   for (let i = 0; i < 100; i++) balancing.acquire()![Symbol.dispose]();
   expect(events).toEqual([]);
   expect(balancing.describe('a')).toMatchObject({ active: 0, latencyMs: Number.NaN });
 });
 
 test('the retry budget is a percentage of the calls plus a minimum per second', () => {
-  const { balancing } = setUp({ balancing: { retry: { minRetries: 1 } } }, ...ABC);
+  const { balancing } = setUp({ balancing: { retry: { minRetries: 1 } } }, ...THREE_INSTANCES);
   for (let i = 0; i < 100; i++) balancing.acquire()!.report('ok');
-  const again = { attempt: 2, repeated: true };
-  for (let i = 0; i < 21; i++) balancing.acquire(again)!.report('ok');
-  expect(() => balancing.acquire(again)).toThrowErrorMatchingInlineSnapshot(
+  const retryOptions = { attempt: 2, repeated: true };
+  for (let i = 0; i < 21; i++) balancing.acquire(retryOptions)!.report('ok');
+  expect(() => balancing.acquire(retryOptions)).toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: OVERLOADED: s: the retry budget is exhausted]`,
   );
   balancing.acquire({ attempt: 2 })!.report('ok');
 });
 
 test('a repeated call is rejected when retries are disabled', () => {
-  const { balancing } = setUp({ balancing: { retry: false } }, ...ABC);
+  const { balancing } = setUp({ balancing: { retry: false } }, ...THREE_INSTANCES);
   balancing.acquire()!.report('error');
   expect(() =>
     balancing.acquire({ attempt: 2, repeated: true }),
@@ -186,45 +190,45 @@ test('a repeated call is rejected when retries are disabled', () => {
 });
 
 describe('a subset', () => {
-  const many = Array.from({ length: 50 }, (_, i) => instance({ id: `i${i}` }));
-  const own = ({ subset }: { readonly subset: readonly Instance[] | undefined }) =>
+  const fiftyInstances = Array.from({ length: 50 }, (_, i) => instance({ id: `i${i}` }));
+  const getSubsetIds = ({ subset }: { readonly subset: readonly Instance[] | undefined }) =>
     subset!.map(({ id }) => id);
 
   test('all picks go to the subset, and an ejected instance is replaced until it is readmitted', async () => {
-    const { balancing, picks, call, time } = setUp({ balancing: { subset: 3 } }, ...many);
-    const before = own(balancing);
+    const { balancing, picks, call, time } = setUp({ balancing: { subset: 3 } }, ...fiftyInstances);
+    const before = getSubsetIds(balancing);
     expect(before).toHaveLength(3);
     expect(picks(200)).toEqual(new Set(before));
     for (let i = 0; i < 5; i++) call('error', { id: before[0]! });
-    expect(own(balancing)).toEqual(expect.arrayContaining(before.slice(1)));
-    expect(own(balancing)).not.toContain(before[0]);
-    expect(picks(200)).toEqual(new Set(own(balancing)));
+    expect(getSubsetIds(balancing)).toEqual(expect.arrayContaining(before.slice(1)));
+    expect(getSubsetIds(balancing)).not.toContain(before[0]);
+    expect(picks(200)).toEqual(new Set(getSubsetIds(balancing)));
     await time.advance(31_000);
-    expect(own(balancing)).toEqual(before);
+    expect(getSubsetIds(balancing)).toEqual(before);
   });
 
   test('there is no subset unless one is configured', () => {
-    expect(setUp({}, ...many).balancing.subset).toBeUndefined();
+    expect(setUp({}, ...fiftyInstances).balancing.subset).toBeUndefined();
   });
 
   test('a pick goes outside the subset when all of it is excluded, and fails only when no instance is left', () => {
-    const { balancing } = setUp({ balancing: { subset: 1 } }, ...many);
+    const { balancing } = setUp({ balancing: { subset: 1 } }, ...fiftyInstances);
     const exclude: string[] = [];
-    for (const _ of many) exclude.push(balancing.pick({ exclude })!.instance.id);
+    for (const _ of fiftyInstances) exclude.push(balancing.pick({ exclude })!.instance.id);
     expect(new Set(exclude).size).toBe(50);
     expect(balancing.pick({ exclude })).toBeUndefined();
   });
 
   test('calls overflow to instances outside the subset when it reaches its request limit', () => {
     const balancingOptions = { subset: 1, limits: { maxRequests: 1 } };
-    const { balancing } = setUp({ balancing: balancingOptions }, ...many);
-    const held = Array.from({ length: 5 }, () => balancing.acquire()!.instance.id);
-    expect(new Set(held).size).toBe(5);
+    const { balancing } = setUp({ balancing: balancingOptions }, ...fiftyInstances);
+    const inFlight = Array.from({ length: 5 }, () => balancing.acquire()!.instance.id);
+    expect(new Set(inFlight).size).toBe(5);
   });
 
   test('a subset is chosen among the instances that match the filter of the pick', () => {
-    const roles = many.map((each, i) => ({
-      ...each,
+    const roles = fiftyInstances.map((entry, i) => ({
+      ...entry,
       tags: { role: i < 5 ? 'primary' : 'replica' },
     }));
     const { balancing } = setUp({ balancing: { subset: 2 } }, ...roles);
@@ -235,15 +239,15 @@ describe('a subset', () => {
 });
 
 test('an avoided instance is picked only in panic mode, until all of its avoid handles are disposed', () => {
-  const { balancing, picks } = setUp({ balancing: { panicPercent: 50 } }, ...ABC);
-  const avoided = [balancing.avoid('a'), balancing.avoid('a')];
+  const { balancing, picks } = setUp({ balancing: { panicPercent: 50 } }, ...THREE_INSTANCES);
+  const avoidHandles = [balancing.avoid('a'), balancing.avoid('a')];
   expect(picks(100)).toEqual(new Set(['b', 'c']));
-  avoided[0]![Symbol.dispose]();
-  avoided[0]![Symbol.dispose]();
+  avoidHandles[0]![Symbol.dispose]();
+  avoidHandles[0]![Symbol.dispose]();
   expect(picks(100)).toEqual(new Set(['b', 'c']));
-  const others = balancing.avoid('b');
+  const avoidHandleB = balancing.avoid('b');
   expect(picks(200)).toEqual(new Set(['a', 'b', 'c']));
-  for (const each of [avoided[1]!, others]) each[Symbol.dispose]();
+  for (const entry of [avoidHandles[1]!, avoidHandleB]) entry[Symbol.dispose]();
   expect(picks(200)).toEqual(new Set(['a', 'b', 'c']));
   expect(balancing.summary.isPanic).toBe(false);
 });

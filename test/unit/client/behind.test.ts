@@ -11,24 +11,24 @@ import type { FakeMember } from '../../support/client/twin.js';
 
 const SESSION = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
 /** Duration of each event-loop iteration in the simulated busy process. */
-const TURN_MS = 300;
+const STALL_MS = 300;
 
-async function beBusy(time: TestTime, ms: number): Promise<void> {
-  for (let passedMs = 0; passedMs < ms; passedMs += TURN_MS) await time.stall(TURN_MS);
+async function simulateEventLoopLag(time: TestTime, ms: number): Promise<void> {
+  for (let passedMs = 0; passedMs < ms; passedMs += STALL_MS) await time.stall(STALL_MS);
 }
 
 /** Creates a client that has a session and has just lost its spare connection. */
-async function withoutSpare() {
-  const made = setUp({ session: SESSION });
-  await made.time.advance(11_000);
-  expect([made.cluster.activeMember?.endpoint, made.links.standby?.endpoint]).toEqual([A, B]);
-  made.links.discardStandby('is gone');
-  return made;
+async function setUpWithoutSpare() {
+  const fixture = setUp({ session: SESSION });
+  await fixture.time.advance(11_000);
+  expect([fixture.cluster.activeMember?.endpoint, fixture.links.standby?.endpoint]).toEqual([A, B]);
+  fixture.links.discardStandby('is gone');
+  return fixture;
 }
 
 test('a client defers opening a spare connection while its event loop lags, and opens it afterwards', async () => {
-  const { time, links, connection } = await withoutSpare();
-  await beBusy(time, 30_000);
+  const { time, links, connection } = await setUpWithoutSpare();
+  await simulateEventLoopLag(time, 30_000);
   expect([links.standby, connection.sessionManager.state.value]).toEqual([undefined, 'CONNECTED']);
   await time.advance(10_000);
   expect(links.standby?.endpoint).toBe(B);
@@ -41,20 +41,20 @@ test('a lagging client also defers a spare connection that became due while it s
   links.abandon(first, connectionLostError(A, 'is gone'));
   const second = links.getActiveChannel() as Channel;
   expect(second.endpoint).toBe(B);
-  const before = cluster.member(A).connections;
+  const initialCount = cluster.member(A).connections;
   // The new member's first response is processed late, before any timer fires.
   const stalled = time.stall(6_000);
   links.recordResponse(second);
-  await time.stall(TURN_MS);
+  await time.stall(STALL_MS);
   await stalled;
-  expect(cluster.member(A).connections).toBe(before);
+  expect(cluster.member(A).connections).toBe(initialCount);
 });
 
 test('a client with constant event loop lag still switches away from a member that has no leader', async () => {
-  const { cluster, time, links, tree } = await withoutSpare();
+  const { cluster, time, links, tree } = await setUpWithoutSpare();
   cluster.member(A).hasNoLeader = true;
   const read = tree.get('/');
-  await beBusy(time, 4_500);
+  await simulateEventLoopLag(time, 4_500);
   expect(links.describe().find(({ use }) => use === 'current')?.endpoint).toBe(B);
   await read;
 });
@@ -63,7 +63,7 @@ test('a client with constant event loop lag still switches away from a member th
  * Simulates a member that is partitioned from the leader: it reports stale once and confirms no
  * touches, but still responds to probes.
  */
-function cutOff({ streams }: FakeMember): void {
+function partitionFromLeader({ streams }: FakeMember): void {
   for (const stream of streams) {
     const deliver = stream.deliver.bind(stream);
     stream.deliver = (items) => deliver(items.filter(({ touched }) => touched === undefined));
@@ -72,11 +72,11 @@ function cutOff({ streams }: FakeMember): void {
 }
 
 test('an idle client with a session and no spare connection switches away from a partitioned member', async () => {
-  const { cluster, time, links, connection } = await withoutSpare();
-  await beBusy(time, 15_000);
+  const { cluster, time, links, connection } = await setUpWithoutSpare();
+  await simulateEventLoopLag(time, 15_000);
   expect(links.standby).toBeUndefined();
-  cutOff(cluster.member(A));
-  await beBusy(time, 12_000);
+  partitionFromLeader(cluster.member(A));
+  await simulateEventLoopLag(time, 12_000);
   expect([cluster.activeMember?.endpoint, connection.sessionManager.state.value]).toEqual([
     B,
     'CONNECTED',
@@ -87,7 +87,7 @@ test('an idle client with a session switches away from a partitioned member once
   const { cluster, time, connection } = setUp({ session: SESSION });
   await time.advance(11_000);
   cluster.member(B).hasNoLeader = true;
-  cutOff(cluster.member(A));
+  partitionFromLeader(cluster.member(A));
   await time.advance(1_500);
   cluster.member(B).hasNoLeader = false;
   await time.advance(12_000);
@@ -98,8 +98,8 @@ test('an idle client with a session switches away from a partitioned member once
 });
 
 test('a client with constant event loop lag eventually opens its spare connection', async () => {
-  const { time, links } = await withoutSpare();
-  await beBusy(time, 130_000);
+  const { time, links } = await setUpWithoutSpare();
+  await simulateEventLoopLag(time, 130_000);
   expect(links.standby?.endpoint).toBe(B);
 });
 
@@ -108,9 +108,9 @@ test('after an event loop stall, a client reads pending responses before it prob
   const member = cluster.member(A);
   tree.watch('/');
   await time.advance(100);
-  const before = member.frames.length;
+  const initialCount = member.frames.length;
   await time.stall(1_500);
-  expect(member.frames.length).toBe(before);
+  expect(member.frames.length).toBe(initialCount);
   await time.advance(100);
-  expect(member.frames.length).toBe(before + 1);
+  expect(member.frames.length).toBe(initialCount + 1);
 });

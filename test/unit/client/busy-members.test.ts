@@ -9,11 +9,11 @@ import type { FakeCluster } from '../../support/client/twin.js';
 
 const C = 'c:1';
 
-function connections(cluster: FakeCluster): number[] {
+function getConnectionCounts(cluster: FakeCluster): number[] {
   return [...cluster.members.values()].map((member) => member.connections);
 }
 
-function sayStale(cluster: FakeCluster): void {
+function reportStale(cluster: FakeCluster): void {
   for (const { streams } of cluster.members.values())
     for (const stream of streams) stream.deliver([{ stale: { ageMs: 1_600 } }]);
 }
@@ -23,12 +23,12 @@ describe('staying with a busy member', () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const member of cluster.members.values()) member.isHung = true;
-    const set = tree.set('/x', 'second');
+    const pendingWrite = tree.set('/x', 'second');
     await time.advance(2_000);
-    expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
+    expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
     for (const member of cluster.members.values()) member.isHung = false;
     await time.advance(10);
-    await set;
+    await pendingWrite;
     expect(cluster.activeMember!.endpoint).toBe(A);
   });
 
@@ -36,15 +36,15 @@ describe('staying with a busy member', () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     const status = { hasQuorum: true, disk: 'ok', corrupt: false };
-    const answerLate = () => new Promise((resolve) => time.after(400, () => resolve(status)));
-    cluster.member(B).unaryHandlers.set(services.Cluster.Status.path, answerLate);
+    const respondLate = () => new Promise((resolve) => time.after(400, () => resolve(status)));
+    cluster.member(B).unaryHandlers.set(services.Cluster.Status.path, respondLate);
     cluster.member(A).isHung = true;
-    const set = tree.set('/x', 'second');
+    const pendingWrite = tree.set('/x', 'second');
     await time.advance(1_100);
     cluster.member(A).isHung = false;
     await time.advance(10);
-    await set;
-    expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
+    await pendingWrite;
+    expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
   });
 
   test('a client stays with a member that repeatedly stalls for a short time', async () => {
@@ -52,29 +52,29 @@ describe('staying with a busy member', () => {
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const ms of [400, 600, 800]) {
       cluster.member(A).isHung = true;
-      const set = tree.set('/x', String(ms));
+      const pendingWrite = tree.set('/x', String(ms));
       await time.advance(ms);
       cluster.member(A).isHung = false;
       await time.advance(10);
-      await set;
+      await pendingWrite;
     }
-    expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
+    expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
   });
 
   test('a client stays with a leaderless member until the other member has a leader', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const member of cluster.members.values()) member.hasNoLeader = true;
-    sayStale(cluster);
-    const got = tree.get('/x', { timeoutMs: 60_000 });
+    reportStale(cluster);
+    const pendingRead = tree.get('/x', { timeoutMs: 60_000 });
     for (let i = 0; i < 40; i++) {
-      sayStale(cluster);
+      reportStale(cluster);
       await time.advance(250);
     }
-    expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
+    expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
     cluster.member(B).hasNoLeader = false;
     await time.advance(10_000);
-    await got;
+    await pendingRead;
     expect(cluster.activeMember!.endpoint).toBe(B);
   });
 });
@@ -83,14 +83,14 @@ test('a client stays with a member that is leaderless for about as long as the o
   const { cluster, time, tree } = setUp();
   await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
   const status = { hasQuorum: true, disk: 'ok', corrupt: false };
-  const answerLate = () => new Promise((resolve) => time.after(800, () => resolve(status)));
-  cluster.member(B).unaryHandlers.set(services.Cluster.Status.path, answerLate);
+  const respondLate = () => new Promise((resolve) => time.after(800, () => resolve(status)));
+  cluster.member(B).unaryHandlers.set(services.Cluster.Status.path, respondLate);
   const [stream] = cluster.member(A).streams;
   stream!.deliver([{ stale: { ageMs: 1_600 } }]);
   await time.advance(1_500);
   stream!.deliver([{ live: 20 }]);
   await time.advance(3_000);
-  expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
+  expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
 });
 
 describe('replacing the spare connection', () => {
@@ -98,12 +98,12 @@ describe('replacing the spare connection', () => {
     const { cluster, time, tree } = setUp({ endpoints: [A, B, C] });
     tree.watch('/');
     await time.advance(10);
-    expect(connections(cluster)).toEqual([1, 1, 0]);
+    expect(getConnectionCounts(cluster)).toEqual([1, 1, 0]);
     cluster.member(A).crash();
     await time.advance(4_000);
-    expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1, 0], B]);
+    expect([getConnectionCounts(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1, 0], B]);
     await time.advance(6_000);
-    expect(connections(cluster)[2]).toBe(1);
+    expect(getConnectionCounts(cluster)[2]).toBe(1);
   });
 
   test('a client opens a new spare connection promptly when its current member stops responding', async () => {
@@ -112,9 +112,9 @@ describe('replacing the spare connection', () => {
     cluster.member(A).crash();
     await time.advance(10);
     cluster.member(B).isHung = true;
-    const set = tree.set('/x', 'second');
+    const pendingWrite = tree.set('/x', 'second');
     await time.advance(2_500);
-    await set;
+    await pendingWrite;
     expect(cluster.activeMember!.endpoint).toBe(C);
   });
 });

@@ -10,42 +10,42 @@ import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-
 import type { CallStatsEntry } from '../../../src/client/discovery/call-stats-reporter.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
-import { seeded } from './balancers/support.js';
+import { seededRandom } from './balancers/support.js';
 
 test('calls are counted by version and split weight, and only a failure of the new version triggers an early report', () => {
-  const counted: Omit<CallStatsEntry, 'service'>[] = [];
-  let urgent = 0;
-  const termsAt = (weight: number) => {
+  const recordedStats: Omit<CallStatsEntry, 'service'>[] = [];
+  let urgentReports = 0;
+  const configAtWeight = (weight: number) => {
     const fields = toSplitFields({ tag: 'version', value: '8', weight, seed: 'x' });
     return resolveBalancingConfig({}, { ...UNSET_SETTINGS, fields }, '');
   };
-  const host = {
+  const deps = {
     service: 's',
     time: new TestTime(),
-    random: seeded(),
+    random: seededRandom(),
     getSubsetSeed: () => 7,
     onHealthEvent: () => {},
-    trackCalls: (called: Omit<CallStatsEntry, 'service'>) => void counted.push(called),
-    onNewVersionFailure: () => void urgent++,
+    trackCalls: (callStats: Omit<CallStatsEntry, 'service'>) => void recordedStats.push(callStats),
+    onNewVersionFailure: () => void urgentReports++,
   };
-  const balancing = new LoadBalancer(host, resolveBalancingConfig({}, UNSET_SETTINGS, ''));
+  const balancing = new LoadBalancer(deps, resolveBalancingConfig({}, UNSET_SETTINGS, ''));
   balancing.setInstances(['7', '8'].map((version) => instance({ id: version, tags: { version } })));
   const call = (version: string, result: 'ok' | 'error') =>
     balancing.acquire({ tags: { version } })!.report(result, 1);
   call('7', 'error');
   call('8', 'error');
-  expect(urgent).toBe(0);
-  balancing.setConfig(termsAt(5));
+  expect(urgentReports).toBe(0);
+  balancing.setConfig(configAtWeight(5));
   call('7', 'error');
-  expect(urgent).toBe(0);
+  expect(urgentReports).toBe(0);
   call('8', 'ok');
   call('8', 'error');
-  expect(urgent).toBe(1);
-  balancing.setConfig({ ...termsAt(5), subset: 1 });
+  expect(urgentReports).toBe(1);
+  balancing.setConfig({ ...configAtWeight(5), subset: 1 });
   call('8', 'ok');
-  balancing.setConfig(termsAt(25));
+  balancing.setConfig(configAtWeight(25));
   call('8', 'ok');
-  const rows = counted.map(
+  const rows = recordedStats.map(
     ({ id, split, isNew, times }) => `${id} ${split} ${isNew} ${times.failures}/${times.count}`,
   );
   expect(rows).toEqual([

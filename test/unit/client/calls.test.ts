@@ -15,23 +15,29 @@ import { collectUncaught } from '../../support/uncaught.js';
 
 function setUp(...ids: readonly string[]) {
   const time = new TestTime();
-  const ears = {
+  const noopCallbacks = {
     onHealthEvent: () => undefined,
     trackCalls: () => undefined,
     onNewVersionFailure: () => undefined,
   };
-  const host = { service: 's', time, random: firstChoice, getSubsetSeed: () => 0, ...ears };
+  const deps = {
+    service: 's',
+    time,
+    random: firstChoice,
+    getSubsetSeed: () => 0,
+    ...noopCallbacks,
+  };
   const options = { balancer: 'round-robin', balancing: { limits: { maxRequests: 1 } } } as const;
-  const balancing = new LoadBalancer(host, resolveBalancingConfig(options, UNSET_SETTINGS, ''));
+  const balancing = new LoadBalancer(deps, resolveBalancingConfig(options, UNSET_SETTINGS, ''));
   balancing.setInstances(ids.map((id) => instance({ id })));
   const calls: CallEvent[] = [];
-  const watching = balancing.calls.watch((call) => calls.push(call));
-  const acquire = (wanted: AcquireOptions): PickHandle => {
-    const picked = balancing.acquire(wanted);
+  const subscription = balancing.calls.watch((call) => calls.push(call));
+  const acquire = (acquireOptions: AcquireOptions): PickHandle => {
+    const picked = balancing.acquire(acquireOptions);
     if (picked === undefined) throw new RollcallError('NO_INSTANCE', 'nobody');
     return picked;
   };
-  return { time, balancing, calls, watching, acquire };
+  return { time, balancing, calls, subscription, acquire };
 }
 
 test('emits one call event per attempt, with the attempt number, instance and latency', async () => {
@@ -46,10 +52,10 @@ test('emits one call event per attempt, with the attempt number, instance and la
     { idempotent: true },
   );
   await run;
-  const ended = { service: 's', code: undefined };
+  const commonFields = { service: 's', code: undefined };
   expect(calls).toEqual([
-    { ...ended, id: 'a', result: 'error', latencyMs: 10, attempt: 1 },
-    { ...ended, id: 'b', result: 'ok', latencyMs: 20, attempt: 2 },
+    { ...commonFields, id: 'a', result: 'error', latencyMs: 10, attempt: 1 },
+    { ...commonFields, id: 'b', result: 'ok', latencyMs: 20, attempt: 2 },
   ]);
 });
 
@@ -72,34 +78,34 @@ test('a call that gets no instance emits an event with the error code', () => {
   expect(() => acquire({ attempt: 2 })).toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: OVERLOADED: s: all instances are at their request limit or have a half-open circuit breaker]`,
   );
-  const refused = { id: undefined, result: 'refused', latencyMs: 0 };
+  const rejectedFields = { id: undefined, result: 'refused', latencyMs: 0 };
   expect(calls).toMatchObject([
-    { ...refused, code: 'NO_INSTANCE', attempt: 1 },
-    { ...refused, code: 'OVERLOADED', attempt: 2 },
+    { ...rejectedFields, code: 'NO_INSTANCE', attempt: 1 },
+    { ...rejectedFields, code: 'OVERLOADED', attempt: 2 },
   ]);
 });
 
 test('emits no call events after the listener is disposed or the view is closed', () => {
-  const { balancing, calls, watching, acquire } = setUp('a');
-  const late = acquire({});
-  watching[Symbol.dispose]();
-  late.report('ok');
+  const { balancing, calls, subscription, acquire } = setUp('a');
+  const pickBeforeDispose = acquire({});
+  subscription[Symbol.dispose]();
+  pickBeforeDispose.report('ok');
   balancing.calls.watch((call) => calls.push(call));
-  const later = acquire({});
+  const pickBeforeClose = acquire({});
   balancing.close();
-  later.report('ok');
+  pickBeforeClose.report('ok');
   expect(calls).toEqual([]);
 });
 
 test('a call listener that throws affects neither the call nor the other listeners', async () => {
   const { balancing, calls, acquire } = setUp('a');
-  const thrown = collectUncaught();
-  const bad = new Error('bad listener');
+  const uncaughtErrors = collectUncaught();
+  const listenerError = new Error('bad listener');
   balancing.calls.watch(() => {
-    throw bad;
+    throw listenerError;
   });
   balancing.calls.watch((call) => calls.push(call));
   acquire({}).report('ok');
   await settle();
-  expect([calls.length, thrown]).toEqual([2, [bad]]);
+  expect([calls.length, uncaughtErrors]).toEqual([2, [listenerError]]);
 });

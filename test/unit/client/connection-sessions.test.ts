@@ -33,10 +33,10 @@ describe('the implicit session of a client', () => {
     expect(cluster.member(A).frames.filter(({ touch }) => touch! > 0).length).toBe(2);
     await time.advance(60_000);
     expect(cluster.activeMember).toBeUndefined();
-    const again = captureError(tree.set('/x', 'again')).catch(() => 'applied');
+    const retriedWrite = captureError(tree.set('/x', 'again')).catch(() => 'applied');
     await time.advance(10);
     expect([...cluster.applied]).toEqual(['/x=first', '/x=again']);
-    expect(await again).toBe('applied');
+    expect(await retriedWrite).toBe('applied');
   });
 
   test('an idle session survives a hung member by failing over', async () => {
@@ -53,9 +53,9 @@ describe('the implicit session of a client', () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), tree.set('/x', 'second'), time.advance(10)]);
     for (const session of cluster.sessions.values()) session.results.clear();
-    const lost = captureError(tree.set('/x', 'third'));
+    const failedWrite = captureError(tree.set('/x', 'third'));
     await time.advance(4_000);
-    expect((await lost).code).toBe('SESSION_EXPIRED');
+    expect((await failedWrite).code).toBe('SESSION_EXPIRED');
     await Promise.all([tree.set('/x', 'fourth'), time.advance(10)]);
     expect(cluster.applied.at(-1)).toBe('/x=fourth');
   });
@@ -63,14 +63,14 @@ describe('the implicit session of a client', () => {
   test('a session reattaches after one unexpected MOVED, and treats a second one as a takeover by another process', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
-    const steal = () => {
+    const bumpAttachEpoch = () => {
       for (const session of cluster.sessions.values()) session.epoch++;
     };
-    steal();
+    bumpAttachEpoch();
     const second = tree.set('/x', 'second');
     await time.advance(200);
     await second;
-    steal();
+    bumpAttachEpoch();
     const third = captureError(tree.set('/x', 'third'));
     await time.advance(200);
     expect((await third).code).toBe('SESSION_EXPIRED');
@@ -88,14 +88,18 @@ describe('an explicit session', () => {
     for (const member of members) member.isHung = false;
     await time.advance(3_000);
     expect(connection.sessionManager.state.value).toBe('CONNECTED');
-    const [open] = cluster.sessions.values();
-    for (let late = 0; late < 2; late++) {
-      open!.epoch++;
-      await Promise.all([tree.set('/x', `after ${late}`), time.advance(300)]);
+    const [openSession] = cluster.sessions.values();
+    for (let lateAttach = 0; lateAttach < 2; lateAttach++) {
+      openSession!.epoch++;
+      await Promise.all([tree.set('/x', `after ${lateAttach}`), time.advance(300)]);
     }
     expect(connection.sessionManager.state.value).toBe('CONNECTED');
-    for (let stolen = 0; stolen < 20 && connection.endError === undefined; stolen++) {
-      open!.epoch++;
+    for (
+      let takeoverCount = 0;
+      takeoverCount < 20 && connection.endError === undefined;
+      takeoverCount++
+    ) {
+      openSession!.epoch++;
       await Promise.all([tree.set('/x', 'mine').catch(() => undefined), time.advance(300)]);
     }
     expect(connection.sessionManager.state.value).toBe('LOST');
@@ -128,12 +132,12 @@ describe('an explicit session', () => {
     const { cluster, time, connection, tree } = setUp({ session });
     await time.advance(10);
     for (const member of cluster.members.values()) member.isHung = true;
-    const asked = captureError(tree.get('/x', { timeoutMs: 60_000 }));
+    const pendingCall = captureError(tree.get('/x', { timeoutMs: 60_000 }));
     await time.advance(9_480);
     expect(connection.sessionManager.state.value).toBe('CONNECTED');
     await time.advance(15);
     expect(connection.sessionManager.state.value).toBe('LOST');
-    expect((await asked).code).toBe('SESSION_EXPIRED');
+    expect((await pendingCall).code).toBe('SESSION_EXPIRED');
   });
 
   test('an explicit session becomes LOST immediately when the cluster reports it expired', async () => {
@@ -157,21 +161,22 @@ describe('a member without a leader', () => {
   test('a client leaves a leaderless member once another is reachable, even if none was when the leader was lost', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
-    const [here, other] = [cluster.member(A), cluster.member(B)];
-    other.crash();
+    const [currentMember, otherMember] = [cluster.member(A), cluster.member(B)];
+    otherMember.crash();
     await time.advance(1_000);
-    here.hasNoLeader = true;
-    const asked = tree.set('/x', 'second', { timeoutMs: 30_000 });
-    const say = async (item: object) => {
-      for (const stream of here.streams) stream.deliver([item]);
+    currentMember.hasNoLeader = true;
+    const pendingCall = tree.set('/x', 'second', { timeoutMs: 30_000 });
+    const deliverItem = async (item: object) => {
+      for (const stream of currentMember.streams) stream.deliver([item]);
       await time.advance(200);
     };
-    await say({ stale: { ageMs: 2_000 } });
-    for (let i = 0; i < 10; i++) await say({ progress: true });
-    other.isDown = false;
-    for (let i = 0; i < 50 && cluster.applied.length < 2; i++) await say({ progress: true });
+    await deliverItem({ stale: { ageMs: 2_000 } });
+    for (let i = 0; i < 10; i++) await deliverItem({ progress: true });
+    otherMember.isDown = false;
+    for (let i = 0; i < 50 && cluster.applied.length < 2; i++)
+      await deliverItem({ progress: true });
     expect(cluster.applied).toEqual(['/x=first', '/x=second']);
-    await asked;
+    await pendingCall;
     expect(cluster.activeMember!.endpoint).toBe(B);
   });
 });
@@ -180,12 +185,13 @@ describe('a watch', () => {
   test('a watch resumes on the next member after a crash, without missing or repeating events', async () => {
     const { cluster, time, tree } = setUp();
     cluster.change('/s/a', '1');
-    const seen: string[] = [];
+    const observed: string[] = [];
     const watch = tree.watch('/s', { scope: 'children' });
     const done = (async () => {
       for await (const event of watch) {
-        if (event.type === 'snapshot') seen.push(`snapshot ${event.nodes.map(({ path }) => path)}`);
-        if (event.type === 'change') seen.push(...event.changes.map(({ path }) => path));
+        if (event.type === 'snapshot')
+          observed.push(`snapshot ${event.nodes.map(({ path }) => path)}`);
+        if (event.type === 'change') observed.push(...event.changes.map(({ path }) => path));
       }
     })();
     await time.advance(10);
@@ -197,7 +203,7 @@ describe('a watch', () => {
     await time.advance(10);
     await watch.close();
     await done;
-    expect(seen).toEqual(['snapshot /s/a', '/s/b', '/s/c']);
+    expect(observed).toEqual(['snapshot /s/a', '/s/b', '/s/c']);
   });
 
   test('an idle watch detects a hung member and fails over', async () => {
@@ -247,14 +253,14 @@ test('closing a connection ends every call and watch and releases its streams', 
   const { cluster, time, tree, connection, links } = setUp();
   await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
   const watch = tree.watch('/s');
-  const ended = (async () => {
+  const watchDone = (async () => {
     for await (const _ of watch);
   })();
   cluster.member(A).isHung = true;
   const set = captureError(tree.set('/x', 'second'));
   const closed = connection.close();
   await time.advance(2_000);
-  await Promise.all([closed, ended]);
+  await Promise.all([closed, watchDone]);
   expect((await set).code).toBe('CLOSED');
   links.close();
   expect(cluster.activeMember).toBeUndefined();
@@ -313,8 +319,8 @@ test('a session reads as LOST right after a long process stall, before its expir
   );
   await time.advance(100);
   expect(session.state).toBe('CONNECTED');
-  const seen: unknown[] = [];
-  time.after(1, () => seen.push(session.state, session.signal.aborted));
+  const observed: unknown[] = [];
+  time.after(1, () => observed.push(session.state, session.signal.aborted));
   await time.stall(20_000);
-  expect(seen).toEqual(['LOST', true]);
+  expect(observed).toEqual(['LOST', true]);
 });

@@ -17,11 +17,11 @@ describe('calls', () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', '0'), time.advance(10)]);
     const { frames } = cluster.member(A);
-    const before = frames.length;
+    const initialFrameCount = frames.length;
     const sets = Array.from({ length: 100 }, (_, i) => tree.set('/x', `${i}`));
     await time.advance(1);
     await Promise.all(sets);
-    expect(frames.length).toBe(before + 1);
+    expect(frames.length).toBe(initialFrameCount + 1);
     expect(frames.at(-1)!.operations!.map(({ seq }) => seq)).toEqual(
       Array.from({ length: 100 }, (_, i) => i + 2),
     );
@@ -32,9 +32,9 @@ describe('calls', () => {
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(B).sessionErrorCode = 'NO_QUORUM';
     cluster.member(A).crash();
-    const got = tree.get('/x', { consistency: 'session' });
+    const pendingRead = tree.get('/x', { consistency: 'session' });
     await time.advance(100);
-    expect(String((await got)!.data)).toBe('first');
+    expect(String((await pendingRead)!.data)).toBe('first');
   });
 
   test('calls that share an abort signal add one listener to it, and remove it when they finish', async () => {
@@ -48,8 +48,10 @@ describe('calls', () => {
     await time.advance(10);
     await Promise.all(sets);
     expect(count()).toBe(0);
-    const late = Array.from({ length: 3 }, () => tree.get('/x', { signal: controller.signal }));
-    const failures = late.map(captureError);
+    const abortedReads = Array.from({ length: 3 }, () =>
+      tree.get('/x', { signal: controller.signal }),
+    );
+    const failures = abortedReads.map(captureError);
     controller.abort();
     for (const error of failures) expect((await error).code).toBe('ABORTED');
     expect(count()).toBe(0);
@@ -68,19 +70,19 @@ describe('calls', () => {
 
   test('read-only calls do not open a session', async () => {
     const { cluster, time, tree } = setUp();
-    const found = tree.get('/nowhere');
+    const pendingRead = tree.get('/nowhere');
     await time.advance(1);
-    expect(await found).toBeUndefined();
+    expect(await pendingRead).toBeUndefined();
     expect(cluster.sessions.size).toBe(0);
   });
 
   test('calls keep their order, so a read issued after a write sees it', async () => {
     const { time, tree } = setUp();
     const set = tree.set('/x', 'new');
-    const got = tree.get('/x');
+    const pendingRead = tree.get('/x');
     await time.advance(1);
     await set;
-    expect(String((await got)!.data)).toBe('new');
+    expect(String((await pendingRead)!.data)).toBe('new');
   });
 
   test('a client never has more than 1,024 unacknowledged writes in flight', async () => {
@@ -97,10 +99,10 @@ describe('calls', () => {
 
   test('a call is rejected with OVERLOADED when 100,000 calls are already queued', async () => {
     const { tree, connection } = setUp();
-    const waiting = Array.from({ length: 100_000 }, () => captureError(tree.set('/x', '')));
+    const queuedCalls = Array.from({ length: 100_000 }, () => captureError(tree.set('/x', '')));
     expect((await captureError(tree.set('/x', ''))).code).toBe('OVERLOADED');
     await connection.close();
-    expect((await waiting[0]!).code).toBe('CLOSED');
+    expect((await queuedCalls[0]!).code).toBe('CLOSED');
   });
 
   test('an oversized write is rejected with TOO_LARGE before it is sent', async () => {
@@ -111,7 +113,7 @@ describe('calls', () => {
 });
 
 describe('rebalancing to a restarted member', () => {
-  const used = (clients: number) => () => ({
+  const statusWithClients = (clients: number) => () => ({
     clients,
     hasQuorum: true,
     disk: 'ok',
@@ -122,22 +124,22 @@ describe('rebalancing to a restarted member', () => {
   test('a client moves to a restarted member with far fewer clients, without losing writes or reporting a disconnect', async () => {
     const { cluster, time, links, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
-    cluster.member(A).unaryHandlers.set(STATUS, used(100));
-    cluster.member(B).unaryHandlers.set(STATUS, used(0));
+    cluster.member(A).unaryHandlers.set(STATUS, statusWithClients(100));
+    cluster.member(B).unaryHandlers.set(STATUS, statusWithClients(0));
     cluster.member(B).crash();
     await time.advance(1_000);
     cluster.member(B).isDown = false;
     const states: string[] = [];
     links.state.listen(() => states.push(links.state.value));
     const sets: Promise<unknown>[] = [];
-    let former: number | undefined;
+    let oldMemberStreams: number | undefined;
     for (let i = 0; i < 100; i++) {
       sets.push(tree.set('/x', `${i}`));
       await time.advance(100);
-      if (cluster.member(B).streams.size > 0) former ??= cluster.member(A).streams.size;
+      if (cluster.member(B).streams.size > 0) oldMemberStreams ??= cluster.member(A).streams.size;
     }
     // The old stream stays open until the new one exists, so the session is never without a stream.
-    expect(former).toBe(1);
+    expect(oldMemberStreams).toBe(1);
     await time.advance(5_000);
     expect(cluster.member(A).streams.size).toBe(0);
     await Promise.all(sets);
@@ -260,10 +262,10 @@ describe('call deadlines', () => {
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const member of cluster.members.values()) member.isHung = true;
     const set = captureError(tree.set('/x', 'second', { timeoutMs: 1_000 }));
-    const got = captureError(tree.get('/x', { timeoutMs: 1_000 }));
+    const pendingRead = captureError(tree.get('/x', { timeoutMs: 1_000 }));
     await time.advance(1_000);
     expect(await set).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
-    expect(await got).toMatchObject({ outcome: 'not-applied' });
+    expect(await pendingRead).toMatchObject({ outcome: 'not-applied' });
   });
 
   test('a deadline that passes during a process stall still lets the client read the pending response', async () => {
@@ -306,7 +308,7 @@ describe('call deadlines', () => {
     await time.advance(2_000);
     expect((await second).code).toBe('TIMEOUT');
     await third;
-    expect(cluster.applied.filter((each) => each === '/x=second').length).toBeLessThanOrEqual(1);
+    expect(cluster.applied.filter((entry) => entry === '/x=second').length).toBeLessThanOrEqual(1);
     expect(cluster.applied.at(-1)).toBe('/x=third');
   });
 

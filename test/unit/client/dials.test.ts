@@ -9,9 +9,9 @@ import { A, setUp } from '../../support/client/connection-setup.js';
 test('each concurrent dial extends the connect timeout of the others, up to a limit', () => {
   const dials = new DialCounter();
   expect(dials.allowanceMs).toBe(0);
-  const ends = Array.from({ length: 101 }, () => dials.start());
+  const finishCallbacks = Array.from({ length: 101 }, () => dials.start());
   expect(dials.allowanceMs).toBe(1_000);
-  for (const end of [...ends, ...ends]) end();
+  for (const finish of [...finishCallbacks, ...finishCallbacks]) finish();
   expect(dials.allowanceMs).toBe(0);
   for (let i = 0; i < 100_000; i++) dials.start();
   expect(dials.allowanceMs).toBe(30_000);
@@ -20,9 +20,9 @@ test('each concurrent dial extends the connect timeout of the others, up to a li
 /**
  * Returns how many times the client dials a member that takes two seconds to accept a connection.
  */
-async function dialled(others: number): Promise<number> {
+async function countDialAttempts(concurrentDials: number): Promise<number> {
   const dials = new DialCounter();
-  for (let i = 0; i < others; i++) dials.start();
+  for (let i = 0; i < concurrentDials; i++) dials.start();
   const { cluster, time, tree } = setUp({ endpoints: [A], dials });
   const member = cluster.member(A);
   member.isHung = true;
@@ -35,8 +35,8 @@ async function dialled(others: number): Promise<number> {
 }
 
 test('a slow dial is retried when the process has few concurrent dials, and awaited when it has many', async () => {
-  expect(await dialled(0)).toBeGreaterThan(1);
-  expect(await dialled(500)).toBe(1);
+  expect(await countDialAttempts(0)).toBeGreaterThan(1);
+  expect(await countDialAttempts(500)).toBe(1);
 });
 
 test('a slow dial that only watches are waiting for times out like any other', async () => {

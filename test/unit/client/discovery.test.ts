@@ -22,7 +22,7 @@ function setUp(filter?: InstanceFilter, signal?: AbortSignal) {
   const time = new TestTime();
   const reads: { resolve: (list: InstanceList) => void; reject: (error: unknown) => void }[] = [];
   let watch: TreeWatch | undefined;
-  const host = {
+  const deps = {
     time,
     random: firstChoice,
     getSubsetSeed: () => 0,
@@ -40,53 +40,53 @@ function setUp(filter?: InstanceFilter, signal?: AbortSignal) {
     zone: '',
     calls: { track: () => {}, reportSoon: () => {} },
     log: NOOP_LOGGER,
-    createTimeoutError: (what: string) => new RollcallError('TIMEOUT', what),
+    createTimeoutError: (message: string) => new RollcallError('TIMEOUT', message),
   };
-  const discovery = new ServiceDiscovery(host, 's', { filter, signal, balancer: 'round-robin' });
-  const seen: string[] = [];
+  const discovery = new ServiceDiscovery(deps, 's', { filter, signal, balancer: 'round-robin' });
+  const updates: string[] = [];
   discovery.subscribe(({ state, instances }) => {
-    seen.push(`${state} ${instances.map(({ id }) => id)}`);
+    updates.push(`${state} ${instances.map(({ id }) => id)}`);
   });
-  return { discovery, time, reads, watch: watch!, seen };
+  return { discovery, time, reads, watch: watch!, updates };
 }
 
 function node(id: string, state: InstanceState = 'UP'): wire.Node {
-  const made = instanceNode({ service: 's', id, state });
-  return { ...made, stat: made.stat as unknown as wire.Stat, nullData: false };
+  const treeNode = instanceNode({ service: 's', id, state });
+  return { ...treeNode, stat: treeNode.stat as unknown as wire.Stat, nullData: false };
 }
 
 function snapshot(revision: number, nodes: readonly wire.Node[]): wire.WatchResponse {
-  const found = nodes.map((each) => ({ node: each, override: undefined }));
-  return { snapshot: { nodes: found, revision, complete: true, resync: false } } as never;
+  const entries = nodes.map((item) => ({ node: item, override: undefined }));
+  return { snapshot: { nodes: entries, revision, complete: true, resync: false } } as never;
 }
 
-function event(revision: number, type: number, changed: wire.Node): wire.WatchResponse {
-  const events = [{ type, node: changed, cause: 'expiry', override: undefined }];
+function event(revision: number, type: number, changedNode: wire.Node): wire.WatchResponse {
+  const events = [{ type, node: changedNode, cause: 'expiry', override: undefined }];
   return { events: { revision, events } } as never;
 }
 
-const states = (seen: readonly string[]) =>
-  seen.map((each) => each.split(' ')[0] as DiscoveryState);
+const extractStates = (updates: readonly string[]) =>
+  updates.map((item) => item.split(' ')[0] as DiscoveryState);
 
 describe('discovery view', () => {
   test('a discovery view is PENDING until the first snapshot, then LIVE', () => {
-    const { discovery, watch, seen } = setUp();
+    const { discovery, watch, updates } = setUp();
     expect(discovery.state).toBe('PENDING');
     expect(() => discovery.pick()).toThrow(errorWith('NO_INSTANCE', 'ready'));
     watch.receive(snapshot(5, [node('a'), node('b')]));
-    expect(seen).toEqual(['LIVE a,b']);
+    expect(updates).toEqual(['LIVE a,b']);
     expect([discovery.revision, discovery.ageMs]).toEqual([5, 0]);
   });
 
   test('a STALE discovery view keeps its instances and reports its age', async () => {
-    const { discovery, time, watch, seen } = setUp();
+    const { discovery, time, watch, updates } = setUp();
     watch.receive(snapshot(5, [node('a')]));
     watch.markStale(1_600);
     await time.advance(400);
     expect([discovery.state, discovery.ageMs]).toEqual(['STALE', 2_000]);
     expect(discovery.pick().id).toBe('a');
     watch.confirm(6);
-    expect(states(seen)).toEqual(['LIVE', 'STALE', 'LIVE']);
+    expect(extractStates(updates)).toEqual(['LIVE', 'STALE', 'LIVE']);
   });
 
   test('a STALE view becomes LIVE only on confirmation by a leader, not on late events or snapshots', () => {
@@ -110,15 +110,15 @@ describe('discovery view', () => {
   });
 
   test('a view updated by a read ignores older events and snapshots from a lagging watch', async () => {
-    const { discovery, watch, reads, seen } = setUp();
+    const { discovery, watch, reads, updates } = setUp();
     watch.receive(snapshot(5, []));
     const read = { ...decodeInstance(toTreeNode(node('b')))!, createRevision: asRevision(20) };
     reads[0]!.resolve({ instances: [read], revision: 20 });
     await settle();
     watch.receive(event(12, 0, node('a')));
     watch.receive(event(14, 2, node('a')));
-    expect(seen.at(-1)).toBe('LIVE b');
-    expect(seen.some((each) => each.includes('a'))).toBe(false);
+    expect(updates.at(-1)).toBe('LIVE b');
+    expect(updates.some((item) => item.includes('a'))).toBe(false);
     watch.receive(snapshot(18, [node('a')]));
     expect([discovery.revision, discovery.instances.map(({ id }) => id)]).toEqual([20, ['b']]);
     watch.receive(event(21, 0, node('c')));
@@ -127,15 +127,17 @@ describe('discovery view', () => {
 
   test('a discovery view picks only instances that are UP', () => {
     const { discovery, watch } = setUp();
-    const others = (['STARTING', 'DRAINING', 'DOWN'] as const).map((state) => node(state, state));
-    watch.receive(snapshot(5, [...others, node('a')]));
+    const nonUpNodes = (['STARTING', 'DRAINING', 'DOWN'] as const).map((state) =>
+      node(state, state),
+    );
+    watch.receive(snapshot(5, [...nonUpNodes, node('a')]));
     expect(discovery.instances.length).toBe(4);
     for (let i = 0; i < 8; i++) expect(discovery.pick().id).toBe('a');
     watch.receive(event(6, 2, node('a')));
     expect(() => discovery.pick()).toThrow(
       errorWith('NO_INSTANCE', '3', 'STARTING, DRAINING, DOWN'),
     );
-    for (const [i, each] of others.entries()) watch.receive(event(7 + i, 2, each));
+    for (const [i, item] of nonUpNodes.entries()) watch.receive(event(7 + i, 2, item));
     expect(() => discovery.pick()).toThrowErrorMatchingInlineSnapshot(
       `[RollcallError: NO_INSTANCE: s: no instance is registered]`,
     );
@@ -144,13 +146,13 @@ describe('discovery view', () => {
 
 describe('an empty instance list', () => {
   test('an empty resync snapshot is trusted when the service has instances but none matches the filter', () => {
-    const { discovery, watch, seen } = setUp({ states: ['UP'] });
+    const { discovery, watch, updates } = setUp({ states: ['UP'] });
     const service = { ...node('a'), path: '/services/s', data: Buffer.alloc(0) };
     watch.receive(snapshot(5, [service, node('a')]));
     watch.assembler.requireResync();
     const stat = { ...service.stat!, childCount: 1 };
     watch.receive(snapshot(9, [{ ...service, stat }]));
-    expect([discovery.state, seen.at(-1)]).toEqual(['LIVE', 'LIVE ']);
+    expect([discovery.state, updates.at(-1)]).toEqual(['LIVE', 'LIVE ']);
   });
 
   test('a view becomes CONFIRMED_EMPTY only after a linearizable read', async () => {
@@ -250,12 +252,14 @@ describe('waiting for a discovery view', () => {
   test('ready() times out with the actual and the required instance count', async () => {
     const { discovery, watch, time } = setUp();
     watch.receive(snapshot(5, [node('a')]));
-    const missed = expect(discovery.ready({ min: 2, timeoutMs: 5 })).rejects.toMatchObject({
+    const timeoutAssertion = expect(
+      discovery.ready({ min: 2, timeoutMs: 5 }),
+    ).rejects.toMatchObject({
       code: 'TIMEOUT',
       message: expect.stringMatching(/\b1\b.*\b2\b/),
     });
     await time.advance(5);
-    await missed;
+    await timeoutAssertion;
   });
 
   test('ready() does not count suspects, and mentions them in its timeout error', async () => {
@@ -263,11 +267,11 @@ describe('waiting for a discovery view', () => {
     watch.receive(
       snapshot(5, [timedOutSuspectNode('a'), timedOutSuspectNode('b'), suspectNode('c')]),
     );
-    const missed = expect(discovery.ready({ timeoutMs: 5 })).rejects.toEqual(
+    const timeoutAssertion = expect(discovery.ready({ timeoutMs: 5 })).rejects.toEqual(
       errorWith('TIMEOUT', '0 of 1', '3 listed as suspect'),
     );
     await time.advance(5);
-    await missed;
+    await timeoutAssertion;
     expect((await discovery.ready({ min: 0 })).pick().suspect).toBe(true);
   });
 
@@ -276,10 +280,10 @@ describe('waiting for a discovery view', () => {
     const ready = discovery.ready();
     watch.fail(new RollcallError('DENIED', 'not yours'));
     await expect(ready).rejects.toMatchObject({ code: 'DENIED' });
-    const iterated = (async () => {
+    const iteration = (async () => {
       for await (const _ of discovery);
     })();
-    await expect(iterated).rejects.toMatchObject({ code: 'DENIED' });
+    await expect(iteration).rejects.toMatchObject({ code: 'DENIED' });
   });
 
   test('a view created with an already aborted signal is CLOSED, and ready() rejects', async () => {
@@ -292,14 +296,14 @@ describe('waiting for a discovery view', () => {
   test('closing a view ends its iteration and makes ready() reject with CLOSED', async () => {
     const { discovery, watch } = setUp();
     watch.receive(snapshot(5, [node('a')]));
-    const iterated = (async () => {
-      const all = [];
-      for await (const set of discovery) all.push(set.instances.length);
-      return all;
+    const iteration = (async () => {
+      const instanceCounts = [];
+      for await (const set of discovery) instanceCounts.push(set.instances.length);
+      return instanceCounts;
     })();
     await settle();
     await discovery.close();
-    expect(await iterated).toEqual([1]);
+    expect(await iteration).toEqual([1]);
     await expect(discovery.ready()).rejects.toMatchObject({ code: 'CLOSED' });
   });
 });

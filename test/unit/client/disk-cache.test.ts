@@ -28,22 +28,26 @@ import { settle, TestTime } from '../../support/client/test-time.js';
 import { until } from '../../support/drill.js';
 
 describe('a view that starts from the disk cache', () => {
-  async function started(saved: CachedInstanceList | undefined, ageMs = 0) {
-    const folder = createCacheDir();
+  async function startWithDiskCache(cachedList: CachedInstanceList | undefined, ageMs = 0) {
+    const dir = createCacheDir();
     const time = new TestTime();
     const currentAt = time.wallMs() - ageMs;
-    if (saved !== undefined)
-      await new CacheFileStore(folder).write(CACHE_KEY, { ...saved, currentAt });
-    const kept = createDiskCache(folder, { time, history: '' });
-    const view = setUp({}, kept.diskCache, time);
-    if (saved !== undefined) await until(() => view.known.state !== 'PENDING', 'the cached list is loaded');
-    onTestFinished(() => kept.diskCache.close());
-    return { ...view, ...kept };
+    if (cachedList !== undefined)
+      await new CacheFileStore(dir).write(CACHE_KEY, { ...cachedList, currentAt });
+    const cacheFixture = createDiskCache(dir, { time, history: '' });
+    const view = setUp({}, cacheFixture.diskCache, time);
+    if (cachedList !== undefined)
+      await until(() => view.known.state !== 'PENDING', 'the cached list is loaded');
+    onTestFinished(() => cacheFixture.diskCache.close());
+    return { ...view, ...cacheFixture };
   }
 
   test('serves the cached list as STALE, with its age, revision and settings', async () => {
     const settings = { ...UNSET_SETTINGS, policy: 'random', version: 1, revision: 2 };
-    const { known, time, observedStates } = await started(cachedInstanceList({ settings }), 5_000);
+    const { known, time, observedStates } = await startWithDiskCache(
+      cachedInstanceList({ settings }),
+      5_000,
+    );
     await time.advance(1_000);
     expect([formatCache(known), known.revision, known.ageMs]).toEqual(['STALE abc', 9, 6_000]);
     expect(known.settings).toEqual(settings);
@@ -51,12 +55,12 @@ describe('a view that starts from the disk cache', () => {
   });
 
   test('a cached list has age 0, not a negative age, when the clock was set back', async () => {
-    const { known } = await started(cachedInstanceList(), -3_600_000);
+    const { known } = await startWithDiskCache(cachedInstanceList(), -3_600_000);
     expect(known.ageMs).toBe(0);
   });
 
   test('a view loaded from the disk cache goes from STALE to LIVE without flapping', async () => {
-    const { known, watch, observedStates } = await started(cachedInstanceList());
+    const { known, watch, observedStates } = await startWithDiskCache(cachedInstanceList());
     watch.markStale(1_600);
     watch.receive(snapshot(4, nodes('abc')));
     watch.confirm(4);
@@ -68,7 +72,7 @@ describe('a view that starts from the disk cache', () => {
     ['keeps serving a recent cached list', 5_000, 'abc'],
     ['drops a cached list older than ten minutes', 700_000, 'bx'],
   ])('after the cluster is restored from a backup, a view %s', async (_, ageMs, ids) => {
-    const { known, watch, stream } = await started(cachedInstanceList(), ageMs);
+    const { known, watch, stream } = await startWithDiskCache(cachedInstanceList(), ageMs);
     stream.history = 'c2.1';
     watch.receive(snapshot(2 ** 50, suspectNodes('bx')));
     watch.confirm(2 ** 50);
@@ -76,7 +80,7 @@ describe('a view that starts from the disk cache', () => {
   });
 
   test('replaces the cached list once a member has reached the cached revision', async () => {
-    const { known, watch } = await started(cachedInstanceList({ revision: 9 }));
+    const { known, watch } = await startWithDiskCache(cachedInstanceList({ revision: 9 }));
     watch.receive(snapshot(9, nodes('bcx')));
     expect([formatCache(known), known.revision]).toEqual(['LIVE bcx', 9]);
     watch.receive(events(10, 'leave', { ids: 'x', cause: 'close' }));
@@ -85,7 +89,9 @@ describe('a view that starts from the disk cache', () => {
 
   test('keeps serving the cached list while a newly started member is behind it', async () => {
     const settings = { ...UNSET_SETTINGS, policy: 'random', version: 1, revision: 2 };
-    const { known, watch, observedStates } = await started(cachedInstanceList({ settings }));
+    const { known, watch, observedStates } = await startWithDiskCache(
+      cachedInstanceList({ settings }),
+    );
     watch.receive(snapshot(4, nodes('a')));
     watch.receive(events(5, 'join', { ids: 'b' }));
     watch.markStale(1_600);
@@ -98,7 +104,7 @@ describe('a view that starts from the disk cache', () => {
   });
 
   test('replaces the cached list with a leader-confirmed list, even one with a lower revision', async () => {
-    const { known, watch } = await started(cachedInstanceList({ revision: 900 }));
+    const { known, watch } = await startWithDiskCache(cachedInstanceList({ revision: 900 }));
     watch.receive(snapshot(4, nodes('xyz')));
     expect([formatCache(known), known.revision]).toEqual(['STALE abc', 900]);
     watch.confirm(5);
@@ -107,9 +113,9 @@ describe('a view that starts from the disk cache', () => {
   });
 
   test('ignores the cached list when an up-to-date member responds before it is loaded', async () => {
-    const folder = createCacheDir();
-    await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList());
-    const { diskCache, time } = createDiskCache(folder);
+    const dir = createCacheDir();
+    await new CacheFileStore(dir).write(CACHE_KEY, cachedInstanceList());
+    const { diskCache, time } = createDiskCache(dir);
     const { known, watch, observedStates } = setUp({}, diskCache, time);
     watch.receive(snapshot(9, nodes('x')));
     await diskCache.close();
@@ -118,9 +124,9 @@ describe('a view that starts from the disk cache', () => {
   });
 
   test('serves the cached list when a lagging member responds before it is loaded', async () => {
-    const folder = createCacheDir();
-    await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList());
-    const { diskCache, time } = createDiskCache(folder);
+    const dir = createCacheDir();
+    await new CacheFileStore(dir).write(CACHE_KEY, cachedInstanceList());
+    const { diskCache, time } = createDiskCache(dir);
     const { known, watch, observedStates } = setUp({}, diskCache, time);
     watch.receive(snapshot(4, nodes('a')));
     await until(() => known.revision === 9, 'the cached list is loaded');
@@ -130,9 +136,9 @@ describe('a view that starts from the disk cache', () => {
   });
 
   test('ignores the cached list when the cluster has confirmed that the service is empty', async () => {
-    const folder = createCacheDir();
-    await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList());
-    const { diskCache, time } = createDiskCache(folder);
+    const dir = createCacheDir();
+    await new CacheFileStore(dir).write(CACHE_KEY, cachedInstanceList());
+    const { diskCache, time } = createDiskCache(dir);
     const { known, watch, reads } = setUp({}, diskCache, time);
     watch.receive(snapshot(4, []));
     reads[0]!.resolve({ instances: [], revision: 4 });
@@ -142,7 +148,7 @@ describe('a view that starts from the disk cache', () => {
   });
 
   test('accepts a much smaller list from the cluster, which already applies self-preservation', async () => {
-    const { known, watch } = await started(
+    const { known, watch } = await startWithDiskCache(
       cachedInstanceList({ instances: instances('abcdef') }),
       60_000,
     );
@@ -151,7 +157,7 @@ describe('a view that starts from the disk cache', () => {
   });
 
   test('keeps a cached list when the cluster reports no instances, until a read confirms it', async () => {
-    const { known, watch, reads } = await started(
+    const { known, watch, reads } = await startWithDiskCache(
       cachedInstanceList({ instances: instances('a') }),
     );
     watch.receive(snapshot(20, []));
@@ -162,7 +168,7 @@ describe('a view that starts from the disk cache', () => {
   });
 
   test('discards the cached list when the member belongs to a different cluster', async () => {
-    const { known, watch } = await started(
+    const { known, watch } = await startWithDiskCache(
       cachedInstanceList({ clusterEpoch: 'c2.1', instances: instances('abcdef') }),
     );
     watch.receive(snapshot(20, nodes('z')));
@@ -171,48 +177,50 @@ describe('a view that starts from the disk cache', () => {
   });
 
   test('a view without a cached list is PENDING', async () => {
-    const { known } = await started(undefined);
+    const { known } = await startWithDiskCache(undefined);
     await settle();
     expect([known.state, known.settings]).toEqual(['PENDING', undefined]);
   });
 });
 
 describe('what a view writes to the disk cache', () => {
-  type View = ReturnType<typeof setUp> & Pick<ReturnType<typeof createDiskCache>, 'read'>;
+  type ViewFixture = ReturnType<typeof setUp> & Pick<ReturnType<typeof createDiskCache>, 'read'>;
 
-  async function kept(feed: (view: View) => Promise<void> | void) {
+  async function getPersistedIds(feed: (view: ViewFixture) => Promise<void> | void) {
     const { diskCache, time, read } = createDiskCache(createCacheDir());
     const view = setUp({}, diskCache, time);
     await feed({ ...view, read });
     await view.known.close();
     await diskCache.close();
-    const found = await read();
-    return found && joinIds(found.instances);
+    const storedList = await read();
+    return storedList && joinIds(storedList.instances);
   }
 
   test('a view persists its current instance list', async () => {
-    expect(await kept(({ watch }) => watch.receive(snapshot(4, nodes('abc'))))).toBe('abc');
+    expect(await getPersistedIds(({ watch }) => watch.receive(snapshot(4, nodes('abc'))))).toBe(
+      'abc',
+    );
   });
 
   test('a view persists an empty list only after it is confirmed', async () => {
-    expect(await kept(({ watch }) => watch.receive(snapshot(4, [])))).toBeUndefined();
-    const confirmed = await kept(async ({ watch, reads }) => {
+    expect(await getPersistedIds(({ watch }) => watch.receive(snapshot(4, [])))).toBeUndefined();
+    const confirmedIds = await getPersistedIds(async ({ watch, reads }) => {
       watch.receive(snapshot(4, []));
       reads[0]!.resolve({ instances: [], revision: 4 });
       await settle();
     });
-    expect(confirmed).toBe('');
+    expect(confirmedIds).toBe('');
   });
 
   test('a cached list is readable when the view was STALE for a fractional number of milliseconds', async () => {
-    const found = await kept(({ watch }) => {
+    const storedList = await getPersistedIds(({ watch }) => {
       watch.receive(snapshot(4, nodes('abc')));
       watch.markStale(1_600.25);
     });
-    expect(found).toBe('abc');
+    expect(storedList).toBe('abc');
   });
 
   test('a view persists nothing before a member has responded', async () => {
-    expect(await kept(() => undefined)).toBeUndefined();
+    expect(await getPersistedIds(() => undefined)).toBeUndefined();
   });
 });

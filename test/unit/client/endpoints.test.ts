@@ -5,32 +5,32 @@ import { parseEndpoint } from '../../../src/lib/net/address.js';
 import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId } from '../../../src/model/ids.js';
 
-const first = { below: () => 0 };
-const longest = { below: (bound: number) => bound - 1 };
+const minRandom = { below: () => 0 };
+const maxRandom = { below: (bound: number) => bound - 1 };
 
 describe('choosing a member', () => {
   test('a client learns only the member endpoints that its filter allows', () => {
-    const isHere = (endpoint: string): boolean => endpoint.startsWith('127.');
-    const endpoints = new Endpoints(['a:1'], first, undefined, isHere);
+    const isLoopback = (endpoint: string): boolean => endpoint.startsWith('127.');
+    const endpoints = new Endpoints(['a:1'], minRandom, undefined, isLoopback);
     endpoints.updateDiscovered(['127.0.0.1:1', '10.0.0.1:1']);
     expect(endpoints.all).toEqual(['a:1', '127.0.0.1:1']);
   });
 
   test('a client starts with a random member', () => {
-    const last = { below: (bound: number) => bound - 1 };
-    expect(new Endpoints(['a:1', 'b:1', 'c:1'], first).choose(0)!.endpoint).toBe('a:1');
-    expect(new Endpoints(['a:1', 'b:1', 'c:1'], last).choose(0)!.endpoint).toBe('c:1');
+    const maxIndexRandom = { below: (bound: number) => bound - 1 };
+    expect(new Endpoints(['a:1', 'b:1', 'c:1'], minRandom).choose(0)!.endpoint).toBe('a:1');
+    expect(new Endpoints(['a:1', 'b:1', 'c:1'], maxIndexRandom).choose(0)!.endpoint).toBe('c:1');
   });
 
   test('a client avoids a failed member while another has not failed', () => {
-    const endpoints = new Endpoints(['a:1', 'b:1'], longest);
+    const endpoints = new Endpoints(['a:1', 'b:1'], maxRandom);
     endpoints.recordFailure('b:1', 0);
     expect(endpoints.choose(0)).toEqual({ endpoint: 'a:1', waitMs: 0 });
     expect(endpoints.choose(1_000)!.endpoint).toBe('a:1');
   });
 
   test('a member that failed a while ago is retried as the spare, but not as the primary connection', () => {
-    const endpoints = new Endpoints(['a:1', 'b:1', 'c:1'], first);
+    const endpoints = new Endpoints(['a:1', 'b:1', 'c:1'], minRandom);
     endpoints.recordFailure('a:1', 0);
     expect(endpoints.chooseStandby('b:1', 2_900)!.endpoint).toBe('c:1');
     expect(endpoints.chooseStandby('b:1', 3_000)!.endpoint).toBe('a:1');
@@ -40,7 +40,7 @@ describe('choosing a member', () => {
   });
 
   test('when all members have failed, a client waits for the one whose backoff ends first', () => {
-    const endpoints = new Endpoints(['a:1', 'b:1'], longest);
+    const endpoints = new Endpoints(['a:1', 'b:1'], maxRandom);
     endpoints.recordFailure('a:1', 0);
     endpoints.recordFailure('a:1', 0);
     endpoints.recordFailure('b:1', 0);
@@ -50,7 +50,7 @@ describe('choosing a member', () => {
   });
 
   test('members excluded for belonging to another cluster are available at once after the client switches cluster', () => {
-    const endpoints = new Endpoints(['a:1', 'b:1'], longest);
+    const endpoints = new Endpoints(['a:1', 'b:1'], maxRandom);
     endpoints.recordEpoch('a:1', initialEpoch(asClusterId('other')));
     endpoints.markForeign(initialEpoch(asClusterId('ours')));
     endpoints.recordFailure('a:1', 0);
@@ -60,7 +60,7 @@ describe('choosing a member', () => {
   });
 
   test('the reconnect backoff doubles after each failure up to two seconds, and resets on success', () => {
-    const endpoints = new Endpoints(['a:1'], longest);
+    const endpoints = new Endpoints(['a:1'], maxRandom);
     const waits = Array.from({ length: 9 }, () => {
       endpoints.recordFailure('a:1', 0);
       return endpoints.choose(0)!.waitMs;
@@ -71,20 +71,20 @@ describe('choosing a member', () => {
   });
 
   test('no spare member is chosen when the only member is already in use', () => {
-    expect(new Endpoints(['a:1'], first).chooseStandby('a:1', 0)).toBeUndefined();
+    expect(new Endpoints(['a:1'], minRandom).chooseStandby('a:1', 0)).toBeUndefined();
   });
 });
 
 describe('learning members', () => {
   test('a new member list replaces learned endpoints but never removes configured ones', () => {
-    const endpoints = new Endpoints(['a:1'], first);
+    const endpoints = new Endpoints(['a:1'], minRandom);
     endpoints.updateDiscovered(['b:1', 'c:1']);
     endpoints.updateDiscovered(['c:1']);
     expect(endpoints.all).toEqual(['a:1', 'c:1']);
   });
 
   test('a member keeps its backoff state when it is learned again', () => {
-    const endpoints = new Endpoints(['a:1'], longest);
+    const endpoints = new Endpoints(['a:1'], maxRandom);
     endpoints.updateDiscovered(['b:1']);
     endpoints.recordFailure('b:1', 0);
     endpoints.updateDiscovered(['b:1', 'a:1']);
@@ -92,7 +92,7 @@ describe('learning members', () => {
   });
 
   test('a client remembers at most 64 endpoints', () => {
-    const endpoints = new Endpoints(['a:1'], first);
+    const endpoints = new Endpoints(['a:1'], minRandom);
     endpoints.updateDiscovered(Array.from({ length: 1_000 }, (_, i) => `m${i}:1`));
     expect(endpoints.all.length).toBe(64);
   });

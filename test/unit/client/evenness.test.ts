@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import type { Channel } from '../../../src/client/core/channel.js';
 import { shouldRebalance } from '../../../src/client/core/member-connections.js';
 
-const usedBy = (clients: number | undefined) =>
+const channelWithClients = (clients: number | undefined) =>
   ({
     callUnary: async () => {
       if (clients === undefined) throw new Error('too busy');
@@ -15,26 +15,29 @@ const usedBy = (clients: number | undefined) =>
   }) as unknown as Channel;
 
 /** Returns how many of 100 clients decide to move from their current member to the other one. */
-async function movers(here: number | undefined, there: number): Promise<number> {
+async function countMovingClients(
+  currentClients: number | undefined,
+  otherClients: number,
+): Promise<number> {
   let count = 0;
   for (let i = 0; i < 100; i++) {
     const random = { below: (bound: number) => Math.floor((i / 100) * bound) };
-    if (await shouldRebalance(usedBy(here), there, random)) count++;
+    if (await shouldRebalance(channelWithClients(currentClients), otherClients, random)) count++;
   }
   return count;
 }
 
 test('the share of clients that move is just enough to balance two members', async () => {
-  expect(await movers(1_000, 0)).toBe(50);
-  expect(await movers(1_000, 400)).toBe(30);
+  expect(await countMovingClients(1_000, 0)).toBe(50);
+  expect(await countMovingClients(1_000, 400)).toBe(30);
 });
 
 test('no client moves when a member has only a few more clients, or only 50% more', async () => {
-  expect(await movers(3, 0)).toBe(0);
-  expect(await movers(1_500, 1_000)).toBe(0);
+  expect(await countMovingClients(3, 0)).toBe(0);
+  expect(await countMovingClients(1_500, 1_000)).toBe(0);
 });
 
 test('no client leaves a member whose status call fails or reports no client count', async () => {
-  expect(await movers(undefined, 0)).toBe(0);
-  expect(await movers(0, 0)).toBe(0);
+  expect(await countMovingClients(undefined, 0)).toBe(0);
+  expect(await countMovingClients(0, 0)).toBe(0);
 });

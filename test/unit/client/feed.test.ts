@@ -17,70 +17,70 @@ function events(revision: number, ...changes: readonly (readonly [string, string
   return response({ events: { revision, events: list } });
 }
 
-function snapshot(revision: number, paths: readonly string[], more: object = {}) {
+function snapshot(revision: number, paths: readonly string[], overrides: object = {}) {
   const nodes = paths.map((path) => ({ node: node(path), override: undefined }));
-  return response({ snapshot: { nodes, revision, complete: true, resync: false, ...more } });
+  return response({ snapshot: { nodes, revision, complete: true, resync: false, ...overrides } });
 }
 
-function response(kind: object): wire.WatchResponse {
-  return kind as wire.WatchResponse;
+function response(fields: object): wire.WatchResponse {
+  return fields as wire.WatchResponse;
 }
 
-function children(from: 'snapshot' | 'now' | number = 'snapshot'): WatchAssembler {
+function createChildrenFeed(from: 'snapshot' | 'now' | number = 'snapshot'): WatchAssembler {
   return new WatchAssembler({ path: '/s', scope: 'children', from, getEpoch: () => 'c1.1' });
 }
 
 describe('a watch that starts with a snapshot', () => {
   test('a watch emits a chunked snapshot only once it is complete', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     expect(feed.start()).toEqual({ path: '/s', scope: 1, snapshot: true });
     expect(feed.receive(snapshot(5, ['/s/a'], { complete: false }))).toEqual([]);
-    const [shown] = feed.receive(snapshot(5, ['/s/b']));
-    expect(shown).toMatchObject({ type: 'snapshot', revision: 5, resync: false });
-    expect(shown).toHaveProperty('nodes.length', 2);
+    const [emitted] = feed.receive(snapshot(5, ['/s/b']));
+    expect(emitted).toMatchObject({ type: 'snapshot', revision: 5, resync: false });
+    expect(emitted).toHaveProperty('nodes.length', 2);
   });
 
   test('a watch emits a revision split over several messages atomically, or not at all', () => {
-    const feed = children(4);
-    const part = (more: boolean, path: string) => {
+    const feed = createChildrenFeed(4);
+    const makeChunk = (more: boolean, path: string) => {
       const { events: message } = events(5, ['created', path]);
       return response({ events: { ...message, more } });
     };
-    expect(feed.receive(part(true, '/s/a'))).toEqual([]);
+    expect(feed.receive(makeChunk(true, '/s/a'))).toEqual([]);
     expect(feed.start().afterRevision).toBe(4);
-    expect(feed.receive(part(true, '/s/a'))).toEqual([]);
-    const [shown] = feed.receive(part(false, '/s/b'));
-    expect(shown).toMatchObject({ changes: [{ path: '/s/a' }, { path: '/s/b' }] });
+    expect(feed.receive(makeChunk(true, '/s/a'))).toEqual([]);
+    const [emitted] = feed.receive(makeChunk(false, '/s/b'));
+    expect(emitted).toMatchObject({ changes: [{ path: '/s/a' }, { path: '/s/b' }] });
     expect(feed.revision).toBe(5);
   });
 
   test('a watch requests a new snapshot when the previous one was interrupted', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     feed.receive(snapshot(5, ['/s/a'], { complete: false }));
     expect(feed.start().snapshot).toBe(true);
-    const [shown] = feed.receive(snapshot(6, ['/s/b']));
-    expect(shown).toMatchObject({ nodes: [{ path: '/s/b' }] });
+    const [emitted] = feed.receive(snapshot(6, ['/s/b']));
+    expect(emitted).toMatchObject({ nodes: [{ path: '/s/b' }] });
   });
 
   test('a watch discards earlier snapshot chunks when the member restarts the snapshot', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     feed.receive(snapshot(5, ['/s/gone'], { complete: false }));
     feed.receive(snapshot(9, ['/s/a'], { complete: false, restarted: true }));
-    const [shown] = feed.receive(snapshot(9, ['/s/b']));
-    expect(shown).toMatchObject({ nodes: [{ path: '/s/a' }, { path: '/s/b' }] });
+    const [emitted] = feed.receive(snapshot(9, ['/s/b']));
+    expect(emitted).toMatchObject({ nodes: [{ path: '/s/a' }, { path: '/s/b' }] });
   });
 
   test('changes to nodes that a chunked snapshot has already passed are merged into the snapshot', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     feed.receive(snapshot(5, ['/s/a', '/s/b'], { complete: false }));
     expect(feed.receive(events(6, ['deleted', '/s/a'], ['created', '/s/0']))).toEqual([]);
-    const [shown] = feed.receive(snapshot(7, ['/s/c']));
-    const paths = shown?.type === 'snapshot' ? shown.nodes.map(({ path }) => path) : [];
+    const [emitted] = feed.receive(snapshot(7, ['/s/c']));
+    const paths = emitted?.type === 'snapshot' ? emitted.nodes.map(({ path }) => path) : [];
     expect(paths).toEqual(['/s/0', '/s/b', '/s/c']);
   });
 
   test('a watch resumes after the last revision that it has received', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     feed.receive(snapshot(5, []));
     feed.receive(events(7, ['created', '/s/a']));
     expect(feed.start()).toMatchObject({ afterRevision: 7 });
@@ -91,14 +91,14 @@ describe('a watch that starts with a snapshot', () => {
 
 describe('changes', () => {
   test('the changes of one revision are emitted as one event', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     feed.receive(snapshot(5, []));
     const [change] = feed.receive(events(6, ['created', '/s/a'], ['created', '/s/b']));
     expect(change).toMatchObject({ type: 'change', revision: 6, changes: [{}, {}] });
   });
 
   test('a watch does not emit changes at or below a revision that it has already emitted', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     feed.receive(snapshot(5, []));
     feed.receive(events(6, ['created', '/s/a']));
     expect(feed.receive(events(6, ['created', '/s/a']))).toEqual([]);
@@ -106,7 +106,7 @@ describe('changes', () => {
   });
 
   test('emitted changes hold a copy of the node data, not a view of the message buffer', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     feed.receive(snapshot(5, []));
     const message = events(6, ['created', '/s/a']);
     const [change] = feed.receive(message);
@@ -117,14 +117,14 @@ describe('changes', () => {
 
 describe('after missed events', () => {
   test('a snapshot that replaces missed events is flagged as a resync even if the member did not flag it', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     feed.receive(snapshot(5, ['/s/a']));
-    const [again] = feed.receive(snapshot(50, ['/s/b']));
-    expect(again).toMatchObject({ revision: 50, resync: true });
+    const [resyncSnapshot] = feed.receive(snapshot(50, ['/s/b']));
+    expect(resyncSnapshot).toMatchObject({ revision: 50, resync: true });
   });
 
   test('a watch whose buffered events were dropped restarts with a resync snapshot', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     feed.receive(snapshot(5, []));
     feed.requireResync();
     expect(feed.start()).toMatchObject({ snapshot: true });
@@ -133,19 +133,19 @@ describe('after missed events', () => {
   });
 
   test('a watch emits nothing from a lagging member until that member has caught up', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     feed.receive(snapshot(5, []));
     feed.receive(events(20, ['created', '/s/a']));
     feed.start();
     expect(feed.receive(snapshot(10, ['/s/old'], { resync: true }))).toEqual([]);
     expect(feed.receive(events(15, ['deleted', '/s/old']))).toEqual([]);
-    const [shown] = feed.receive(events(20, ['created', '/s/a']));
-    expect(shown).toMatchObject({ type: 'snapshot', revision: 20, nodes: [{ path: '/s/a' }] });
+    const [emitted] = feed.receive(events(20, ['created', '/s/a']));
+    expect(emitted).toMatchObject({ type: 'snapshot', revision: 20, nodes: [{ path: '/s/a' }] });
     expect(feed.receive(events(21, ['created', '/s/b']))[0]).toMatchObject({ type: 'change' });
   });
 
   test('a bookmark at the last seen revision shows that a lagging member has caught up', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     feed.receive(snapshot(5, []));
     feed.confirm(20);
     feed.start();
@@ -156,28 +156,28 @@ describe('after missed events', () => {
 });
 
 describe('a watch that starts from a revision of another cluster epoch', () => {
-  const foreign = { resync: true, epochChanged: true };
+  const epochChanged = { resync: true, epochChanged: true };
 
   test('a watch from another cluster epoch emits a resync snapshot immediately and continues from it', () => {
-    const feed = children(1_000);
-    const [shown] = feed.receive(snapshot(10, ['/s/a'], foreign));
-    expect(shown).toMatchObject({ type: 'snapshot', revision: 10, resync: true });
+    const feed = createChildrenFeed(1_000);
+    const [emitted] = feed.receive(snapshot(10, ['/s/a'], epochChanged));
+    expect(emitted).toMatchObject({ type: 'snapshot', revision: 10, resync: true });
     expect(feed.receive(events(11, ['created', '/s/b']))[0]).toMatchObject({ type: 'change' });
     expect(feed.start()).toMatchObject({ afterRevision: 11 });
   });
 
   test('a watch from another cluster epoch requests a new snapshot when the first one was interrupted', () => {
-    const feed = children(1_000);
-    feed.receive(snapshot(10, ['/s/a'], { ...foreign, complete: false }));
+    const feed = createChildrenFeed(1_000);
+    feed.receive(snapshot(10, ['/s/a'], { ...epochChanged, complete: false }));
     expect(feed.start()).toMatchObject({ snapshot: true });
-    const [shown] = feed.receive(snapshot(9, ['/s/b']));
-    expect(shown).toMatchObject({ revision: 9, resync: true, nodes: [{ path: '/s/b' }] });
+    const [emitted] = feed.receive(snapshot(9, ['/s/b']));
+    expect(emitted).toMatchObject({ revision: 9, resync: true, nodes: [{ path: '/s/b' }] });
   });
 });
 
 describe('liveness', () => {
   test('a watch emits "live" and "stale" only when its liveness changes', () => {
-    const feed = children();
+    const feed = createChildrenFeed();
     feed.receive(snapshot(5, []));
     const types = [
       ...feed.confirm(5),
@@ -190,20 +190,20 @@ describe('liveness', () => {
   });
 
   test('a watch does not emit "live" before its first snapshot', () => {
-    expect(children().confirm(5)).toEqual([]);
+    expect(createChildrenFeed().confirm(5)).toEqual([]);
   });
 });
 
 describe('start position of a watch', () => {
   test('a watch from "now" sends no start revision until it has learned one', () => {
-    const feed = children('now');
+    const feed = createChildrenFeed('now');
     expect(feed.start()).toEqual({ path: '/s', scope: 1 });
     feed.confirm(7);
     expect(feed.start()).toMatchObject({ afterRevision: 7 });
   });
 
   test('a watch can start after any given revision, including 0', () => {
-    expect(children(0).start()).toMatchObject({ afterRevision: 0 });
-    expect(children(9).start()).toMatchObject({ afterRevision: 9 });
+    expect(createChildrenFeed(0).start()).toMatchObject({ afterRevision: 0 });
+    expect(createChildrenFeed(9).start()).toMatchObject({ afterRevision: 9 });
   });
 });

@@ -34,10 +34,10 @@ test('ignores an endpoint file in a world-writable directory', () => {
 
 test('skips a group-writable endpoint file and uses a safe one further up', () => {
   const { project, reasons, find } = setUpProject();
-  const nearer = join(project, 'src', '.rollcall');
-  mkdirSync(nearer, { mode: 0o755 });
-  writeFileSync(join(nearer, 'endpoint'), '10.0.0.3:8655');
-  chmodSync(join(nearer, 'endpoint'), 0o620);
+  const nearerDir = join(project, 'src', '.rollcall');
+  mkdirSync(nearerDir, { mode: 0o755 });
+  writeFileSync(join(nearerDir, 'endpoint'), '10.0.0.3:8655');
+  chmodSync(join(nearerDir, 'endpoint'), 0o620);
   expect(find()).toBe('10.0.0.1:8655');
   expect(reasons).toHaveLength(1);
 });

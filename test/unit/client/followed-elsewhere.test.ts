@@ -39,39 +39,39 @@ function setUp(path: string, scope: 'node' | 'children') {
     checkStaleness: ignore,
   };
   const watch = new TreeWatch(stream, path, { scope });
-  const replace = (): void => {
+  const replaceCluster = (): void => {
     stream.history = 'second.1';
     watch.assembler.resetForNewEpoch();
   };
-  return { watch, replace };
+  return { watch, replaceCluster };
 }
 
 test('a leader observer reports the leader of a new cluster even if its node has the same revision as the old one', async () => {
-  const { watch, replace } = setUp('/election', 'children');
+  const { watch, replaceCluster } = setUp('/election', 'children');
   const authErrors = new AuthErrorTracker(NOOP_LOGGER, {});
   const leaders = observeLeaders({ deps: { watch: () => watch }, path: '/election', authErrors });
   const reader = leaders[Symbol.asyncIterator]();
-  const next = async () => String(((await reader.next()).value as Leader).value);
-  const first = next();
+  const nextLeaderValue = async () => String(((await reader.next()).value as Leader).value);
+  const first = nextLeaderValue();
   await settle();
   watch.receive(snapshot(12, PATH, 'former'));
   expect(await first).toBe('former');
-  const second = next();
-  replace();
+  const second = nextLeaderValue();
+  replaceCluster();
   watch.receive(snapshot(12, PATH, 'present'));
   expect(await second).toBe('present');
   await reader.return!();
 });
 
 test('a watched value that is unchanged in a new cluster takes the revision of that cluster', async () => {
-  const { watch, replace } = setUp('/config', 'node');
+  const { watch, replaceCluster } = setUp('/config', 'node');
   const value = new NodeValue(
     {
       time: new TestTime(),
       log: NOOP_LOGGER,
       watch: () => watch,
       read: async () => undefined,
-      createTimeoutError: (what) => new RollcallError('TIMEOUT', what),
+      createTimeoutError: (message) => new RollcallError('TIMEOUT', message),
     },
     '/config',
     {},
@@ -79,7 +79,7 @@ test('a watched value that is unchanged in a new cluster takes the revision of t
   watch.receive(snapshot(90, '/config', 'a'));
   watch.confirm(90);
   expect([value.value, value.revision, value.state]).toEqual(['a', 90, 'LIVE']);
-  replace();
+  replaceCluster();
   watch.receive(snapshot(4, '/config', 'a'));
   watch.confirm(4);
   expect([value.value, value.revision, value.state]).toEqual(['a', 4, 'LIVE']);

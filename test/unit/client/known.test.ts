@@ -14,37 +14,40 @@ import {
   toDiscoveryState,
 } from '../../../src/client/discovery/service-cache.js';
 
-const roll = {} as CachedInstanceList;
-const before = {} as PreRestoreList;
-const GROUNDS: Readonly<Record<CacheSource['type'], CacheSource>> = {
+const cachedList = {} as CachedInstanceList;
+const listBeforeRestore = {} as PreRestoreList;
+const SOURCES: Readonly<Record<CacheSource['type'], CacheSource>> = {
   nothing: { type: 'nothing' },
-  saved: { type: 'saved', cachedList: roll },
+  saved: { type: 'saved', cachedList },
   view: { type: 'view' },
   doubted: { type: 'doubted', emptiedAt: 7 },
   confirmed: { type: 'confirmed' },
-  restored: { type: 'restored', preRestoreList: before },
+  restored: { type: 'restored', preRestoreList: listBeforeRestore },
 };
-const NEWS = {
-  'a disk cache entry': { type: 'saved', cachedList: roll, isBehind: false },
-  'a disk cache entry ahead of the member': { type: 'saved', cachedList: roll, isBehind: true },
+const UPDATES = {
+  'a disk cache entry': { type: 'saved', cachedList, isBehind: false },
+  'a disk cache entry ahead of the member': { type: 'saved', cachedList, isBehind: true },
   'a list from a member': { type: 'told', emptiedAt: undefined },
   'an empty list from a member': { type: 'told', emptiedAt: 7 },
   'a join': { type: 'somebody' },
   'an empty read': { type: 'read', isEmpty: true },
   'a non-empty read': { type: 'read', isEmpty: false },
-  'a restored list': { type: 'restored', preRestoreList: before },
+  'a restored list': { type: 'restored', preRestoreList: listBeforeRestore },
   'a leader confirmation': { type: 'live' },
   'a loss of the leader': { type: 'stale' },
 } satisfies Record<string, CacheEvent>;
 
-const on = (type: CacheSource['type'], fields: Partial<CacheState> = {}): CacheState => ({
+const stateWithSource = (
+  type: CacheSource['type'],
+  fields: Partial<CacheState> = {},
+): CacheState => ({
   ...INITIAL_CACHE_STATE,
-  source: GROUNDS[type],
+  source: SOURCES[type],
   ...fields,
 });
 
 /** Each row lists the resulting source for each starting source, in the order of `SOURCES`. */
-test.each<[keyof typeof NEWS, string]>([
+test.each<[keyof typeof UPDATES, string]>([
   ['a disk cache entry', 'saved saved view doubted confirmed restored'],
   ['a disk cache entry ahead of the member', 'saved saved saved saved confirmed saved'],
   ['a list from a member', 'view view view view view view'],
@@ -55,29 +58,35 @@ test.each<[keyof typeof NEWS, string]>([
   ['a restored list', 'restored restored restored restored restored restored'],
   ['a leader confirmation', 'nothing saved view doubted confirmed restored'],
   ['a loss of the leader', 'nothing saved view doubted view restored'],
-])('the service cache switches to the expected data source after %s', (news, after) => {
-  const all = Object.values(GROUNDS).map((source) =>
-    reduceCacheState({ ...INITIAL_CACHE_STATE, source }, NEWS[news]),
+])('the service cache switches to the expected data source after %s', (update, expectedSources) => {
+  const nextStates = Object.values(SOURCES).map((source) =>
+    reduceCacheState({ ...INITIAL_CACHE_STATE, source }, UPDATES[update]),
   );
-  expect(all.map(({ source }) => source.type).join(' ')).toBe(after);
+  expect(nextStates.map(({ source }) => source.type).join(' ')).toBe(expectedSources);
 });
 
 test('the service cache ignores a disk cache entry once a leader has confirmed the view', () => {
-  const led = reduceCacheState(on('view'), NEWS['a leader confirmation']);
-  expect(reduceCacheState(led, NEWS['a disk cache entry ahead of the member'])).toBe(led);
+  const confirmedByLeader = reduceCacheState(
+    stateWithSource('view'),
+    UPDATES['a leader confirmation'],
+  );
+  expect(
+    reduceCacheState(confirmedByLeader, UPDATES['a disk cache entry ahead of the member']),
+  ).toBe(confirmedByLeader);
 });
 
 test('a closed service cache ignores all updates', () => {
-  const closed = reduceCacheState(on('doubted'), { type: 'closed' });
-  for (const news of Object.values(NEWS)) expect(reduceCacheState(closed, news)).toBe(closed);
+  const closed = reduceCacheState(stateWithSource('doubted'), { type: 'closed' });
+  for (const update of Object.values(UPDATES))
+    expect(reduceCacheState(closed, update)).toBe(closed);
   expect(toDiscoveryState(closed)).toBe('CLOSED');
 });
 
 test('a view is LIVE only when its member has a leader and no loss of instances is unconfirmed', () => {
-  const states = (fields?: Partial<CacheState>): string =>
-    (Object.keys(GROUNDS) as CacheSource['type'][])
-      .map((type) => toDiscoveryState(on(type, fields)))
+  const statesForAllSources = (fields?: Partial<CacheState>): string =>
+    (Object.keys(SOURCES) as CacheSource['type'][])
+      .map((type) => toDiscoveryState(stateWithSource(type, fields)))
       .join(' ');
-  expect(states()).toBe('PENDING STALE LIVE STALE CONFIRMED_EMPTY LIVE');
-  expect(states({ isStale: true })).toBe('PENDING STALE STALE STALE STALE STALE');
+  expect(statesForAllSources()).toBe('PENDING STALE LIVE STALE CONFIRMED_EMPTY LIVE');
+  expect(statesForAllSources({ isStale: true })).toBe('PENDING STALE STALE STALE STALE STALE');
 });

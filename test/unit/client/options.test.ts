@@ -44,14 +44,14 @@ describe('client options', () => {
     ['logger', { logger: { info() {} } }],
     ['signal', { signal: {} }],
   ])('connect rejects an invalid %s option and names it in the error', (option, options) => {
-    const make = () => connect('127.0.0.1:1', options as ClientOptions);
-    expect(make).toThrow(errorWith('INVALID_ARGUMENT', option));
+    const createClient = () => connect('127.0.0.1:1', options as ClientOptions);
+    expect(createClient).toThrow(errorWith('INVALID_ARGUMENT', option));
   });
 
   test('connect explains the correct argument order when options are passed first', () => {
-    const make = () => connect({ timeoutMs: 100 } as unknown as string);
-    expect(make).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
-    expect(make).toThrow('connect(undefined, options)');
+    const createClient = () => connect({ timeoutMs: 100 } as unknown as string);
+    expect(createClient).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
+    expect(createClient).toThrow('connect(undefined, options)');
   });
 
   test.each<ClientOptions>([
@@ -63,27 +63,31 @@ describe('client options', () => {
     { label: 'é'.repeat(128), logger: log },
     { tls: {} },
   ])('connect accepts the options %j', async (options) => {
-    const made = connect('127.0.0.1:1', options);
-    await made.close();
-    expect(made.state).toBe('CLOSED');
+    const client = connect('127.0.0.1:1', options);
+    await client.close();
+    expect(client.state).toBe('CLOSED');
   });
 
   test('each call rejects a timeoutMs of NaN with INVALID_ARGUMENT', async () => {
-    const made = connect('127.0.0.1:1', { failFast: true });
-    onTestFinished(() => made.close());
-    const nonsense = { timeoutMs: Number.NaN };
-    const calls = [made.get('/', nonsense), made.status(nonsense), made.instances('s', nonsense)];
+    const client = connect('127.0.0.1:1', { failFast: true });
+    onTestFinished(() => client.close());
+    const invalidOptions = { timeoutMs: Number.NaN };
+    const calls = [
+      client.get('/', invalidOptions),
+      client.status(invalidOptions),
+      client.instances('s', invalidOptions),
+    ];
     for (const call of calls) {
       await expect(call).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
     }
   });
 
   test('a client rejects an invalid service name or an unknown balancer name', async () => {
-    const made = connect('127.0.0.1:1');
-    onTestFinished(() => made.close());
-    expect(() => made.discover('a/b')).toThrow(errorWith('INVALID_ARGUMENT'));
-    expect(() => made.watchInstances('')).toThrow(errorWith('INVALID_ARGUMENT'));
-    expect(() => made.discover('a', { balancer: 'best' as 'p2c' })).toThrow(
+    const client = connect('127.0.0.1:1');
+    onTestFinished(() => client.close());
+    expect(() => client.discover('a/b')).toThrow(errorWith('INVALID_ARGUMENT'));
+    expect(() => client.watchInstances('')).toThrow(errorWith('INVALID_ARGUMENT'));
+    expect(() => client.discover('a', { balancer: 'best' as 'p2c' })).toThrow(
       errorWith('INVALID_ARGUMENT', 'balancer'),
     );
   });

@@ -11,32 +11,35 @@ import { services } from '../../../src/rpc/definitions.js';
 import { A, B, captureError, setUp } from '../../support/client/connection-setup.js';
 import { TestLog } from '../../support/client/known-setup.js';
 
-const OURS = initialEpoch(asClusterId('ours'));
-const OTHER = initialEpoch(asClusterId('other'));
-const RECOVERED: ClusterEpoch = { ...OURS, generation: 2, mark: 'm' };
+const OWN_EPOCH = initialEpoch(asClusterId('ours'));
+const OTHER_EPOCH = initialEpoch(asClusterId('other'));
+const RECOVERED_EPOCH: ClusterEpoch = { ...OWN_EPOCH, generation: 2, mark: 'm' };
 
-function start(endpoints: readonly string[], each: Readonly<Record<string, ClusterEpoch>> = {}) {
+function start(
+  endpoints: readonly string[],
+  epochsByEndpoint: Readonly<Record<string, ClusterEpoch>> = {},
+) {
   const log = new TestLog();
-  const made = setUp({ endpoints, log });
-  made.cluster.history = OURS;
-  for (const [endpoint, history] of Object.entries(each))
-    made.cluster.member(endpoint).history = history;
+  const fixture = setUp({ endpoints, log });
+  fixture.cluster.history = OWN_EPOCH;
+  for (const [endpoint, history] of Object.entries(epochsByEndpoint))
+    fixture.cluster.member(endpoint).history = history;
   // Only warnings about the identity of the cluster have the field `own`.
   const warnings = () =>
     log.warnings.filter(({ fields }) => 'own' in fields).map(({ message }) => message);
-  return { ...made, warnings };
+  return { ...fixture, warnings };
 }
 
-type Started = ReturnType<typeof start>;
+type Fixture = ReturnType<typeof start>;
 
 /** Watches the children of /s and records each event as text. */
-function follow({ tree }: Started): string[] {
-  const seen: string[] = [];
-  tree.watch('/s', { scope: 'children' }).subscribe((event) => seen.push(shown(event)));
-  return seen;
+function recordWatchEvents({ tree }: Fixture): string[] {
+  const events: string[] = [];
+  tree.watch('/s', { scope: 'children' }).subscribe((event) => events.push(formatEvent(event)));
+  return events;
 }
 
-function shown(event: WatchEvent): string {
+function formatEvent(event: WatchEvent): string {
   if (event.type === 'snapshot') {
     const nodes = event.nodes.map(({ path }) => path).join();
     return `snapshot ${event.revision} ${event.clusterEpoch} [${nodes}]${event.resync ? ' marked' : ''}`;
@@ -45,7 +48,11 @@ function shown(event: WatchEvent): string {
 }
 
 /** Crashes the given members and restarts them as an empty cluster with a different epoch. */
-function replace({ cluster }: Started, history: ClusterEpoch, endpoints: readonly string[]): void {
+function replaceCluster(
+  { cluster }: Fixture,
+  history: ClusterEpoch,
+  endpoints: readonly string[],
+): void {
   for (const endpoint of endpoints) cluster.member(endpoint).crash();
   cluster.nodes.clear();
   cluster.expireSessions();
@@ -58,17 +65,17 @@ function replace({ cluster }: Started, history: ClusterEpoch, endpoints: readonl
 
 describe('a client with one endpoint', () => {
   test('a client switches to a new cluster at its only endpoint, with resync snapshots, a new session and one warning', async () => {
-    const started = start([A]);
-    const { time, tree, connection, links, warnings } = started;
-    const seen = follow(started);
+    const fixture = start([A]);
+    const { time, tree, connection, links, warnings } = fixture;
+    const events = recordWatchEvents(fixture);
     await tree.set('/s/old', 'x');
     await time.advance(10);
-    replace(started, OTHER, [A]);
+    replaceCluster(fixture, OTHER_EPOCH, [A]);
     const set = tree.set('/s/new', 'y');
     await time.advance(2_000);
     expect((await set).revision).toBeLessThan(10);
     await time.advance(10);
-    expect(seen.filter((each) => each.startsWith('snapshot'))).toEqual([
+    expect(events.filter((eventText) => eventText.startsWith('snapshot'))).toEqual([
       'snapshot 10 ours.1 []',
       'snapshot 2 other.1 [] marked',
     ]);
@@ -82,50 +89,50 @@ describe('a client with one endpoint', () => {
   });
 
   test('a write guarded by a revision of the old cluster fails with WRONG_CLUSTER instead of being sent to the new one', async () => {
-    const started = start([A]);
-    const { cluster, time, tree } = started;
+    const fixture = start([A]);
+    const { cluster, time, tree } = fixture;
     await tree.set('/s/old', 'x');
     cluster.member(A).crash();
-    const outdated = captureError(
+    const staleTransaction = captureError(
       tree.transact((t) => t.check('/s', { modifyRevision: 3 }).delete('/s')),
     );
-    replace(started, OTHER, [A]);
+    replaceCluster(fixture, OTHER_EPOCH, [A]);
     await time.advance(2_000);
-    expect(await outdated).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
+    expect(await staleTransaction).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
   });
 
   test('a client follows its cluster into a recovered epoch and never returns to the older one', async () => {
-    const started = start([A]);
-    const { cluster, time, tree, links } = started;
+    const fixture = start([A]);
+    const { cluster, time, tree, links } = fixture;
     await tree.set('/s/old', 'x');
-    replace(started, RECOVERED, [A]);
+    replaceCluster(fixture, RECOVERED_EPOCH, [A]);
     await time.advance(2_000);
     await tree.set('/s/new', 'y');
     expect(links.cluster.history).toBe('ours.2.m');
-    cluster.member(A).history = OURS;
+    cluster.member(A).history = OWN_EPOCH;
     for (const channel of [...cluster.member(A).channels]) channel.fail();
-    const late = captureError(tree.get('/s', { timeoutMs: 3_000 }));
+    const readFailure = captureError(tree.get('/s', { timeoutMs: 3_000 }));
     await time.advance(4_000);
-    expect((await late).code).toBe('UNAVAILABLE');
+    expect((await readFailure).code).toBe('UNAVAILABLE');
   });
 });
 
 describe('a client whose endpoints belong to two clusters', () => {
   test('calls fail with WRONG_CLUSTER, naming the cluster of each endpoint, when the endpoints disagree at startup', async () => {
-    const started = start([A, B], { [B]: OTHER });
-    const { tree, cluster } = started;
+    const fixture = start([A, B], { [B]: OTHER_EPOCH });
+    const { tree, cluster } = fixture;
     const watch = tree.watch('/s');
-    const ended = new Promise((resolve) => watch.subscribe(() => undefined, resolve));
+    const watchError = new Promise((resolve) => watch.subscribe(() => undefined, resolve));
     const error = await captureError(tree.set('/x', '1'));
     expect(error).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
     expect(error.message).toMatch(/a:1\b.*\bours\b.*b:1\b.*\bother\b/);
-    expect(await ended).toMatchObject({ code: 'WRONG_CLUSTER' });
+    expect(await watchError).toMatchObject({ code: 'WRONG_CLUSTER' });
     expect(cluster.applied).toEqual([]);
   });
 
   test('a client checks the cluster of another endpoint only if the first member reports it as unreachable', async () => {
     const { Members } = services.Cluster;
-    const askedBy = async (role: string) => {
+    const queriesSecondMember = async (role: string) => {
       const { tree, cluster } = start([A, B]);
       const members = [
         { address: A, role: 'leader' },
@@ -135,65 +142,71 @@ describe('a client whose endpoints belong to two clusters', () => {
       await tree.set('/x', '1');
       return cluster.member(B).unaryCalls.includes(Members.path);
     };
-    expect(await askedBy('follower')).toBe(false);
-    expect(await askedBy('unreachable')).toBe(true);
+    expect(await queriesSecondMember('follower')).toBe(false);
+    expect(await queriesSecondMember('unreachable')).toBe(true);
   });
 
   test('calls succeed as soon as all endpoints belong to the same cluster', async () => {
-    const started = start([A, B], { [B]: OTHER });
-    const { tree, cluster, time } = started;
+    const fixture = start([A, B], { [B]: OTHER_EPOCH });
+    const { tree, cluster, time } = fixture;
     await captureError(tree.get('/x'));
-    cluster.member(B).history = OURS;
+    cluster.member(B).history = OWN_EPOCH;
     const set = tree.set('/x', '1');
     await time.advance(3_000);
     expect((await set).revision).toBeGreaterThan(0);
   });
 
-  test.each([A, B])('a client does not settle on one of two conflicting clusters just because %s is slow', async (late) => {
-    const { tree, cluster, time } = start([A, B], { [B]: OTHER });
-    await captureError(tree.get('/x'));
-    cluster.member(late).isHung = true;
-    const set = captureError(tree.set('/x', '1'));
-    await time.advance(3_000);
-    expect(await set).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
-    expect((await set).message).toMatch(/a:1\b.*\bours\b.*b:1\b.*\bother\b/);
-    expect(cluster.applied).toEqual([]);
-  });
+  test.each([A, B])(
+    'a client does not settle on one of two conflicting clusters just because %s is slow',
+    async (slowEndpoint) => {
+      const { tree, cluster, time } = start([A, B], { [B]: OTHER_EPOCH });
+      await captureError(tree.get('/x'));
+      cluster.member(slowEndpoint).isHung = true;
+      const set = captureError(tree.set('/x', '1'));
+      await time.advance(3_000);
+      expect(await set).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
+      expect((await set).message).toMatch(/a:1\b.*\bours\b.*b:1\b.*\bother\b/);
+      expect(cluster.applied).toEqual([]);
+    },
+  );
 
   test.each([
     [A, 'hangs'],
     [B, 'hangs'],
     [A, 'is dead'],
     [B, 'is dead'],
-  ])('a client settles on the remaining cluster when the conflicting endpoint %s %s for a long time', async (gone, how) => {
-    const { tree, cluster, time } = start([A, B], { [B]: OTHER });
-    await captureError(tree.get('/x'));
-    if (how === 'hangs') cluster.member(gone).isHung = true;
-    else cluster.member(gone).crash();
-    // Calls that fail in the meantime must not postpone the decision.
-    for (let i = 0; i < 5; i++) {
-      tree.get('/x').catch(() => undefined);
-      await time.advance(2_000);
-    }
-    const set = tree.set('/x', '1');
-    await time.advance(6_000);
-    expect((await set).revision).toBeGreaterThan(0);
-  });
+  ])(
+    'a client settles on the remaining cluster when the conflicting endpoint %s %s for a long time',
+    async (lostEndpoint, failureMode) => {
+      const { tree, cluster, time } = start([A, B], { [B]: OTHER_EPOCH });
+      await captureError(tree.get('/x'));
+      if (failureMode === 'hangs') cluster.member(lostEndpoint).isHung = true;
+      else cluster.member(lostEndpoint).crash();
+      // Calls that fail in the meantime must not postpone the decision.
+      for (let i = 0; i < 5; i++) {
+        tree.get('/x').catch(() => undefined);
+        await time.advance(2_000);
+      }
+      const set = tree.set('/x', '1');
+      await time.advance(6_000);
+      expect((await set).revision).toBeGreaterThan(0);
+    },
+  );
 
   test('a client learns no new member endpoints until it has verified the cluster of its initial ones', async () => {
     const { tree, links } = setUp({ endpoints: [A, B], learnMembers: true });
-    const known = () => links.describe().map(({ endpoint }) => endpoint);
+    const knownEndpoints = () => links.describe().map(({ endpoint }) => endpoint);
     links.updateMembers([A, B, 'c:1']);
-    expect(known()).not.toContain('c:1');
+    expect(knownEndpoints()).not.toContain('c:1');
     await tree.set('/x', '1');
-    expect(known()).toContain('c:1');
+    expect(knownEndpoints()).toContain('c:1');
   });
 
   test('a client stays with its cluster when one endpoint joins another, even while its own members are down', async () => {
-    const started = start([A, B]);
-    const { tree, cluster, time, links, warnings } = started;
+    const fixture = start([A, B]);
+    const { tree, cluster, time, links, warnings } = fixture;
     await tree.set('/s/a', 'x');
-    cluster.member(B).history = OTHER;
+    cluster.member(B).history = OTHER_EPOCH;
     for (const channel of [...cluster.member(B).channels]) channel.fail();
     await time.advance(15_000);
     cluster.member(A).crash();
@@ -214,7 +227,7 @@ describe('a client whose endpoints belong to two clusters', () => {
   test('a client does not switch to a newly seen cluster when its own is down for only a few seconds', async () => {
     const { tree, cluster, time, links } = start([A, B]);
     await tree.set('/s/a', 'x');
-    cluster.member(B).history = OTHER;
+    cluster.member(B).history = OTHER_EPOCH;
     cluster.member(A).crash();
     const get = tree.get('/s/a');
     await time.advance(4_000);
@@ -229,26 +242,26 @@ describe('a client whose endpoints belong to two clusters', () => {
     cluster.member(A).crash();
     cluster.member(B).crash();
     cluster.member(B).isDown = false;
-    cluster.member(B).history = OTHER;
+    cluster.member(B).history = OTHER_EPOCH;
     const get = tree.get('/s/a', { timeoutMs: 20_000 });
     await time.advance(15_000);
     expect([(await get)?.path, links.cluster.history]).toEqual(['/s/a', 'other.1']);
   });
 
   test('a client switches cluster once all its endpoints have moved to the new one, one after another', async () => {
-    const started = start([A, B]);
-    const { tree, cluster, time, links, warnings } = started;
-    const seen = follow(started);
+    const fixture = start([A, B]);
+    const { tree, cluster, time, links, warnings } = fixture;
+    const events = recordWatchEvents(fixture);
     await tree.set('/s/a', 'x');
     for (const endpoint of [B, A]) {
       cluster.member(endpoint).crash();
       await time.advance(3_000);
       cluster.member(endpoint).isDown = false;
-      cluster.member(endpoint).history = OTHER;
+      cluster.member(endpoint).history = OTHER_EPOCH;
       await time.advance(60_000);
     }
     expect(links.cluster.history).toBe('other.1');
-    expect(seen.at(-1)).toMatch(/^snapshot \d+ other.1 .* marked$/);
+    expect(events.at(-1)).toMatch(/^snapshot \d+ other.1 .* marked$/);
     expect(warnings()).toMatchInlineSnapshot(`
       [
         "ignoring an endpoint that belongs to a different cluster or an older cluster epoch",
@@ -260,12 +273,12 @@ describe('a client whose endpoints belong to two clusters', () => {
 
 test('an explicit session is LOST with SESSION_EXPIRED when a different cluster replaces its own', async () => {
   const session = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
-  const made = setUp({ endpoints: [A], session });
-  made.cluster.history = OURS;
-  await made.time.advance(10);
-  expect(made.connection.sessionManager.state.value).toBe('CONNECTED');
-  replace({ ...made, warnings: () => [] }, OTHER, [A]);
-  await made.time.advance(2_000);
-  expect(made.connection.sessionManager.state.value).toBe('LOST');
-  expect(made.connection.endError?.code).toBe('SESSION_EXPIRED');
+  const fixture = setUp({ endpoints: [A], session });
+  fixture.cluster.history = OWN_EPOCH;
+  await fixture.time.advance(10);
+  expect(fixture.connection.sessionManager.state.value).toBe('CONNECTED');
+  replaceCluster({ ...fixture, warnings: () => [] }, OTHER_EPOCH, [A]);
+  await fixture.time.advance(2_000);
+  expect(fixture.connection.sessionManager.state.value).toBe('LOST');
+  expect(fixture.connection.endError?.code).toBe('SESSION_EXPIRED');
 });

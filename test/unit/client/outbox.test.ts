@@ -8,36 +8,36 @@ import { abortedError, Operation } from '../../../src/client/core/operation.js';
 import { Outbox } from '../../../src/client/core/outbox.js';
 import { SESSION_WINDOW_SEQS_MAX } from '../../../src/model/limits.js';
 
-function operation(isWrite: boolean, bytes = 10): Operation {
+function makeOperation(isWrite: boolean, bytes = 10): Operation {
   const message = { id: 0, seq: 0, timeoutMs: 0 };
   return new Operation<unknown>({ message, isWrite, bytes, parseResponse: () => undefined }, 1_000);
 }
 
-const MAY_WRITE = { nowMs: 0, canWrite: true };
+const WRITES_ALLOWED = { nowMs: 0, canWrite: true };
 
 describe('an outbox', () => {
   test('the outbox assigns a sequence number to a write when it is first sent, and none to a read', () => {
     const outbox = new Outbox();
-    const all = [operation(true), operation(false), operation(true)];
-    for (const each of all) outbox.push(each);
-    expect(all.map(({ message }) => message.seq)).toEqual([0, 0, 0]);
-    outbox.takeFrame(MAY_WRITE);
-    expect(all.map(({ message }) => message.seq)).toEqual([1, 0, 2]);
+    const operations = [makeOperation(true), makeOperation(false), makeOperation(true)];
+    for (const item of operations) outbox.push(item);
+    expect(operations.map(({ message }) => message.seq)).toEqual([0, 0, 0]);
+    outbox.takeFrame(WRITES_ALLOWED);
+    expect(operations.map(({ message }) => message.seq)).toEqual([1, 0, 2]);
   });
 
   test('the outbox holds back all operations behind a write that cannot be sent yet', () => {
     const outbox = new Outbox();
-    for (const isWrite of [false, true, false]) outbox.push(operation(isWrite));
+    for (const isWrite of [false, true, false]) outbox.push(makeOperation(isWrite));
     expect(outbox.takeFrame({ nowMs: 0, canWrite: false }).length).toBe(1);
     expect(outbox.nextIsWrite).toBe(true);
-    expect(outbox.takeFrame(MAY_WRITE).length).toBe(2);
+    expect(outbox.takeFrame(WRITES_ALLOWED).length).toBe(2);
   });
 
   test('the timeout sent to the member exceeds the time left to the caller, so that late operations are not resent', () => {
     const outbox = new Outbox();
-    const all = [operation(true), operation(false)];
-    for (const each of all) outbox.push(each);
-    for (const each of all) each.dueMs = 1_000;
+    const operations = [makeOperation(true), makeOperation(false)];
+    for (const item of operations) outbox.push(item);
+    for (const item of operations) item.dueMs = 1_000;
     const sent = outbox.takeFrame({ nowMs: 990, canWrite: true });
     expect(sent.map(({ timeoutMs }) => timeoutMs > 500)).toEqual([true, true]);
   });
@@ -45,123 +45,123 @@ describe('an outbox', () => {
   test('hasNext is true exactly when the next frame would not be empty', () => {
     const outbox = new Outbox();
     expect(outbox.hasNext(true)).toBe(false);
-    for (let i = 0; i < SESSION_WINDOW_SEQS_MAX + 1; i++) outbox.push(operation(true));
+    for (let i = 0; i < SESSION_WINDOW_SEQS_MAX + 1; i++) outbox.push(makeOperation(true));
     expect([outbox.hasNext(false), outbox.hasNext(true)]).toEqual([false, true]);
-    const first = outbox.takeFrame(MAY_WRITE)[0]!;
-    while (outbox.hasNext(true)) expect(outbox.takeFrame(MAY_WRITE)).not.toEqual([]);
-    expect([outbox.hasUnsent, outbox.takeFrame(MAY_WRITE)]).toEqual([true, []]);
+    const first = outbox.takeFrame(WRITES_ALLOWED)[0]!;
+    while (outbox.hasNext(true)) expect(outbox.takeFrame(WRITES_ALLOWED)).not.toEqual([]);
+    expect([outbox.hasUnsent, outbox.takeFrame(WRITES_ALLOWED)]).toEqual([true, []]);
     outbox.finish(outbox.takeInFlight(first.id, 0)!);
     expect(outbox.hasNext(true)).toBe(true);
   });
 
   test('after a rewind, unresolved writes are resent with the same sequence numbers and new request IDs', () => {
     const outbox = new Outbox();
-    const all = [operation(true), operation(true), operation(true)];
-    for (const each of all) outbox.push(each);
-    const ids = outbox.takeFrame(MAY_WRITE).map(({ id }) => id);
+    const operations = [makeOperation(true), makeOperation(true), makeOperation(true)];
+    for (const item of operations) outbox.push(item);
+    const ids = outbox.takeFrame(WRITES_ALLOWED).map(({ id }) => id);
     outbox.finish(outbox.takeInFlight(ids[0]!, 0)!);
     outbox.rewind();
-    const again = outbox.takeFrame(MAY_WRITE);
-    expect(again.map(({ seq }) => seq)).toEqual([2, 3]);
-    expect(again.some(({ id }) => ids.includes(id))).toBe(false);
+    const resent = outbox.takeFrame(WRITES_ALLOWED);
+    expect(resent.map(({ seq }) => seq)).toEqual([2, 3]);
+    expect(resent.some(({ id }) => ids.includes(id))).toBe(false);
     expect(outbox.takeInFlight(ids[1]!, 0)).toBeUndefined();
   });
 
   test('after a broken stream, abandoned operations do not force later ones to be sent one at a time', () => {
     const outbox = new Outbox();
-    const given = Array.from({ length: 500 }, () => operation(false));
-    for (const each of given) outbox.push(each);
-    outbox.takeFrame(MAY_WRITE);
-    for (const each of given) outbox.giveUp(each, abortedError(AbortSignal.abort()));
+    const abandoned = Array.from({ length: 500 }, () => makeOperation(false));
+    for (const item of abandoned) outbox.push(item);
+    outbox.takeFrame(WRITES_ALLOWED);
+    for (const item of abandoned) outbox.giveUp(item, abortedError(AbortSignal.abort()));
     expect(outbox.isolatePoisonOperation()).toBeUndefined();
     outbox.rewind();
-    for (let i = 0; i < 10; i++) outbox.push(operation(false));
-    expect(outbox.takeFrame(MAY_WRITE)).toHaveLength(10);
+    for (let i = 0; i < 10; i++) outbox.push(makeOperation(false));
+    expect(outbox.takeFrame(WRITES_ALLOWED)).toHaveLength(10);
   });
 
   test('the acknowledged sequence number stops at the first write without a result', () => {
     const outbox = new Outbox();
-    const all = [operation(true), operation(true), operation(true)];
-    for (const each of all) outbox.push(each);
-    outbox.takeFrame(MAY_WRITE);
-    outbox.finish(all[1]!);
+    const operations = [makeOperation(true), makeOperation(true), makeOperation(true)];
+    for (const item of operations) outbox.push(item);
+    outbox.takeFrame(WRITES_ALLOWED);
+    outbox.finish(operations[1]!);
     expect(outbox.ackedSeq).toBe(1);
-    outbox.finish(all[0]!);
+    outbox.finish(operations[0]!);
     expect(outbox.ackedSeq).toBe(3);
   });
 
   test('an outbox blocked by its first write does not retain the operations that finished behind it', () => {
     const outbox = new Outbox();
-    outbox.push(operation(true));
-    outbox.takeFrame(MAY_WRITE);
+    outbox.push(makeOperation(true));
+    outbox.takeFrame(WRITES_ALLOWED);
     outbox.rewind();
     for (let i = 0; i < 150_000; i++) {
-      const late = operation(i % 2 === 0, 1_000);
-      outbox.push(late);
-      outbox.finish(late);
+      const finishedOperation = makeOperation(i % 2 === 0, 1_000);
+      outbox.push(finishedOperation);
+      outbox.finish(finishedOperation);
     }
     expect(outbox.isFull).toBe(false);
-    expect(outbox.takeFrame(MAY_WRITE).map(({ seq }) => seq)).toEqual([1]);
+    expect(outbox.takeFrame(WRITES_ALLOWED).map(({ seq }) => seq)).toEqual([1]);
   });
 
   test('writes that finished behind a blocked write are acknowledged once that write finishes', () => {
     const outbox = new Outbox();
-    const changes = Array.from({ length: 1_024 }, () => operation(true));
-    for (const each of changes) outbox.push(each);
-    while (outbox.takeFrame(MAY_WRITE).length > 0);
-    for (const each of changes.slice(1)) outbox.finish(each);
+    const writes = Array.from({ length: 1_024 }, () => makeOperation(true));
+    for (const item of writes) outbox.push(item);
+    while (outbox.takeFrame(WRITES_ALLOWED).length > 0);
+    for (const item of writes.slice(1)) outbox.finish(item);
     for (let i = 0; i < 10_000; i++) {
-      const read = operation(false);
+      const read = makeOperation(false);
       outbox.push(read);
       outbox.finish(read);
     }
-    outbox.finish(changes[0]!);
+    outbox.finish(writes[0]!);
     expect(outbox.ackedSeq).toBe(1_025);
     expect(outbox.isEmpty).toBe(true);
   });
 
   test('the count of queued bytes stays correct across repeated rewinds', () => {
     const outbox = new Outbox();
-    const [first, second] = [operation(true), operation(false, 40 * 1024 * 1024)];
+    const [first, second] = [makeOperation(true), makeOperation(false, 40 * 1024 * 1024)];
     outbox.push(first);
-    outbox.takeFrame(MAY_WRITE);
+    outbox.takeFrame(WRITES_ALLOWED);
     outbox.push(second);
     outbox.finish(second);
     for (let i = 0; i < 10; i++) {
       expect(outbox.hasUnsent).toBe(false);
       outbox.rewind();
-      outbox.takeFrame(MAY_WRITE);
+      outbox.takeFrame(WRITES_ALLOWED);
     }
-    outbox.push(operation(false, 50 * 1024 * 1024));
+    outbox.push(makeOperation(false, 50 * 1024 * 1024));
     expect(outbox.isFull).toBe(false);
-    outbox.push(operation(false, 20 * 1024 * 1024));
+    outbox.push(makeOperation(false, 20 * 1024 * 1024));
     expect(outbox.isFull).toBe(true);
   });
 
   test('after a session loss, sequence numbers restart at 1 and writes that were never sent stay queued', () => {
     const outbox = new Outbox();
-    const [sent, waiting] = [operation(true), operation(true)];
+    const [sent, waiting] = [makeOperation(true), makeOperation(true)];
     outbox.push(sent);
-    outbox.takeFrame(MAY_WRITE);
+    outbox.takeFrame(WRITES_ALLOWED);
     outbox.push(waiting);
     expect(outbox.takeSequencedWrites()).toEqual([sent]);
-    expect(outbox.takeFrame(MAY_WRITE).map(({ seq }) => seq)).toEqual([1]);
+    expect(outbox.takeFrame(WRITES_ALLOWED).map(({ seq }) => seq)).toEqual([1]);
     outbox.finish(waiting);
     expect(outbox.ackedSeq).toBe(2);
   });
 
   test('the outbox limits the frame size, but sends an oversized operation in a frame of its own', () => {
     const outbox = new Outbox();
-    for (const bytes of [100_000, 500_000, 1_000_000, 10]) outbox.push(operation(true, bytes));
-    const counts = Array.from({ length: 5 }, () => outbox.takeFrame(MAY_WRITE).length);
+    for (const bytes of [100_000, 500_000, 1_000_000, 10]) outbox.push(makeOperation(true, bytes));
+    const counts = Array.from({ length: 5 }, () => outbox.takeFrame(WRITES_ALLOWED).length);
     expect(counts).toEqual([1, 1, 1, 1, 0]);
   });
 
   test('the outbox is full when its queued bytes exceed the limit, and has capacity again after sending', () => {
     const outbox = new Outbox();
-    for (let i = 0; i < 70; i++) outbox.push(operation(false, 1_000_000));
+    for (let i = 0; i < 70; i++) outbox.push(makeOperation(false, 1_000_000));
     expect(outbox.isFull).toBe(true);
-    for (let i = 0; i < 10; i++) outbox.takeFrame(MAY_WRITE);
+    for (let i = 0; i < 10; i++) outbox.takeFrame(WRITES_ALLOWED);
     expect(outbox.isFull).toBe(false);
   });
 });
@@ -188,9 +188,9 @@ test('sequence numbers arrive without gaps on every stream, despite lost streams
       let queue: number[] = [];
       let nextSeq = 0;
       for (const { type, ...rest } of steps) {
-        if (type === 'call') outbox.push(operation('isWrite' in rest && rest.isWrite));
+        if (type === 'call') outbox.push(makeOperation('isWrite' in rest && rest.isWrite));
         if (type === 'send') {
-          for (const { id, seq } of outbox.takeFrame(MAY_WRITE)) {
+          for (const { id, seq } of outbox.takeFrame(WRITES_ALLOWED)) {
             queue.push(id);
             if (seq === 0) continue;
             if (nextSeq > 0) expect(seq).toBe(nextSeq);
@@ -199,8 +199,8 @@ test('sequence numbers arrive without gaps on every stream, despite lost streams
           }
         }
         if (type === 'answer') {
-          const found = outbox.takeInFlight(queue.shift() ?? -1, 0);
-          if (found !== undefined) outbox.finish(found);
+          const answeredOperation = outbox.takeInFlight(queue.shift() ?? -1, 0);
+          if (answeredOperation !== undefined) outbox.finish(answeredOperation);
         }
         if (type === 'lose') {
           outbox.rewind();
@@ -208,11 +208,11 @@ test('sequence numbers arrive without gaps on every stream, despite lost streams
           nextSeq = 0;
         }
         if (type === 'turnAway') {
-          const found = outbox.takeInFlight(queue.shift() ?? -1, 0);
-          if (found === undefined) continue;
-          outbox.rewindTo(found);
+          const answeredOperation = outbox.takeInFlight(queue.shift() ?? -1, 0);
+          if (answeredOperation === undefined) continue;
+          outbox.rewindTo(answeredOperation);
           queue = [];
-          if (found.message.seq > 0) nextSeq = found.message.seq;
+          if (answeredOperation.message.seq > 0) nextSeq = answeredOperation.message.seq;
           else nextSeq = 0;
         }
       }

@@ -10,10 +10,10 @@ import { Outbox } from '../../../src/client/core/outbox.js';
 const SECONDS = 5;
 const TIMEOUT_MS = 1_000;
 
-interface Load {
+interface Workload {
   readonly isWrite: boolean;
-  readonly askedInMs: number;
-  readonly answeredInMs: number;
+  readonly requestsPerMs: number;
+  readonly responsesPerMs: number;
   readonly pausedMs?: number;
 }
 
@@ -21,16 +21,21 @@ interface Load {
  * Returns the number of on-time responses in the second half of the run, as a fraction of the
  * member's throughput.
  */
-function shareInTime({ isWrite, askedInMs, answeredInMs, pausedMs = 0 }: Load): number {
+function measureGoodput({
+  isWrite,
+  requestsPerMs,
+  responsesPerMs,
+  pausedMs = 0,
+}: Workload): number {
   const outbox = new Outbox();
-  const atMember: number[] = [];
-  let answered = 0;
-  let room = 0;
-  const late = (operation: Operation) => operationTimeoutError(operation, undefined);
+  const pendingAtMember: number[] = [];
+  let onTimeResponses = 0;
+  let capacity = 0;
+  const toTimeoutError = (operation: Operation) => operationTimeoutError(operation, undefined);
   for (let nowMs = 0; nowMs < SECONDS * 1_000; nowMs++) {
-    for (let i = 0; i < askedInMs; i++) {
+    for (let i = 0; i < requestsPerMs; i++) {
       const message = { id: 0, seq: 0, timeoutMs: 0 };
-      const parseResponse = () => void (nowMs >= SECONDS * 500 && answered++);
+      const parseResponse = () => void (nowMs >= SECONDS * 500 && onTimeResponses++);
       const operation = new Operation<unknown>(
         { message, isWrite, bytes: 10, parseResponse },
         TIMEOUT_MS,
@@ -38,27 +43,30 @@ function shareInTime({ isWrite, askedInMs, answeredInMs, pausedMs = 0 }: Load): 
       operation.createPromise().catch(() => undefined);
       if (!outbox.isFull) outbox.add(operation, nowMs);
     }
-    outbox.expire(nowMs, late);
-    room = nowMs < pausedMs ? 0 : Math.min(room + answeredInMs, answeredInMs + 1);
-    for (; room >= 1 && atMember.length > 0; room--) {
-      const operation = outbox.takeInFlight(atMember.shift()!, nowMs);
+    outbox.expire(nowMs, toTimeoutError);
+    capacity = nowMs < pausedMs ? 0 : Math.min(capacity + responsesPerMs, responsesPerMs + 1);
+    for (; capacity >= 1 && pendingAtMember.length > 0; capacity--) {
+      const operation = outbox.takeInFlight(pendingAtMember.shift()!, nowMs);
       if (operation !== undefined) outbox.settle(operation, {} as never);
     }
-    outbox.shedLateOperations(nowMs, late);
+    outbox.shedLateOperations(nowMs, toTimeoutError);
     while (outbox.hasNext(true))
-      for (const { id } of outbox.takeFrame({ nowMs, canWrite: true })) atMember.push(id);
+      for (const { id } of outbox.takeFrame({ nowMs, canWrite: true })) pendingAtMember.push(id);
   }
-  return answered / (SECONDS * 500 * answeredInMs);
+  return onTimeResponses / (SECONDS * 500 * responsesPerMs);
 }
 
 describe.each([true, false])('under overload (writes: %s)', (isWrite) => {
   test.each([
-    ['slightly more than the member can handle', { askedInMs: 3, answeredInMs: 2 }],
-    ['ten times what the member can handle', { askedInMs: 10, answeredInMs: 1 }],
-    ['more slow requests than the member can handle', { askedInMs: 2, answeredInMs: 0.2 }],
-    ['nearly the full capacity after a long pause of the member', { askedInMs: 2, answeredInMs: 2.2, pausedMs: 1_500 }],
+    ['slightly more than the member can handle', { requestsPerMs: 3, responsesPerMs: 2 }],
+    ['ten times what the member can handle', { requestsPerMs: 10, responsesPerMs: 1 }],
+    ['more slow requests than the member can handle', { requestsPerMs: 2, responsesPerMs: 0.2 }],
+    [
+      'nearly the full capacity after a long pause of the member',
+      { requestsPerMs: 2, responsesPerMs: 2.2, pausedMs: 1_500 },
+    ],
   ])('a client that sends %s still gets timely responses', (_name, load) => {
-    expect(shareInTime({ isWrite, ...load })).toBeGreaterThan(0.5);
+    expect(measureGoodput({ isWrite, ...load })).toBeGreaterThan(0.5);
   });
 });
 
@@ -71,10 +79,10 @@ test('all calls of one burst get a response, even when each round trip uses much
     outbox.add(operation, 0);
     return operation.createPromise();
   });
-  const late = (operation: Operation) => operationTimeoutError(operation, undefined);
+  const toTimeoutError = (operation: Operation) => operationTimeoutError(operation, undefined);
   for (let nowMs = 0; !outbox.isEmpty; nowMs += 300) {
-    outbox.expire(nowMs, late);
-    outbox.shedLateOperations(nowMs, late);
+    outbox.expire(nowMs, toTimeoutError);
+    outbox.shedLateOperations(nowMs, toTimeoutError);
     const sent: number[] = [];
     while (outbox.hasNext(true))
       for (const { id } of outbox.takeFrame({ nowMs, canWrite: true })) sent.push(id);
@@ -87,14 +95,14 @@ test('all calls of one burst get a response, even when each round trip uses much
  * Returns how many calls time out against a member with unlimited concurrency that responds in
  * order.
  */
-function failuresOf(
+function countTimeouts(
   timeoutsAt: (nowMs: number) => readonly number[],
-  answeredAtMs: (sentAtMs: number) => number,
+  getResponseTimeMs: (sentAtMs: number) => number,
 ): number {
   const outbox = new Outbox();
-  const atMember: { readonly id: number; readonly dueMs: number }[] = [];
+  const pendingAtMember: { readonly id: number; readonly dueMs: number }[] = [];
   let failures = 0;
-  const late = (operation: Operation) => {
+  const toTimeoutError = (operation: Operation) => {
     failures++;
     return operationTimeoutError(operation, undefined);
   };
@@ -106,13 +114,13 @@ function failuresOf(
       operation.createPromise().catch(() => undefined);
       outbox.add(operation, nowMs);
     }
-    while (atMember.length > 0 && atMember[0]!.dueMs <= nowMs)
-      outbox.settle(outbox.takeInFlight(atMember.shift()!.id, nowMs)!, {} as never);
-    outbox.expire(nowMs, late);
-    outbox.shedLateOperations(nowMs, late);
+    while (pendingAtMember.length > 0 && pendingAtMember[0]!.dueMs <= nowMs)
+      outbox.settle(outbox.takeInFlight(pendingAtMember.shift()!.id, nowMs)!, {} as never);
+    outbox.expire(nowMs, toTimeoutError);
+    outbox.shedLateOperations(nowMs, toTimeoutError);
     while (outbox.hasNext(true))
       for (const { id } of outbox.takeFrame({ nowMs, canWrite: true }))
-        atMember.push({ id, dueMs: answeredAtMs(nowMs) });
+        pendingAtMember.push({ id, dueMs: getResponseTimeMs(nowMs) });
   }
   return failures;
 }
@@ -121,14 +129,18 @@ describe('load shedding spares calls that would complete in time', () => {
   const untilMs = SECONDS * 1_000 - TIMEOUT_MS;
 
   test('no call is shed because of a high round-trip time to the member', () => {
-    const often = (nowMs: number) => (nowMs < untilMs ? [TIMEOUT_MS, TIMEOUT_MS] : []);
-    expect(failuresOf(often, (sentAtMs) => sentAtMs + 300)).toBe(0);
+    const steadyTimeouts = (nowMs: number) => (nowMs < untilMs ? [TIMEOUT_MS, TIMEOUT_MS] : []);
+    expect(countTimeouts(steadyTimeouts, (sentAtMs) => sentAtMs + 300)).toBe(0);
   });
 
   test('no call is shed because earlier calls were delayed by a leader election', () => {
-    const often = (nowMs: number) => (nowMs < untilMs ? Array(6).fill(TIMEOUT_MS) : []);
-    const isOut = (nowMs: number) => nowMs >= 1_000 && nowMs < 1_850;
-    expect(failuresOf(often, (sentAtMs) => (isOut(sentAtMs) ? 1_850 : sentAtMs + 2))).toBe(0);
+    const steadyTimeouts = (nowMs: number) => (nowMs < untilMs ? Array(6).fill(TIMEOUT_MS) : []);
+    const isDuringElection = (nowMs: number) => nowMs >= 1_000 && nowMs < 1_850;
+    expect(
+      countTimeouts(steadyTimeouts, (sentAtMs) =>
+        isDuringElection(sentAtMs) ? 1_850 : sentAtMs + 2,
+      ),
+    ).toBe(0);
   });
 
   test('no call is shed because of one slow call that preceded an idle period', () => {
@@ -136,7 +148,7 @@ describe('load shedding spares calls that would complete in time', () => {
       [0, [5_000]],
       [3_000, [500, 5_000]],
     ]);
-    const answeredAtMs = (sentAtMs: number) => Math.max(900, sentAtMs + 2);
-    expect(failuresOf((nowMs) => timeouts.get(nowMs) ?? [], answeredAtMs)).toBe(0);
+    const getResponseTimeMs = (sentAtMs: number) => Math.max(900, sentAtMs + 2);
+    expect(countTimeouts((nowMs) => timeouts.get(nowMs) ?? [], getResponseTimeMs)).toBe(0);
   });
 });

@@ -9,19 +9,19 @@ import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-
 import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions } from '../../../src/client/index.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
-import { instances, LEAST } from './health/fixtures.js';
+import { MIN_RANDOM, makeInstances } from './health/fixtures.js';
 
 function setUp(count = 5) {
   const time = new TestTime();
-  const terms = resolveBalancingConfig({ balancer: 'round-robin' }, UNSET_SETTINGS, '');
-  const ears = {
+  const config = resolveBalancingConfig({ balancer: 'round-robin' }, UNSET_SETTINGS, '');
+  const noopCallbacks = {
     onHealthEvent: () => undefined,
     trackCalls: () => undefined,
     onNewVersionFailure: () => undefined,
   };
-  const host = { service: 's', time, random: LEAST, getSubsetSeed: () => 0, ...ears };
-  const balancing = new LoadBalancer(host, terms);
-  balancing.setInstances(instances(count));
+  const deps = { service: 's', time, random: MIN_RANDOM, getSubsetSeed: () => 0, ...noopCallbacks };
+  const balancing = new LoadBalancer(deps, config);
+  balancing.setInstances(makeInstances(count));
   const results: string[] = [];
   balancing.calls.watch(({ id, result }) => void results.push(`${id} ${result}`));
   const acquire = (options: AcquireOptions) => {
@@ -29,22 +29,22 @@ function setUp(count = 5) {
     if (picked === undefined) throw new Error('nobody');
     return picked;
   };
-  return { host: { time, acquire, maxAttempts: 3 }, time, results };
+  return { deps: { time, acquire, maxAttempts: 3 }, time, results };
 }
 
-function emfile(): Error {
+function createEmfileError(): Error {
   const cause = Object.assign(new Error('connect EMFILE 127.0.0.1:80'), { code: 'EMFILE' });
   return new TypeError('fetch failed', { cause });
 }
 
 describe('a call that fails because the caller is out of file descriptors', () => {
   test('a call that fails with EMFILE is retried elsewhere after at least 50 ms, without penalizing the instance', async () => {
-    const { host, time, results } = setUp();
+    const { deps, time, results } = setUp();
     const beganMs: number[] = [];
     const startMs = time.nowMs();
-    const call = runWithRetries(host, async ({ id }, { attempt }) => {
+    const call = runWithRetries(deps, async ({ id }, { attempt }) => {
       beganMs.push(time.nowMs() - startMs);
-      if (attempt < 3) throw emfile();
+      if (attempt < 3) throw createEmfileError();
       return id;
     });
     await time.advance(49);
@@ -56,55 +56,59 @@ describe('a call that fails because the caller is out of file descriptors', () =
   });
 
   test('a call that keeps failing with EMFILE suggests raising ulimit -n', async () => {
-    const { host, time } = setUp();
-    const call = runWithRetries(host, () => Promise.reject(emfile()));
-    const failed = expect(call).rejects.toThrow(/^fetch failed: .*ulimit -n/);
+    const { deps, time } = setUp();
+    const call = runWithRetries(deps, () => Promise.reject(createEmfileError()));
+    const failureAssertion = expect(call).rejects.toThrow(/^fetch failed: .*ulimit -n/);
     await time.advance(500);
-    await failed;
+    await failureAssertion;
   });
 
   test('the EMFILE backoff ends at the deadline with the EMFILE error, or on abort with ABORTED', async () => {
-    const { host, time, results } = setUp();
-    const late = runWithRetries(host, () => Promise.reject(emfile()), { timeoutMs: 30 });
-    const isLate = expect(late).rejects.toThrow('ulimit -n');
+    const { deps, time, results } = setUp();
+    const timedOutCall = runWithRetries(deps, () => Promise.reject(createEmfileError()), {
+      timeoutMs: 30,
+    });
+    const timeoutAssertion = expect(timedOutCall).rejects.toThrow('ulimit -n');
     await time.advance(100);
-    await isLate;
+    await timeoutAssertion;
     const controller = new AbortController();
     const { signal } = controller;
-    const left = runWithRetries(host, () => Promise.reject(emfile()), { signal });
-    const isLeft = expect(left).rejects.toMatchObject({ code: 'ABORTED' });
+    const abortedCall = runWithRetries(deps, () => Promise.reject(createEmfileError()), { signal });
+    const abortAssertion = expect(abortedCall).rejects.toMatchObject({ code: 'ABORTED' });
     await settle();
     controller.abort();
-    await isLeft;
+    await abortAssertion;
     await time.advance(500);
     expect(results).toEqual(['i0 cancelled', 'i1 cancelled']);
   });
 
   test('an EMFILE error for a connection to another service is retried only if the call is idempotent', async () => {
-    const { host, time, results } = setUp();
-    const ask = () => Promise.reject(Object.assign(emfile(), { port: 5432 }));
-    await expect(runWithRetries(host, ask)).rejects.toThrow('ulimit -n');
+    const { deps, time, results } = setUp();
+    const send = () => Promise.reject(Object.assign(createEmfileError(), { port: 5432 }));
+    await expect(runWithRetries(deps, send)).rejects.toThrow('ulimit -n');
     expect(results).toHaveLength(1);
-    const twice = expect(runWithRetries(host, ask, { idempotent: true })).rejects.toThrow();
+    const idempotentAssertion = expect(
+      runWithRetries(deps, send, { idempotent: true }),
+    ).rejects.toThrow();
     await time.advance(500);
-    await twice;
+    await idempotentAssertion;
     expect(results).toHaveLength(4);
   });
 });
 
 test('a call that throws its own AbortError does not penalize the instance and is not retried', async () => {
-  const { host, results } = setUp();
-  const ask = () => Promise.reject(new DOMException('This operation was aborted', 'AbortError'));
-  const call = runWithRetries(host, ask, { idempotent: true });
+  const { deps, results } = setUp();
+  const send = () => Promise.reject(new DOMException('This operation was aborted', 'AbortError'));
+  const call = runWithRetries(deps, send, { idempotent: true });
   await expect(call).rejects.toThrow('aborted');
   expect(results).toEqual(['i0 cancelled']);
 });
 
 test('a 404 thrown by an HTTP client counts as a client error and is not retried', async () => {
-  const { host, results } = setUp();
-  const ask = () => Promise.reject(Object.assign(new Error('no'), { response: { status: 404 } }));
+  const { deps, results } = setUp();
+  const send = () => Promise.reject(Object.assign(new Error('no'), { response: { status: 404 } }));
   for (let i = 0; i < 5; i++) {
-    await expect(runWithRetries(host, ask, { idempotent: true })).rejects.toThrow('no');
+    await expect(runWithRetries(deps, send, { idempotent: true })).rejects.toThrow('no');
   }
   expect(results).toEqual([0, 1, 2, 3, 4].map((i) => `i${i} client_error`));
 });
@@ -113,10 +117,10 @@ test.each([
   [500, 5],
   [404, 20],
 ])('an instance whose responses have status %i gets %i of 100 calls', async (status, expected) => {
-  const { host } = setUp();
+  const { deps } = setUp();
   let calls = 0;
   for (let i = 0; i < 100; i++) {
-    const response = await runWithRetries(host, async ({ id }) => ({
+    const response = await runWithRetries(deps, async ({ id }) => ({
       status: id === 'i0' ? status : 200,
     }));
     if (response.status === status) calls++;

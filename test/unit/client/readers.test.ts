@@ -15,26 +15,26 @@ import { settle, TestTime } from '../../support/client/test-time.js';
 import { errorWith } from '../../support/errors.js';
 import { instanceNode } from '../../support/instance.js';
 
-type End = 'close' | 'abort' | 'return' | 'break';
+type EndReason = 'close' | 'abort' | 'return' | 'break';
 
 function setUpWatch(options: WatchOptions = {}) {
   const running = new Set<TreeWatch>();
-  const host = {
+  const deps = {
     history: '',
     startWatch: (watch: TreeWatch) => void running.add(watch),
     stopWatch: (watch: TreeWatch) => void running.delete(watch),
     checkStaleness: () => undefined,
   };
-  const watch = new TreeWatch(host, '/s', { scope: 'children', ...options });
-  const changes = (count: number, from = 1): void => {
-    for (let i = 0; i < count; i++) watch.receive(changed(from + i));
+  const watch = new TreeWatch(deps, '/s', { scope: 'children', ...options });
+  const emitChanges = (count: number, from = 1): void => {
+    for (let i = 0; i < count; i++) watch.receive(changeResponse(from + i));
   };
-  return { host, running, watch, changes };
+  return { host: deps, running, watch, emitChanges };
 }
 
-function changed(revision: number): wire.WatchResponse {
-  const stay = { createRevision: asRevision(1), modifyRevision: asRevision(revision) };
-  const node = instanceNode({ registeredAt: revision }, stay);
+function changeResponse(revision: number): wire.WatchResponse {
+  const revisions = { createRevision: asRevision(1), modifyRevision: asRevision(revision) };
+  const node = instanceNode({ registeredAt: revision }, revisions);
   return { events: { revision, events: [{ type: 1, node, cause: 'client' }] } } as never;
 }
 
@@ -46,16 +46,19 @@ function snapshot(revision: number): wire.WatchResponse {
  * Starts a pending `next()`, calls `end`, and returns the result of that `next()`, or a marker
  * string if it is still pending.
  */
-async function ends<T>(items: AsyncIterable<T>, end: (iterator: AsyncIterator<T>) => unknown) {
+async function endWhileWaiting<T>(
+  items: AsyncIterable<T>,
+  end: (iterator: AsyncIterator<T>) => unknown,
+) {
   const iterator = items[Symbol.asyncIterator]();
   const waiting = iterator.next();
   await settle();
   await end(iterator);
-  const late = settle().then(() => 'it still waits');
-  return Promise.race([waiting, late]);
+  const stillWaiting = settle().then(() => 'it still waits');
+  return Promise.race([waiting, stillWaiting]);
 }
 
-const OVER = { done: true, value: undefined };
+const DONE = { done: true, value: undefined };
 
 describe('a state iterator', () => {
   test('a slow state iterator gets the latest value instead of the ones it missed', async () => {
@@ -66,21 +69,21 @@ describe('a state iterator', () => {
     expect((await states.next()).value).toBe(10_000);
   });
 
-  test.each<End>(['close', 'abort', 'return'])(
+  test.each<EndReason>(['close', 'abort', 'return'])(
     'a waiting state iterator ends on %s and leaves no abort listener',
     async (end) => {
       const cell = new ObservableValue(0);
       const controller = new AbortController();
       const states = cell.iterate(controller.signal);
       await states.next();
-      const waiting = ends(states, () => {
+      const waiting = endWhileWaiting(states, () => {
         if (end === 'close') cell.close(1);
         else if (end === 'abort') controller.abort();
         else return states.return?.();
         return undefined;
       });
-      expect(await waiting).toEqual(end === 'close' ? { done: false, value: 1 } : OVER);
-      expect(await states.next()).toEqual(OVER);
+      expect(await waiting).toEqual(end === 'close' ? { done: false, value: 1 } : DONE);
+      expect(await states.next()).toEqual(DONE);
       expect(getEventListeners(controller.signal, 'abort')).toEqual([]);
     },
   );
@@ -89,8 +92,8 @@ describe('a state iterator', () => {
     const { signal } = new AbortController();
     const states = new ObservableValue(0).iterate(signal);
     expect(getEventListeners(signal, 'abort')).toEqual([]);
-    expect(await states.return?.()).toEqual(OVER);
-    expect(await states.next()).toEqual(OVER);
+    expect(await states.return?.()).toEqual(DONE);
+    expect(await states.next()).toEqual(DONE);
   });
 });
 
@@ -103,37 +106,40 @@ describe('the generic iterator wrapper', () => {
     }, signal);
     expect((await items.next()).value).toBe(1);
     await expect(items.next()).rejects.toThrow(errorWith('DENIED'));
-    expect(await items.next()).toEqual(OVER);
+    expect(await items.next()).toEqual(DONE);
     expect(getEventListeners(signal, 'abort')).toEqual([]);
   });
 
   test('an iterator whose signal is already aborted is done immediately', async () => {
-    const items = createAbortableIterator(async function* (over) {
-      if (!over.aborted) yield 1;
+    const items = createAbortableIterator(async function* (stopSignal) {
+      if (!stopSignal.aborted) yield 1;
     }, AbortSignal.abort());
-    expect(await items.next()).toEqual(OVER);
+    expect(await items.next()).toEqual(DONE);
   });
 });
 
 describe('a watch', () => {
-  test.each<End>(['close', 'abort', 'return'])('a waiting watch iterator ends on %s and stops the watch', async (end) => {
-    const controller = new AbortController();
-    const { watch, running } = setUpWatch({ signal: controller.signal });
-    const result = await ends(watch, (iterator) => {
-      if (end === 'close') return watch.close();
-      if (end === 'abort') return controller.abort();
-      return iterator.return?.();
-    });
-    expect(result).toEqual(OVER);
-    expect(running.size).toBe(0);
-    expect(getEventListeners(controller.signal, 'abort')).toEqual([]);
-  });
+  test.each<EndReason>(['close', 'abort', 'return'])(
+    'a waiting watch iterator ends on %s and stops the watch',
+    async (end) => {
+      const controller = new AbortController();
+      const { watch, running } = setUpWatch({ signal: controller.signal });
+      const result = await endWhileWaiting(watch, (iterator) => {
+        if (end === 'close') return watch.close();
+        if (end === 'abort') return controller.abort();
+        return iterator.return?.();
+      });
+      expect(result).toEqual(DONE);
+      expect(running.size).toBe(0);
+      expect(getEventListeners(controller.signal, 'abort')).toEqual([]);
+    },
+  );
 
   test('breaking out of a for-await loop stops the watch and frees its buffer', async () => {
     const { signal } = new AbortController();
-    const { watch, running, changes } = setUpWatch({ signal });
+    const { watch, running, emitChanges } = setUpWatch({ signal });
     watch.receive(snapshot(1));
-    changes(3, 2);
+    emitChanges(3, 2);
     for await (const event of watch) if (event.type === 'snapshot') break;
     expect(running.size).toBe(0);
     expect(getEventListeners(signal, 'abort')).toEqual([]);
@@ -150,11 +156,11 @@ describe('a watch', () => {
   });
 
   test('a watch that overflows its buffer restarts with a resync snapshot when its reader resumes', async () => {
-    const { watch, running, changes } = setUpWatch({ buffer: 4 });
+    const { watch, running, emitChanges } = setUpWatch({ buffer: 4 });
     const events = watch[Symbol.asyncIterator]();
     watch.receive(snapshot(1));
     expect((await events.next()).value).toMatchObject({ type: 'snapshot', resync: false });
-    changes(1_000, 2);
+    emitChanges(1_000, 2);
     expect([running.size, watch.describe().buffered]).toEqual([0, 0]);
     const next = events.next();
     await settle();
@@ -164,9 +170,9 @@ describe('a watch', () => {
   });
 
   test('a watch that overflows its buffer fails with OVERLOADED when onOverflow is "fail"', async () => {
-    const { watch, running, changes } = setUpWatch({ buffer: 4, onOverflow: 'fail' });
+    const { watch, running, emitChanges } = setUpWatch({ buffer: 4, onOverflow: 'fail' });
     watch.receive(snapshot(1));
-    changes(10, 2);
+    emitChanges(10, 2);
     expect(running.size).toBe(0);
     await expect(watch[Symbol.asyncIterator]().next()).rejects.toMatchObject({
       code: 'OVERLOADED',
@@ -176,75 +182,78 @@ describe('a watch', () => {
 
 describe('a subscription to a watch', () => {
   test('a watch subscriber receives all events in order, including those buffered before it subscribed', async () => {
-    const { watch, changes } = setUpWatch();
+    const { watch, emitChanges } = setUpWatch();
     watch.receive(snapshot(1));
-    const told: WatchEvent['type'][] = [];
-    watch.subscribe(({ type }) => told.push(type));
+    const received: WatchEvent['type'][] = [];
+    watch.subscribe(({ type }) => received.push(type));
     await settle();
-    changes(2, 2);
-    expect(told).toEqual(['snapshot', 'change', 'change']);
+    emitChanges(2, 2);
+    expect(received).toEqual(['snapshot', 'change', 'change']);
   });
 
   test('disposing a watch subscription closes the watch and calls the end callback without an error', async () => {
     const { watch, running } = setUpWatch();
-    const told: (RollcallError | undefined)[] = [];
+    const received: (RollcallError | undefined)[] = [];
     const subscription = watch.subscribe(
       () => undefined,
-      (error) => told.push(error),
+      (error) => received.push(error),
     );
     await settle();
     subscription[Symbol.dispose]();
-    expect([running.size, told]).toEqual([0, [undefined]]);
+    expect([running.size, received]).toEqual([0, [undefined]]);
   });
 
   test('a watch subscriber receives the error of a watch that failed before it subscribed', async () => {
     const { watch } = setUpWatch();
     watch.fail(new RollcallError('DENIED', 'no'));
-    const told: unknown[] = [];
+    const received: unknown[] = [];
     watch.subscribe(
       () => undefined,
-      (error) => told.push(error?.code),
+      (error) => received.push(error?.code),
     );
     await settle();
-    expect(told).toEqual(['DENIED']);
+    expect(received).toEqual(['DENIED']);
   });
 });
 
 describe('an instance event stream', () => {
-  const follow = (options: WatchOptions = {}, signal?: AbortSignal) => {
-    const parts: ReturnType<typeof setUpWatch>[] = [];
-    const watch = (_path: string, over: AbortSignal): TreeWatch => {
-      const made = setUpWatch({ ...options, signal: over });
-      parts.push(made);
-      return made.watch;
+  const watchInstances = (options: WatchOptions = {}, signal?: AbortSignal) => {
+    const watchFixtures: ReturnType<typeof setUpWatch>[] = [];
+    const watch = (_path: string, stopSignal: AbortSignal): TreeWatch => {
+      const watchFixture = setUpWatch({ ...options, signal: stopSignal });
+      watchFixtures.push(watchFixture);
+      return watchFixture.watch;
     };
-    return { roll: streamInstanceEvents({ time: new TestTime(), watch }, 's', { signal }), parts };
+    return {
+      instanceEvents: streamInstanceEvents({ time: new TestTime(), watch }, 's', { signal }),
+      watchFixtures,
+    };
   };
 
   test('an instance event stream starts no watch until it is read', async () => {
-    const { roll, parts } = follow();
-    expect(parts).toEqual([]);
-    await roll[Symbol.asyncIterator]().return?.();
-    expect(parts).toEqual([]);
+    const { instanceEvents, watchFixtures } = watchInstances();
+    expect(watchFixtures).toEqual([]);
+    await instanceEvents[Symbol.asyncIterator]().return?.();
+    expect(watchFixtures).toEqual([]);
   });
 
   test('return() ends a waiting instance event iterator and stops its watch', async () => {
     const { signal } = new AbortController();
-    const { roll, parts } = follow({}, signal);
-    expect(await ends(roll, (iterator) => iterator.return?.())).toEqual(OVER);
-    expect(parts[0]!.running.size).toBe(0);
+    const { instanceEvents, watchFixtures } = watchInstances({}, signal);
+    expect(await endWhileWaiting(instanceEvents, (iterator) => iterator.return?.())).toEqual(DONE);
+    expect(watchFixtures[0]!.running.size).toBe(0);
     expect(getEventListeners(signal, 'abort')).toEqual([]);
   });
 
   test('an instance event stream that is read too slowly continues with a resync snapshot', async () => {
-    const { roll, parts } = follow({ buffer: 2 });
-    const events = roll[Symbol.asyncIterator]() as AsyncIterator<InstanceEvent>;
+    const { instanceEvents, watchFixtures } = watchInstances({ buffer: 2 });
+    const events = instanceEvents[Symbol.asyncIterator]() as AsyncIterator<InstanceEvent>;
     const first = events.next();
     await settle();
-    const { watch, changes } = parts[0]!;
+    const { watch, emitChanges } = watchFixtures[0]!;
     watch.receive(snapshot(1));
     expect((await first).value).toMatchObject({ type: 'snapshot', resync: false });
-    changes(10, 2);
+    emitChanges(10, 2);
     const next = events.next();
     await settle();
     watch.receive(snapshot(20));

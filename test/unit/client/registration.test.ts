@@ -14,16 +14,16 @@ import type { InstanceSpec } from '../../../src/model/instance.js';
 import { A, captureError, setUp } from '../../support/client/connection-setup.js';
 import { firstChoice } from '../../support/client/test-time.js';
 import { spec } from '../../support/instance.js';
-import { MOST } from './health/fixtures.js';
+import { MAX_RANDOM } from './health/fixtures.js';
 
 const SPEC = spec({ service: 's', id: 'i', port: 80 });
 const PATH = '/services/s/i';
 const [UP, DRAINING] = [2, 3];
 
 function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
-  const parts = setUp({ endpoints, random });
-  parts.cluster.history = initialEpoch(asClusterId('ours'));
-  const { links, time } = parts;
+  const fixture = setUp({ endpoints, random });
+  fixture.cluster.history = initialEpoch(asClusterId('ours'));
+  const { links, time } = fixture;
   const pool = new SessionPool(
     (session) =>
       new Connection({
@@ -39,7 +39,7 @@ function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
       }),
   );
   const register = (fields: Partial<InstanceSpec> = {}) => {
-    const host = {
+    const deps = {
       time,
       random,
       log: NOOP_LOGGER,
@@ -49,64 +49,64 @@ function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
       isDisconnected: () => links.state.value !== 'READY',
     };
     return new ServiceRegistration(
-      host,
+      deps,
       { ...SPEC, ...fields },
       { takeover: false, static: false },
     );
   };
-  return { ...parts, pool, register };
+  return { ...fixture, pool, register };
 }
 
 /** Sets up a pool in which another registration keeps the shared session open. */
 async function setUpShared() {
-  const parts = setUpPool();
-  const other = parts.register({ id: 'other' });
-  await Promise.all([other.start({}), parts.time.advance(10)]);
-  return { ...parts, other };
+  const fixture = setUpPool();
+  const otherRegistration = fixture.register({ id: 'other' });
+  await Promise.all([otherRegistration.start({}), fixture.time.advance(10)]);
+  return { ...fixture, otherRegistration };
 }
 
 async function setUpRegistered() {
-  const parts = await setUpShared();
-  const registration = parts.register();
-  await Promise.all([registration.start({}), parts.time.advance(10)]);
-  return { ...parts, registration };
+  const fixture = await setUpShared();
+  const registration = fixture.register();
+  await Promise.all([registration.start({}), fixture.time.advance(10)]);
+  return { ...fixture, registration };
 }
 
 describe('an abandoned registration', () => {
   test('a registration that is applied after its deadline is removed from the catalog', async () => {
-    const { cluster, time, register, other } = await setUpShared();
+    const { cluster, time, register, otherRegistration } = await setUpShared();
     cluster.member(A).isHung = true;
-    const late = captureError(register().start({ timeoutMs: 100 }));
+    const timedOutCall = captureError(register().start({ timeoutMs: 100 }));
     await time.advance(150);
-    expect((await late).code).toBe('TIMEOUT');
+    expect((await timedOutCall).code).toBe('TIMEOUT');
     cluster.member(A).isHung = false;
     await time.advance(3_000);
     expect([...cluster.catalog.keys()]).toEqual(['/services/s/other']);
-    expect(other.state).toBe('REGISTERED');
+    expect(otherRegistration.state).toBe('REGISTERED');
   });
 
   test('a timed-out registration is removed from the catalog even when its member recovers much later', async () => {
-    const { cluster, time, register, other } = await setUpShared();
+    const { cluster, time, register, otherRegistration } = await setUpShared();
     const member = cluster.member(A);
     member.isHung = true;
-    const late = captureError(register().start({ timeoutMs: 100 }));
+    const timedOutCall = captureError(register().start({ timeoutMs: 100 }));
     await time.advance(150);
-    expect((await late).outcome).toBe('unknown');
+    expect((await timedOutCall).outcome).toBe('unknown');
     await time.advance(5_000);
     member.isHung = false;
     await time.advance(5_000);
     expect([...cluster.catalog.keys()]).toEqual(['/services/s/other']);
-    expect(other.state).toBe('REGISTERED');
+    expect(otherRegistration.state).toBe('REGISTERED');
   });
 
   test('a registration that is closed before the response arrives is removed from the catalog', async () => {
     const { cluster, time, register } = await setUpShared();
     cluster.member(A).isHung = true;
     const registration = register();
-    const started = captureError(registration.start({}));
+    const startFailure = captureError(registration.start({}));
     await time.advance(10);
     await registration.close();
-    expect((await started).code).toBe('CLOSED');
+    expect((await startFailure).code).toBe('CLOSED');
     cluster.member(A).isHung = false;
     await time.advance(3_000);
     expect([...cluster.catalog.keys()]).toEqual(['/services/s/other']);
@@ -115,9 +115,9 @@ describe('an abandoned registration', () => {
   test('cleaning up a timed-out registration does not remove an instance that another client has since registered', async () => {
     const { cluster, time, register } = await setUpShared();
     cluster.member(A).isHung = true;
-    const late = captureError(register().start({ timeoutMs: 100 }));
+    const timedOutCall = captureError(register().start({ timeoutMs: 100 }));
     await time.advance(150);
-    await late;
+    await timedOutCall;
     cluster.catalog.set(PATH, { owner: 1, incarnation: 1, state: UP });
     const member = cluster.member(A);
     member.isDown = true;
@@ -135,21 +135,21 @@ test('repeated registration attempts against an unresponsive member request only
   const { cluster, time, register } = setUpPool();
   cluster.member(A).isHung = true;
   for (let attempt = 0; attempt < 4; attempt++) {
-    const late = captureError(register().start({ timeoutMs: 100 }));
+    const timedOutCall = captureError(register().start({ timeoutMs: 100 }));
     await time.advance(1_200);
-    expect((await late).code).toBe('TIMEOUT');
+    expect((await timedOutCall).code).toBe('TIMEOUT');
   }
   cluster.member(A).isHung = false;
   const registration = register();
   await Promise.all([registration.start({}), time.advance(5_000)]);
   expect(registration.state).toBe('REGISTERED');
-  const opened = cluster
+  const sessionSecrets = cluster
     .member(A)
     .frames.flatMap(({ operations = [] }) =>
       operations.flatMap(({ open }) => (open === undefined ? [] : [Buffer.from(open.secret)])),
     );
-  expect(opened.length).toBeGreaterThan(1);
-  expect(new Set(opened.map((secret) => secret.toString('hex'))).size).toBe(1);
+  expect(sessionSecrets.length).toBeGreaterThan(1);
+  expect(new Set(sessionSecrets.map((secret) => secret.toString('hex'))).size).toBe(1);
 });
 
 /**
@@ -173,9 +173,9 @@ describe('updating a registration', () => {
     for (const stream of cluster.member(A).streams)
       stream.deliver([{ ended: { cause: 'expired' } }]);
     expect(registration.state).toBe('REGISTERING');
-    const set = registration.setState('DRAINING');
+    const pendingUpdate = registration.setState('DRAINING');
     await time.advance(3_000);
-    expect((await set).state).toBe('DRAINING');
+    expect((await pendingUpdate).state).toBe('DRAINING');
     expect(registration.state).toBe('REGISTERED');
     expect(cluster.catalog.get(PATH)!.state).toBe(DRAINING);
   });
@@ -193,62 +193,62 @@ describe('updating a registration', () => {
   });
 
   test('an update that times out reports an unknown outcome and is applied on re-registration', async () => {
-    const parts = await setUpRegistered();
-    const heal = loseSession(parts);
-    const late = captureError(parts.registration.set({ weight: 7 }, { timeoutMs: 100 }));
-    await parts.time.advance(150);
-    expect(await late).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
-    heal();
-    await parts.time.advance(10_000);
-    expect(parts.registration.state).toBe('REGISTERED');
-    expect(parts.registration.instance.weight).toBe(7);
+    const fixture = await setUpRegistered();
+    const restoreMember = loseSession(fixture);
+    const timedOutCall = captureError(fixture.registration.set({ weight: 7 }, { timeoutMs: 100 }));
+    await fixture.time.advance(150);
+    expect(await timedOutCall).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
+    restoreMember();
+    await fixture.time.advance(10_000);
+    expect(fixture.registration.state).toBe('REGISTERED');
+    expect(fixture.registration.instance.weight).toBe(7);
   });
 
   test('an update interrupted by a cluster change is applied to the new cluster along with the registration', async () => {
     const { cluster, time, registration } = await setUpRegistered();
     const member = cluster.member(A);
     member.crash();
-    const set = registration.setState('DRAINING', { timeoutMs: 30_000 });
+    const pendingUpdate = registration.setState('DRAINING', { timeoutMs: 30_000 });
     cluster.expireSessions();
     cluster.history = initialEpoch(asClusterId('other'));
     member.isDown = false;
     await time.advance(10_000);
-    expect((await set).state).toBe('DRAINING');
+    expect((await pendingUpdate).state).toBe('DRAINING');
     expect(registration.state).toBe('REGISTERED');
     expect(cluster.catalog.get(PATH)!.state).toBe(DRAINING);
   });
 
   test('an update waits for the next session until its deadline', async () => {
-    const parts = await setUpRegistered();
-    const heal = loseSession(parts);
-    const set = parts.registration.set({ weight: 7 }, { timeoutMs: 30_000 });
-    await parts.time.advance(2_000);
-    heal();
-    await parts.time.advance(10_000);
-    expect((await set).weight).toBe(7);
+    const fixture = await setUpRegistered();
+    const restoreMember = loseSession(fixture);
+    const pendingUpdate = fixture.registration.set({ weight: 7 }, { timeoutMs: 30_000 });
+    await fixture.time.advance(2_000);
+    restoreMember();
+    await fixture.time.advance(10_000);
+    expect((await pendingUpdate).weight).toBe(7);
   });
 
   test.each([{ tags: { a: '👋'.slice(1) } }, { address: '[::1]' }, { protocol: '' }])(
     'an invalid update is rejected immediately and leaves the registration intact: %j',
     async (patch) => {
-      const parts = await setUpRegistered();
-      const heal = loseSession(parts);
-      expect(await captureError(parts.registration.set(patch))).toMatchObject({
+      const fixture = await setUpRegistered();
+      const restoreMember = loseSession(fixture);
+      expect(await captureError(fixture.registration.set(patch))).toMatchObject({
         code: 'INVALID_ARGUMENT',
         outcome: 'not-applied',
       });
-      heal();
-      await parts.time.advance(10_000);
-      expect(parts.registration.state).toBe('REGISTERED');
-      expect(parts.registration.instance).toMatchObject({ tags: {}, address: SPEC.address });
+      restoreMember();
+      await fixture.time.advance(10_000);
+      expect(fixture.registration.state).toBe('REGISTERED');
+      expect(fixture.registration.instance).toMatchObject({ tags: {}, address: SPEC.address });
     },
   );
 });
 
 describe.each(['refuses connections', 'drops packets'])('after a partition that %s', (kind) => {
   /** Returns the time from the end of the partition until the instance is registered again. */
-  async function recoveryMs(partitionMs: number, timeoutMs?: number): Promise<number> {
-    const { cluster, time, register } = setUpPool([A, 'b:1', 'c:1'], MOST, timeoutMs);
+  async function measureRecoveryMs(partitionMs: number, timeoutMs?: number): Promise<number> {
+    const { cluster, time, register } = setUpPool([A, 'b:1', 'c:1'], MAX_RANDOM, timeoutMs);
     const members = [...cluster.members.values()];
     await Promise.all([register().start({}), time.advance(10)]);
     for (const member of members) {
@@ -269,18 +269,19 @@ describe.each(['refuses connections', 'drops packets'])('after a partition that 
   }
 
   test('an instance registers again well within the default session timeout', async () => {
-    const found: number[] = [];
+    const recoveryTimesMs: number[] = [];
     // Every backoff takes its maximum, and the partition ends in each phase of the retry cycle.
-    for (let i = 0; i < 11; i++) found.push(await recoveryMs(120_000 + i * 1_000));
-    expect(Math.max(...found)).toBeLessThanOrEqual(7_500);
+    for (let i = 0; i < 11; i++) recoveryTimesMs.push(await measureRecoveryMs(120_000 + i * 1_000));
+    expect(Math.max(...recoveryTimesMs)).toBeLessThanOrEqual(7_500);
   });
 
   test.each([2_000, 3_000, 4_000])(
     'an instance registers again within a session timeout of %i ms',
     async (timeoutMs) => {
-      const found: number[] = [];
-      for (let i = 0; i < 16; i++) found.push(await recoveryMs(60_000 + i * 700, timeoutMs));
-      expect(Math.max(...found)).toBeLessThanOrEqual(timeoutMs);
+      const recoveryTimesMs: number[] = [];
+      for (let i = 0; i < 16; i++)
+        recoveryTimesMs.push(await measureRecoveryMs(60_000 + i * 700, timeoutMs));
+      expect(Math.max(...recoveryTimesMs)).toBeLessThanOrEqual(timeoutMs);
     },
   );
 });

@@ -24,9 +24,9 @@ beforeEach(useVirtualTimers);
  * Total number of attempts that one fake pool allows before it throws, like an exhausted retry
  * budget.
  */
-const ATTEMPTS_IN_ALL = 11;
+const MAX_TOTAL_ATTEMPTS = 11;
 
-function pool(...ids: readonly string[]) {
+function createFakePool(...ids: readonly string[]) {
   const picks = ids.map(
     (id) =>
       ({
@@ -35,115 +35,126 @@ function pool(...ids: readonly string[]) {
       }) as never as WeightedEndpoint,
   );
   const results: string[] = [];
-  const host = {
+  const deps = {
     nowMs: () => virtualTime.nowMs(),
     onCallEnded: ({ pick, result }: CallOutcome) =>
       void results.push(`${pick.instance.id} ${result}`),
   };
   const repeated: boolean[] = [];
   const acquire = ({ exclude = [], ...options }: AcquireOptions) => {
-    if (repeated.push(options.repeated ?? false) > ATTEMPTS_IN_ALL) throw new Error('spent');
+    if (repeated.push(options.repeated ?? false) > MAX_TOTAL_ATTEMPTS) throw new Error('spent');
     const pick = picks.find(({ instance }) => !exclude.includes(instance.id));
     if (pick === undefined) throw new RollcallError('NO_INSTANCE', 'none left');
-    return new CountedPick(pick, host);
+    return new CountedPick(pick, deps);
   };
   const active = () => picks.map(({ load }) => load.active);
   return { acquire, maxAttempts: 3, time: virtualTime, results, active, repeated };
 }
 
-function refusal(): Error {
+function connectionRefusedError(): Error {
   return Object.assign(new Error('fetch failed'), { cause: { code: 'ECONNREFUSED' } });
 }
 
 describe('a call to an instance', () => {
   test('a call counts as in flight until it ends, whether it succeeds or fails', async () => {
-    const host = pool('a');
-    const result = await runWithRetries(host, async () => host.active()[0]);
-    expect([result, ...host.active()]).toEqual([1, 0]);
-    const failed = runWithRetries(host, () => Promise.reject(new Error('no')));
+    const deps = createFakePool('a');
+    const result = await runWithRetries(deps, async () => deps.active()[0]);
+    expect([result, ...deps.active()]).toEqual([1, 0]);
+    const failed = runWithRetries(deps, () => Promise.reject(new Error('no')));
     await expect(failed).rejects.toThrow('no');
-    expect(host.active()).toEqual([0]);
+    expect(deps.active()).toEqual([0]);
   });
 
   test('a call is retried on another instance when the connection is refused', async () => {
-    const host = pool('a', 'b');
-    const tried: string[] = [];
-    const call = runWithRetries(host, async ({ id }, { attempt }) => {
-      tried.push(`${attempt}${id}`);
-      throw refusal();
+    const deps = createFakePool('a', 'b');
+    const attempts: string[] = [];
+    const call = runWithRetries(deps, async ({ id }, { attempt }) => {
+      attempts.push(`${attempt}${id}`);
+      throw connectionRefusedError();
     });
     await expect(call).rejects.toThrow('fetch failed');
-    expect(tried).toEqual(['1a', '2b']);
-    expect(host.results).toEqual(['a error', 'b error']);
-    expect(host.active()).toEqual([0, 0]);
+    expect(attempts).toEqual(['1a', '2b']);
+    expect(deps.results).toEqual(['a error', 'b error']);
+    expect(deps.active()).toEqual([0, 0]);
   });
 
   test('a refused call is not retried on instances that share the refusing address and port', async () => {
     const getIdsAtSameAddress = ({ id }: { readonly id: string }) =>
       id === 'c' ? ['c'] : ['a', 'b'];
-    const tried: string[] = [];
-    const call = runWithRetries({ ...pool('a', 'b', 'c'), getIdsAtSameAddress }, async ({ id }) => {
-      tried.push(id);
-      throw refusal();
-    });
+    const attempts: string[] = [];
+    const call = runWithRetries(
+      { ...createFakePool('a', 'b', 'c'), getIdsAtSameAddress },
+      async ({ id }) => {
+        attempts.push(id);
+        throw connectionRefusedError();
+      },
+    );
     await expect(call).rejects.toThrow('fetch failed');
-    expect(tried).toEqual(['a', 'c']);
+    expect(attempts).toEqual(['a', 'c']);
   });
 
   test('a refused call fails with the connection error when there is no other instance', async () => {
-    const call = runWithRetries(pool('a'), () => Promise.reject(refusal()));
+    const call = runWithRetries(createFakePool('a'), () =>
+      Promise.reject(connectionRefusedError()),
+    );
     await expect(call).rejects.toThrow('fetch failed');
   });
 
   test('a response that arrives during a stall of the caller is used, and the instance is not penalized', async () => {
     const clock = new TestTime();
-    const host = { ...pool('a', 'b'), time: clock };
-    let answer = (_: string): void => undefined;
-    const coming = new Promise<string>((resolve) => {
-      answer = resolve;
+    const deps = { ...createFakePool('a', 'b'), time: clock };
+    let resolveResponse = (_: string): void => undefined;
+    const pendingResponse = new Promise<string>((resolve) => {
+      resolveResponse = resolve;
     });
     const options = { timeoutMs: 3_000, attemptTimeoutMs: 500, idempotent: true };
-    const call = runWithRetries(host, () => coming, options);
+    const call = runWithRetries(deps, () => pendingResponse, options);
     // Timers fire first after a stall; the pending response is read only afterwards.
     await clock.stall(5_000);
-    answer('here');
+    resolveResponse('here');
     expect(await call).toBe('here');
-    expect(host.results).toEqual(['a ok']);
+    expect(deps.results).toEqual(['a ok']);
   });
 
   test('a call that still has no response shortly after a stall of the caller fails with TIMEOUT', async () => {
     const clock = new TestTime();
-    const host = { ...pool('a'), time: clock };
-    const call = runWithRetries(host, () => new Promise(() => undefined), { timeoutMs: 500 });
+    const deps = { ...createFakePool('a'), time: clock };
+    const call = runWithRetries(deps, () => new Promise(() => undefined), { timeoutMs: 500 });
     const failed = expect(call).rejects.toMatchObject({ code: 'TIMEOUT' });
     await clock.stall(5_000);
     await clock.advance(100);
     await failed;
-    expect(host.results).toEqual(['a error']);
+    expect(deps.results).toEqual(['a error']);
   });
 
   test('a refused call is tried on up to ten instances, since many may have crashed at once', async () => {
-    const refuse = (ids: string[], dead: number) => async (instance: { readonly id: string }) => {
-      ids.push(instance.id);
-      if (ids.length <= dead) throw refusal();
-      return instance.id;
-    };
-    const all = [...'abcdefghijklmnop'];
-    const few: string[] = [];
-    const answered = await runWithRetries(pool(...all), refuse(few, 7));
-    expect([few.length, few.at(-1)]).toEqual([8, answered]);
-    const many: string[] = [];
-    await expect(runWithRetries(pool(...all), refuse(many, 16))).rejects.toThrow('fetch failed');
-    expect(many).toHaveLength(10);
-    const once: string[] = [];
-    const host = { ...pool(...all), maxAttempts: 1 };
-    await expect(runWithRetries(host, refuse(once, 16))).rejects.toThrow('fetch failed');
-    expect(once).toHaveLength(1);
+    const refuseFirst =
+      (ids: string[], refusalCount: number) => async (instance: { readonly id: string }) => {
+        ids.push(instance.id);
+        if (ids.length <= refusalCount) throw connectionRefusedError();
+        return instance.id;
+      };
+    const allIds = [...'abcdefghijklmnop'];
+    const triedUntilSuccess: string[] = [];
+    const respondingId = await runWithRetries(
+      createFakePool(...allIds),
+      refuseFirst(triedUntilSuccess, 7),
+    );
+    expect([triedUntilSuccess.length, triedUntilSuccess.at(-1)]).toEqual([8, respondingId]);
+    const triedUntilLimit: string[] = [];
+    await expect(
+      runWithRetries(createFakePool(...allIds), refuseFirst(triedUntilLimit, 16)),
+    ).rejects.toThrow('fetch failed');
+    expect(triedUntilLimit).toHaveLength(10);
+    const triedOnce: string[] = [];
+    const deps = { ...createFakePool(...allIds), maxAttempts: 1 };
+    await expect(runWithRetries(deps, refuseFirst(triedOnce, 16))).rejects.toThrow('fetch failed');
+    expect(triedOnce).toHaveLength(1);
   });
 
   test('a non-idempotent call is not retried after a connection reset', async () => {
     let calls = 0;
-    const call = runWithRetries(pool('a', 'b'), async () => {
+    const call = runWithRetries(createFakePool('a', 'b'), async () => {
       calls++;
       throw Object.assign(new Error('reset'), { code: 'ECONNRESET' });
     });
@@ -152,92 +163,92 @@ describe('a call to an instance', () => {
   });
 
   test('a call is not retried when the refused connection was to a port of another service', async () => {
-    const tried: number[] = [];
+    const attempts: number[] = [];
     const refusedAt = (port: number) => async () => {
-      tried.push(port);
+      attempts.push(port);
       throw Object.assign(new Error(`refused at ${port}`), { code: 'ECONNREFUSED', port });
     };
-    await expect(runWithRetries(pool('a', 'b'), refusedAt(5432))).rejects.toThrow('5432');
-    await expect(runWithRetries(pool('a', 'b'), refusedAt(81))).rejects.toThrow('81');
-    expect(tried).toEqual([5432, 81, 81]);
+    await expect(runWithRetries(createFakePool('a', 'b'), refusedAt(5432))).rejects.toThrow('5432');
+    await expect(runWithRetries(createFakePool('a', 'b'), refusedAt(81))).rejects.toThrow('81');
+    expect(attempts).toEqual([5432, 81, 81]);
   });
 
   test('a call is not started when its signal is already aborted', async () => {
-    const host = pool('a');
+    const deps = createFakePool('a');
     let calls = 0;
-    const begun = runWithRetries(host, async () => calls++, {
+    const abortedCall = runWithRetries(deps, async () => calls++, {
       signal: AbortSignal.abort(),
     });
-    await expect(begun).rejects.toMatchObject({ code: 'ABORTED' });
-    expect([calls, ...host.active()]).toEqual([0, 0]);
+    await expect(abortedCall).rejects.toMatchObject({ code: 'ABORTED' });
+    expect([calls, ...deps.active()]).toEqual([0, 0]);
   });
 
   test('a call fails at its deadline even if the callback ignores its abort signal', async () => {
-    const host = pool('a');
-    const call = runWithRetries(host, () => new Promise(() => undefined), { timeoutMs: 5 });
+    const deps = createFakePool('a');
+    const call = runWithRetries(deps, () => new Promise(() => undefined), { timeoutMs: 5 });
     await expect(advanceUntilSettled(call)).rejects.toMatchObject({
       code: 'TIMEOUT',
       outcome: 'unknown',
     });
-    expect(host.active()).toEqual([0]);
+    expect(deps.active()).toEqual([0]);
   });
 
   test('aborting a call aborts the signal of the attempt and removes the listener from the signal of the caller', async () => {
     const controller = new AbortController();
     const { signal } = controller;
-    let seen: AbortSignal | undefined;
+    let attemptSignal: AbortSignal | undefined;
     const call = runWithRetries(
-      pool('a'),
+      createFakePool('a'),
       (_, context) => {
-        seen = context.signal;
+        attemptSignal = context.signal;
         return new Promise(() => undefined);
       },
       { signal },
     );
     controller.abort();
     await expect(call).rejects.toMatchObject({ code: 'ABORTED' });
-    expect(seen!.aborted).toBe(true);
+    expect(attemptSignal!.aborted).toBe(true);
     expect(getEventListeners(signal, 'abort')).toEqual([]);
   });
 });
 
 describe('an idempotent call', () => {
-  const failing = (ids: string[]) => async (instance: { readonly id: string }) => {
+  const alwaysFail = (ids: string[]) => async (instance: { readonly id: string }) => {
     ids.push(instance.id);
     throw new Error('reset');
   };
 
   test('an idempotent call is retried on different instances up to the maximum number of attempts', async () => {
-    const host = pool('a', 'b', 'c', 'd');
+    const deps = createFakePool('a', 'b', 'c', 'd');
     const ids: string[] = [];
-    const call = runWithRetries(host, failing(ids), { idempotent: true });
+    const call = runWithRetries(deps, alwaysFail(ids), { idempotent: true });
     await expect(call).rejects.toThrow('reset');
     expect(ids).toEqual(['a', 'b', 'c']);
   });
 
   test('an idempotent call fails with its original error when the retry cannot acquire an instance', async () => {
-    const host = pool('a', 'b', 'c');
+    const deps = createFakePool('a', 'b', 'c');
     const ids: string[] = [];
-    const call = () => runWithRetries(host, failing(ids), { idempotent: true });
+    const call = () => runWithRetries(deps, alwaysFail(ids), { idempotent: true });
     for (let i = 0; i < 4; i++) await expect(call()).rejects.toThrow('reset');
-    expect(ids.length).toBe(ATTEMPTS_IN_ALL);
+    expect(ids.length).toBe(MAX_TOTAL_ATTEMPTS);
   });
 
   test('a retry counts against the retry budget, except after a refused connection', async () => {
-    const host = pool('a', 'b', 'c');
-    const ask = async (_: unknown, { attempt }: { readonly attempt: number }) => {
-      if (attempt === 1) throw refusal();
+    const deps = createFakePool('a', 'b', 'c');
+    const send = async (_: unknown, { attempt }: { readonly attempt: number }) => {
+      if (attempt === 1) throw connectionRefusedError();
       if (attempt === 2) throw new Error('reset');
     };
-    await runWithRetries(host, ask, { idempotent: true });
-    expect(host.repeated).toEqual([false, false, true]);
+    await runWithRetries(deps, send, { idempotent: true });
+    expect(deps.repeated).toEqual([false, false, true]);
   });
 
   test('an idempotent call aborts an attempt that exceeds attemptTimeoutMs and moves to another instance', async () => {
-    const host = pool('a', 'b');
+    const deps = createFakePool('a', 'b');
     const aborted: string[] = [];
     const call = runWithRetries(
-      host,
+      deps,
       ({ id }, { signal }) => {
         if (id === 'b') return Promise.resolve('b');
         signal.addEventListener('abort', () => aborted.push(id));
@@ -246,80 +257,80 @@ describe('an idempotent call', () => {
       { idempotent: true, attemptTimeoutMs: 5 },
     );
     const result = await advanceUntilSettled(call);
-    expect([result, aborted, host.results]).toEqual(['b', ['a'], ['a error', 'b ok']]);
+    expect([result, aborted, deps.results]).toEqual(['b', ['a'], ['a error', 'b ok']]);
   });
 });
 
 describe('the result that a call reports for its instance', () => {
   test('a call aborted by its caller is reported as cancelled', async () => {
-    const host = pool('a');
+    const deps = createFakePool('a');
     const controller = new AbortController();
     const { signal } = controller;
-    const call = runWithRetries(host, () => new Promise(() => undefined), { signal });
+    const call = runWithRetries(deps, () => new Promise(() => undefined), { signal });
     controller.abort();
     await expect(call).rejects.toMatchObject({ code: 'ABORTED' });
-    expect(host.results).toEqual(['a cancelled']);
+    expect(deps.results).toEqual(['a cancelled']);
   });
 
   test('a call aborted by AbortSignal.timeout is reported as an error of the instance', async () => {
-    const host = pool('a');
+    const deps = createFakePool('a');
     const signal = AbortSignal.timeout(5);
-    const call = runWithRetries(host, () => new Promise(() => undefined), { signal });
+    const call = runWithRetries(deps, () => new Promise(() => undefined), { signal });
     await expect(call).rejects.toMatchObject({ code: 'ABORTED' });
-    expect(host.results).toEqual(['a error']);
+    expect(deps.results).toEqual(['a error']);
   });
 
   test('a call whose isFailure predicate throws is reported as cancelled and is no longer in flight', async () => {
-    const host = pool('a');
+    const deps = createFakePool('a');
     const isFailure = () => {
       throw new Error('bad judge');
     };
-    const call = runWithRetries(host, () => Promise.reject(new Error('reset')), { isFailure });
+    const call = runWithRetries(deps, () => Promise.reject(new Error('reset')), { isFailure });
     await expect(call).rejects.toThrow('bad judge');
-    expect([host.results, host.active()]).toEqual([['a cancelled'], [0]]);
+    expect([deps.results, deps.active()]).toEqual([['a cancelled'], [0]]);
   });
 
   test('an error for which isFailure returns false is reported as ok and is not retried', async () => {
-    const host = pool('a', 'b');
+    const deps = createFakePool('a', 'b');
     const isFailure = (error: unknown) => (error as Error).message !== 'not found';
-    const ask = () => Promise.reject(new Error('not found'));
-    const call = runWithRetries(host, ask, { isFailure, idempotent: true });
+    const send = () => Promise.reject(new Error('not found'));
+    const call = runWithRetries(deps, send, { isFailure, idempotent: true });
     await expect(call).rejects.toThrow('not found');
-    expect(host.results).toEqual(['a ok']);
+    expect(deps.results).toEqual(['a ok']);
   });
 });
 
 describe('a value that the function returns', () => {
   test('a returned response with status 500 counts as a failure, and is passed on unread without a retry', async () => {
-    const host = pool('a', 'b');
+    const deps = createFakePool('a', 'b');
     const response = await runWithRetries(
-      host,
+      deps,
       async () => new Response('sorry', { status: 500 }),
       {
         idempotent: true,
       },
     );
-    expect([host.results, await response.text()]).toEqual([['a error'], 'sorry']);
+    expect([deps.results, await response.text()]).toEqual([['a error'], 'sorry']);
   });
 
   test('a returned value is classified by isFailureResponse, not by isFailure', async () => {
-    const host = pool('a');
-    await runWithRetries(host, async () => ({ status: 500 }), { isFailureResponse: () => false });
-    await runWithRetries(host, async () => 'busy', {
+    const deps = createFakePool('a');
+    await runWithRetries(deps, async () => ({ status: 500 }), { isFailureResponse: () => false });
+    await runWithRetries(deps, async () => 'busy', {
       isFailureResponse: (text) => text === 'busy',
     });
-    await runWithRetries(host, async () => ({ status: 200 }), { isFailure: () => true });
-    expect(host.results).toEqual(['a ok', 'a error', 'a ok']);
+    await runWithRetries(deps, async () => ({ status: 200 }), { isFailure: () => true });
+    expect(deps.results).toEqual(['a ok', 'a error', 'a ok']);
   });
 
   test('a call ends without a retry when isFailureResponse throws', async () => {
-    const host = pool('a', 'b');
+    const deps = createFakePool('a', 'b');
     const isFailureResponse = () => {
       throw new Error('bad predicate');
     };
-    const call = runWithRetries(host, async () => 1, { isFailureResponse, idempotent: true });
+    const call = runWithRetries(deps, async () => 1, { isFailureResponse, idempotent: true });
     await expect(call).rejects.toThrow('bad predicate');
-    expect([host.results, host.active()]).toEqual([['a cancelled'], [0, 0]]);
+    expect([deps.results, deps.active()]).toEqual([['a cancelled'], [0, 0]]);
   });
 });
 
@@ -354,19 +365,19 @@ describe('the buffer of a watch', () => {
   test('push returns false when the event buffer overflows by count or by bytes', () => {
     const buffer = new EventBuffer(2);
     expect([buffer.push(live), buffer.push(live), buffer.push(live)]).toEqual([true, true, false]);
-    const big = new EventBuffer(100);
+    const largeBuffer = new EventBuffer(100);
     const node = { path: '/x', data: Buffer.alloc(10 * 1024 * 1024), stat: undefined! };
     const snapshot = { type: 'snapshot', revision: 1, nodes: [node], resync: false } as const;
-    expect([big.push(snapshot), big.push(snapshot)]).toEqual([true, false]);
+    expect([largeBuffer.push(snapshot), largeBuffer.push(snapshot)]).toEqual([true, false]);
   });
 });
 
 describe('an observable state', () => {
   test('a state iterator yields the current value, each distinct change, and the final value', async () => {
     const cell = new ObservableValue('one');
-    const seen: string[] = [];
+    const observedValues: string[] = [];
     const done = (async () => {
-      for await (const value of cell.values()) seen.push(value);
+      for await (const value of cell.values()) observedValues.push(value);
     })();
     for (const value of ['two', 'two', 'three']) {
       await new Promise((resolve) => setImmediate(resolve));
@@ -376,7 +387,7 @@ describe('an observable state', () => {
     cell.close('end');
     cell.set('never');
     await done;
-    expect(seen).toEqual(['one', 'two', 'three', 'end']);
+    expect(observedValues).toEqual(['one', 'two', 'three', 'end']);
   });
 
   test('aborting a state iterator ends it and removes its abort listener', async () => {

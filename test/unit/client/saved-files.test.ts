@@ -26,10 +26,10 @@ import {
   instances,
 } from '../../support/client/saved-setup.js';
 
-const textOf = (saved: CachedInstanceList, subject: CacheKey = CACHE_KEY): Buffer =>
-  Buffer.concat([...encodeCacheFile(subject, saved)]);
+const encodeToBuffer = (cachedList: CachedInstanceList, subject: CacheKey = CACHE_KEY): Buffer =>
+  Buffer.concat([...encodeCacheFile(subject, cachedList)]);
 
-function decoded(bytes: Buffer, subject: CacheKey = CACHE_KEY): DecodeResult {
+function decodeFully(bytes: Buffer, subject: CacheKey = CACHE_KEY): DecodeResult {
   const decoding = decodeCacheFile(subject, bytes);
   for (let step = decoding.next(); ; step = decoding.next()) if (step.done) return step.value;
 }
@@ -45,12 +45,12 @@ describe('the disk cache format', () => {
       override: { ...override, revision: asRevision(12) },
     };
     const settings = { policy: 'p2c', minimumHealthy: 5, fields: { a: 'b' } };
-    const whole = cachedInstanceList({
+    const fullList = cachedInstanceList({
       settings: { ...settings, version: 3, revision: 4 },
       instances: [...instances('ab'), drained],
     });
-    expect(decoded(textOf(whole))).toEqual({ cachedList: whole });
-    expect(decoded(textOf(cachedInstanceList({ instances: [] })))).toEqual({
+    expect(decodeFully(encodeToBuffer(fullList))).toEqual({ cachedList: fullList });
+    expect(decodeFully(encodeToBuffer(cachedInstanceList({ instances: [] })))).toEqual({
       cachedList: cachedInstanceList({ instances: [] }),
     });
   });
@@ -58,61 +58,69 @@ describe('the disk cache format', () => {
   test('the disk cache format preserves the suspect and restored flags', () => {
     const timedOut: Instance = { ...instance('a'), suspect: true };
     const restored: Instance = { ...instance('b'), suspect: true, restored: true };
-    const saved = cachedInstanceList({ instances: [timedOut, restored, instance('c')] });
-    expect(decoded(textOf(saved))).toEqual({ cachedList: saved });
+    const cachedList = cachedInstanceList({ instances: [timedOut, restored, instance('c')] });
+    expect(decodeFully(encodeToBuffer(cachedList))).toEqual({ cachedList });
   });
 
   test('a cache file is rejected if any byte is changed, missing or appended', () => {
-    const text = textOf(cachedInstanceList());
+    const text = encodeToBuffer(cachedInstanceList());
     for (let i = 0; i < text.length; i++) {
-      const other = Buffer.from(text);
-      other[i]! ^= 1 << (i % 8);
-      expect(decoded(other).rejectReason).toBeDefined();
-      expect(decoded(text.subarray(0, i)).rejectReason).toBeDefined();
+      const corrupted = Buffer.from(text);
+      corrupted[i]! ^= 1 << (i % 8);
+      expect(decodeFully(corrupted).rejectReason).toBeDefined();
+      expect(decodeFully(text.subarray(0, i)).rejectReason).toBeDefined();
     }
-    expect(decoded(Buffer.concat([text, Buffer.from('\n')])).rejectReason).toMatchInlineSnapshot(
-      `"the file is corrupt: checksum mismatch"`,
-    );
+    expect(
+      decodeFully(Buffer.concat([text, Buffer.from('\n')])).rejectReason,
+    ).toMatchInlineSnapshot(`"the file is corrupt: checksum mismatch"`);
   });
 
   test('random bytes are rejected as a cache file', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
-        expect(decoded(Buffer.from(bytes)).rejectReason).toBeDefined();
+        expect(decodeFully(Buffer.from(bytes)).rejectReason).toBeDefined();
       }),
     );
   });
 
   test('a cache file with a newer format version is rejected with that reason', () => {
-    const later = textOf(cachedInstanceList()).toString().replace('roll 1\n', 'roll 2\n');
-    expect(decoded(Buffer.from(later)).rejectReason).toMatchInlineSnapshot(
+    const newerFormatText = encodeToBuffer(cachedInstanceList())
+      .toString()
+      .replace('roll 1\n', 'roll 2\n');
+    expect(decodeFully(Buffer.from(newerFormatText)).rejectReason).toMatchInlineSnapshot(
       `"the file has format version 2, which is newer than this client supports"`,
     );
   });
 
   test('a cache file for another service or filter is rejected with that reason', () => {
     const filter = { zone: 'z', tags: { b: '1', a: '2' } };
-    const text = textOf(cachedInstanceList(), { service: 's', filter });
-    const same = { zone: 'z', states: [], tags: { a: '2', b: '1' } };
-    expect(decoded(text, { service: 's', filter: same }).cachedList).toBeDefined();
+    const text = encodeToBuffer(cachedInstanceList(), { service: 's', filter });
+    const equivalentFilter = { zone: 'z', states: [], tags: { a: '2', b: '1' } };
+    expect(decodeFully(text, { service: 's', filter: equivalentFilter }).cachedList).toBeDefined();
     for (const subject of [
       CACHE_KEY,
       { service: 't', filter },
       { service: 's', filter: { zone: 'z' } },
     ]) {
-      expect(decoded(text, subject).rejectReason).toMatchSnapshot();
+      expect(decodeFully(text, subject).rejectReason).toMatchSnapshot();
     }
   });
 
   test('a large cached list is encoded and decoded incrementally', () => {
-    const many = Array.from({ length: 2_000 }, (_, i) => ({ ...instance('a'), id: `i${i}` }));
-    expect([...encodeCacheFile(CACHE_KEY, cachedInstanceList({ instances: many }))].length).toBe(
-      22,
+    const manyInstances = Array.from({ length: 2_000 }, (_, i) => ({
+      ...instance('a'),
+      id: `i${i}`,
+    }));
+    expect(
+      [...encodeCacheFile(CACHE_KEY, cachedInstanceList({ instances: manyInstances }))].length,
+    ).toBe(22);
+    const decoding = decodeCacheFile(
+      CACHE_KEY,
+      encodeToBuffer(cachedInstanceList({ instances: manyInstances })),
     );
-    const decoding = decodeCacheFile(CACHE_KEY, textOf(cachedInstanceList({ instances: many })));
-    let turns = 0;
-    while (!decoding.next().done) turns++;
-    expect(turns).toBeGreaterThan(10);
+    let yieldCount = 0;
+    while (!decoding.next().done) yieldCount++;
+    expect(yieldCount).toBeGreaterThan(10);
   });
 });
 
@@ -130,79 +138,81 @@ describe('disk cache files', () => {
   });
 
   test('a reader always sees one complete cache file, even with concurrent writers', async () => {
-    const folder = createCacheDir();
-    const files = [new CacheFileStore(folder), new CacheFileStore(folder)];
+    const dir = createCacheDir();
+    const files = [new CacheFileStore(dir), new CacheFileStore(dir)];
     const [small, large] = [
       cachedInstanceList(),
       cachedInstanceList({ instances: instances('abcdefghijklmnop') }),
     ];
     await files[0]!.write(CACHE_KEY, small);
-    let isOver = false;
+    let isDone = false;
     const writing = Promise.all(
-      files.map(async (each, i) => {
-        for (let n = 0; n < 15; n++) await each.write(CACHE_KEY, (i + n) % 2 === 0 ? small : large);
+      files.map(async (writer, i) => {
+        for (let n = 0; n < 15; n++)
+          await writer.write(CACHE_KEY, (i + n) % 2 === 0 ? small : large);
       }),
     ).finally(() => {
-      isOver = true;
+      isDone = true;
     });
-    while (!isOver) {
-      const found = await new CacheFileStore(folder).read(CACHE_KEY);
-      expect([3, 16]).toContain(found?.cachedList?.instances.length);
+    while (!isDone) {
+      const readResult = await new CacheFileStore(dir).read(CACHE_KEY);
+      expect([3, 16]).toContain(readResult?.cachedList?.instances.length);
     }
     await writing;
-    expect(readdirSync(folder)).toEqual([getCacheFileName(CACHE_KEY)]);
+    expect(readdirSync(dir)).toEqual([getCacheFileName(CACHE_KEY)]);
   });
 
   test('an oversized list is not written, and the previous cache file stays intact', async () => {
-    const folder = createCacheDir();
-    const files = new CacheFileStore(folder);
+    const dir = createCacheDir();
+    const files = new CacheFileStore(dir);
     await files.write(CACHE_KEY, cachedInstanceList());
     const tags = { text: 'x'.repeat(100_000) };
-    const many = Array.from({ length: 200 }, (_, i) => ({ ...instance('a'), id: `i${i}`, tags }));
-    await expect(files.write(CACHE_KEY, cachedInstanceList({ instances: many }))).rejects.toThrow(
-      RangeError,
-    );
+    const manyInstances = Array.from({ length: 200 }, (_, i) => ({
+      ...instance('a'),
+      id: `i${i}`,
+      tags,
+    }));
+    await expect(
+      files.write(CACHE_KEY, cachedInstanceList({ instances: manyInstances })),
+    ).rejects.toThrow(RangeError);
     expect((await files.read(CACHE_KEY))?.cachedList).toEqual(cachedInstanceList());
-    expect(readdirSync(folder).length).toBe(1);
+    expect(readdirSync(dir).length).toBe(1);
   });
 
   test('cleanup removes old unfinished cache files and nothing else', async () => {
-    const folder = createCacheDir();
-    const files = new CacheFileStore(folder);
-    const [old, fresh] = ['7-aa', '8-bb'].map(
+    const dir = createCacheDir();
+    const files = new CacheFileStore(dir);
+    const [staleTempFile, recentTempFile] = ['7-aa', '8-bb'].map(
       (tag) => `${getCacheFileName(CACHE_KEY)}.unfinished-${tag}`,
     );
-    for (const name of [old!, fresh!, 'notes.tmp', 'other.roll']) {
-      writeFileSync(join(folder, name), 'x');
-      if (name !== fresh) utimesSync(join(folder, name), 1, 1);
+    for (const name of [staleTempFile!, recentTempFile!, 'notes.tmp', 'other.roll']) {
+      writeFileSync(join(dir, name), 'x');
+      if (name !== recentTempFile) utimesSync(join(dir, name), 1, 1);
     }
     await files.cleanUp(Date.now());
-    expect(readdirSync(folder).sort()).toEqual([fresh, 'notes.tmp', 'other.roll'].sort());
+    expect(readdirSync(dir).sort()).toEqual([recentTempFile, 'notes.tmp', 'other.roll'].sort());
   });
 
   test('cleanup evicts the oldest cache files when there are too many', async () => {
-    const folder = createCacheDir();
+    const dir = createCacheDir();
     const names = Array.from({ length: DISK_CACHE_FILES_MAX }, (_, i) =>
       getCacheFileName({ service: `s${i}` }),
     );
-    for (const name of names) writeFileSync(join(folder, name), '');
-    for (const name of names.slice(7, 9)) utimesSync(join(folder, name), 1, 1);
-    const files = new CacheFileStore(folder);
+    for (const name of names) writeFileSync(join(dir, name), '');
+    for (const name of names.slice(7, 9)) utimesSync(join(dir, name), 1, 1);
+    const files = new CacheFileStore(dir);
     for (const service of ['one', 'two']) await files.write({ service }, cachedInstanceList());
     await files.cleanUp(Date.now());
-    const left = new Set(readdirSync(folder));
-    expect(left.size).toBe(DISK_CACHE_FILES_MAX);
-    expect(names.filter((name) => !left.has(name))).toEqual(names.slice(7, 9));
+    const remainingFiles = new Set(readdirSync(dir));
+    expect(remainingFiles.size).toBe(DISK_CACHE_FILES_MAX);
+    expect(names.filter((name) => !remainingFiles.has(name))).toEqual(names.slice(7, 9));
   });
 });
 
 test('a cache file is human-readable text', async () => {
-  const folder = createCacheDir();
-  await new CacheFileStore(folder).write(
-    CACHE_KEY,
-    cachedInstanceList({ instances: instances('a') }),
-  );
-  const lines = readFileSync(join(folder, getCacheFileName(CACHE_KEY)), 'utf8').split('\n');
+  const dir = createCacheDir();
+  await new CacheFileStore(dir).write(CACHE_KEY, cachedInstanceList({ instances: instances('a') }));
+  const lines = readFileSync(join(dir, getCacheFileName(CACHE_KEY)), 'utf8').split('\n');
   expect(lines[0]).toBe('rollcall saved roll 1');
   expect(JSON.parse(lines[1]!)).toMatchObject({ service: 's', revision: 9, instances: 1 });
   expect(lines[2]).toContain('"address":"127.0.0.1"');

@@ -31,19 +31,20 @@ async function setUpCalls() {
   links.getActiveChannel();
   await settle();
   for (const member of cluster.members.values()) member.unaryCalls.length = 0;
-  const terms = { clientState: links, time: virtualTime, random: firstChoice, open: cluster.open };
-  const calls = new UnaryCalls({ ...terms, timeoutMs: 2_000, failFast: true });
-  const start = (kind: Kind, options = {}) =>
+  const deps = { clientState: links, time: virtualTime, random: firstChoice, open: cluster.open };
+  const calls = new UnaryCalls({ ...deps, timeoutMs: 2_000, failFast: true });
+  const startCall = (kind: Kind, options = {}) =>
     calls.send({ method: METHOD, request: {}, kind, memberMsMax: 30 }, options);
-  const ask = (kind: Kind, options = {}) => advanceUntilSettled(start(kind, options));
-  const answers = (endpoint: string, answer: () => unknown): void => {
-    cluster.member(endpoint).unaryHandlers.set(METHOD.path, answer);
+  const callAndSettle = (kind: Kind, options = {}) => advanceUntilSettled(startCall(kind, options));
+  const setHandler = (endpoint: string, handler: () => unknown): void => {
+    cluster.member(endpoint).unaryHandlers.set(METHOD.path, handler);
   };
-  const asked = () => [A, B].map((each) => cluster.member(each).unaryCalls.length);
-  return { cluster, start, ask, answers, asked };
+  const getRequestCounts = () =>
+    [A, B].map((memberEndpoint) => cluster.member(memberEndpoint).unaryCalls.length);
+  return { cluster, startCall, callAndSettle, setHandler, getRequestCounts };
 }
 
-function fails(
+function failWith(
   code: 'UNAVAILABLE' | 'DENIED' | 'NO_QUORUM' | 'UNAUTHENTICATED',
   outcome: 'not-applied' | 'unknown',
 ) {
@@ -53,113 +54,122 @@ function fails(
 }
 
 describe('a unary read', () => {
-  test.each(['down', 'hung'])('a unary read fails over to another member when the first is %s', async (state) => {
-    const { cluster, ask, answers } = await setUpCalls();
-    if (state === 'down') cluster.member(A).isDown = true;
-    else cluster.member(A).isHung = true;
-    answers(B, () => ({ revision: 7 }));
-    expect(await ask('read')).toEqual({ response: { revision: 7 }, endpoint: B });
-  });
+  test.each(['down', 'hung'])(
+    'a unary read fails over to another member when the first is %s',
+    async (state) => {
+      const { cluster, callAndSettle, setHandler } = await setUpCalls();
+      if (state === 'down') cluster.member(A).isDown = true;
+      else cluster.member(A).isHung = true;
+      setHandler(B, () => ({ revision: 7 }));
+      expect(await callAndSettle('read')).toEqual({ response: { revision: 7 }, endpoint: B });
+    },
+  );
 
   test('a unary read that fails on every member has the outcome "not-applied"', async () => {
-    const { ask, answers } = await setUpCalls();
-    for (const endpoint of [A, B]) answers(endpoint, fails('UNAVAILABLE', 'unknown'));
-    expect(await captureError(ask('read'))).toMatchObject({
+    const { callAndSettle, setHandler } = await setUpCalls();
+    for (const endpoint of [A, B]) setHandler(endpoint, failWith('UNAVAILABLE', 'unknown'));
+    expect(await captureError(callAndSettle('read'))).toMatchObject({
       code: 'UNAVAILABLE',
       outcome: 'not-applied',
     });
   });
 
   test('a unary read is retried on the same member until there is a quorum', async () => {
-    const { ask, answers, asked } = await setUpCalls();
-    let times = 0;
-    answers(A, () => (times++ < 2 ? fails('NO_QUORUM', 'not-applied')() : { revision: 7 }));
-    expect(await ask('read')).toMatchObject({ endpoint: A });
-    expect(asked()).toEqual([3, 0]);
+    const { callAndSettle, setHandler, getRequestCounts } = await setUpCalls();
+    let attemptCount = 0;
+    setHandler(A, () =>
+      attemptCount++ < 2 ? failWith('NO_QUORUM', 'not-applied')() : { revision: 7 },
+    );
+    expect(await callAndSettle('read')).toMatchObject({ endpoint: A });
+    expect(getRequestCounts()).toEqual([3, 0]);
   });
 });
 
 describe('a unary write', () => {
   test('a non-idempotent write is not resent once it may have been applied', async () => {
-    const { ask, answers, asked } = await setUpCalls();
-    for (const endpoint of [A, B]) answers(endpoint, fails('UNAVAILABLE', 'unknown'));
-    expect(await captureError(ask('once'))).toMatchObject({
+    const { callAndSettle, setHandler, getRequestCounts } = await setUpCalls();
+    for (const endpoint of [A, B]) setHandler(endpoint, failWith('UNAVAILABLE', 'unknown'));
+    expect(await captureError(callAndSettle('once'))).toMatchObject({
       code: 'UNAVAILABLE',
       outcome: 'unknown',
     });
-    expect(asked()).toEqual([1, 0]);
+    expect(getRequestCounts()).toEqual([1, 0]);
   });
 
   test('a non-idempotent write is resent to another member if it certainly was not applied', async () => {
-    const { ask, answers } = await setUpCalls();
-    answers(A, fails('UNAVAILABLE', 'not-applied'));
-    answers(B, () => ({ revision: 7 }));
-    expect(await ask('once')).toMatchObject({ endpoint: B });
+    const { callAndSettle, setHandler } = await setUpCalls();
+    setHandler(A, failWith('UNAVAILABLE', 'not-applied'));
+    setHandler(B, () => ({ revision: 7 }));
+    expect(await callAndSettle('once')).toMatchObject({ endpoint: B });
   });
 
   test('an idempotent write is resent, and keeps the outcome "unknown" even if the retry is denied', async () => {
-    const { ask, answers, asked } = await setUpCalls();
-    answers(A, fails('UNAVAILABLE', 'unknown'));
-    answers(B, fails('DENIED', 'not-applied'));
-    expect(await captureError(ask('repeatable'))).toMatchObject({
+    const { callAndSettle, setHandler, getRequestCounts } = await setUpCalls();
+    setHandler(A, failWith('UNAVAILABLE', 'unknown'));
+    setHandler(B, failWith('DENIED', 'not-applied'));
+    expect(await captureError(callAndSettle('repeatable'))).toMatchObject({
       code: 'DENIED',
       outcome: 'unknown',
     });
-    expect(asked()).toEqual([1, 1]);
+    expect(getRequestCounts()).toEqual([1, 1]);
   });
 
   test('a write that is aborted in flight has the outcome "unknown"', async () => {
-    const { cluster, start } = await setUpCalls();
+    const { cluster, startCall } = await setUpCalls();
     cluster.member(A).isHung = true;
     const controller = new AbortController();
     const listeners = countListeners(controller.signal);
-    const asking = captureError(start('once', { signal: controller.signal }));
+    const pendingCall = captureError(startCall('once', { signal: controller.signal }));
     await vi.advanceTimersByTimeAsync(5);
     controller.abort();
-    expect(await asking).toMatchObject({ code: 'ABORTED', outcome: 'unknown' });
+    expect(await pendingCall).toMatchObject({ code: 'ABORTED', outcome: 'unknown' });
     expect(listeners()).toBe(0);
   });
 });
 
 test('a unary call fails with TIMEOUT at its deadline when all members hang', async () => {
-  const { cluster, ask } = await setUpCalls();
+  const { cluster, callAndSettle } = await setUpCalls();
   for (const endpoint of [A, B]) cluster.member(endpoint).isHung = true;
-  const error = await captureError(ask('once', { timeoutMs: 40 }));
+  const error = await captureError(callAndSettle('once', { timeoutMs: 40 }));
   expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
 });
 
 test('a call whose last retry is cut short reports the earlier error, and the client stays with the member', async () => {
-  const { cluster, ask, answers, asked } = await setUpCalls();
-  answers(A, () => {
+  const { cluster, callAndSettle, setHandler, getRequestCounts } = await setUpCalls();
+  setHandler(A, () => {
     cluster.member(A).isHung = true;
-    return fails('NO_QUORUM', 'not-applied')();
+    return failWith('NO_QUORUM', 'not-applied')();
   });
-  expect(await captureError(ask('read', { timeoutMs: 25 }))).toMatchObject({ code: 'NO_QUORUM' });
+  expect(await captureError(callAndSettle('read', { timeoutMs: 25 }))).toMatchObject({
+    code: 'NO_QUORUM',
+  });
   cluster.member(A).isHung = false;
-  answers(A, () => ({ revision: 7 }));
-  expect(await ask('read')).toMatchObject({ endpoint: A });
-  expect(asked()[1]).toBe(0);
+  setHandler(A, () => ({ revision: 7 }));
+  expect(await callAndSettle('read')).toMatchObject({ endpoint: A });
+  expect(getRequestCounts()[1]).toBe(0);
 });
 
 test('a client fails over from a hung member even when every call has a very short deadline', async () => {
-  const { cluster, ask, answers } = await setUpCalls();
+  const { cluster, callAndSettle, setHandler } = await setUpCalls();
   cluster.member(A).isHung = true;
-  answers(B, () => ({ revision: 7 }));
-  expect(await captureError(ask('read', { timeoutMs: 10 }))).toMatchObject({ code: 'TIMEOUT' });
+  setHandler(B, () => ({ revision: 7 }));
+  expect(await captureError(callAndSettle('read', { timeoutMs: 10 }))).toMatchObject({
+    code: 'TIMEOUT',
+  });
   const deadlineMs = virtualTime.nowMs() + 5_000;
   let response: unknown;
   while (response === undefined && virtualTime.nowMs() < deadlineMs) {
     await vi.advanceTimersByTimeAsync(50);
-    response = await ask('read', { timeoutMs: 10 }).catch(() => undefined);
+    response = await callAndSettle('read', { timeoutMs: 10 }).catch(() => undefined);
   }
   expect(response).toMatchObject({ endpoint: B });
 });
 
 test('a call reports UNAUTHENTICATED from one member rather than the timeout of another', async () => {
-  const { cluster, ask, answers } = await setUpCalls();
-  answers(A, fails('UNAUTHENTICATED', 'not-applied'));
+  const { cluster, callAndSettle, setHandler } = await setUpCalls();
+  setHandler(A, failWith('UNAUTHENTICATED', 'not-applied'));
   cluster.member(B).isHung = true;
-  const error = await captureError(ask('read', { timeoutMs: 40 }));
+  const error = await captureError(callAndSettle('read', { timeoutMs: 40 }));
   expect(error).toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'not-applied' });
 });
 
@@ -169,37 +179,37 @@ test('a call reports UNAUTHENTICATED even when the members close the connection 
   for (const member of cluster.members.values())
     member.unaryHandlers.set(services.Cluster.Members.path, () => {
       setImmediate(() => member.crash());
-      return fails('UNAUTHENTICATED', 'not-applied')();
+      return failWith('UNAUTHENTICATED', 'not-applied')();
     });
-  const terms = { clientState: links, time: virtualTime, random: firstChoice, open: cluster.open };
-  const calls = new UnaryCalls({ ...terms, timeoutMs: 2_000, failFast: true });
-  const asking = calls.send({ method: METHOD, request: {}, kind: 'read' });
-  expect(await captureError(advanceUntilSettled(asking))).toMatchObject({
+  const deps = { clientState: links, time: virtualTime, random: firstChoice, open: cluster.open };
+  const calls = new UnaryCalls({ ...deps, timeoutMs: 2_000, failFast: true });
+  const pendingCall = calls.send({ method: METHOD, request: {}, kind: 'read' });
+  expect(await captureError(advanceUntilSettled(pendingCall))).toMatchObject({
     code: 'UNAUTHENTICATED',
   });
 });
 
 test('a call that waits a long time for a first member leaks no listeners', async () => {
   const { cluster, links, time } = setUp();
-  const warned = vi.fn();
-  process.on('warning', warned);
+  const onWarning = vi.fn();
+  process.on('warning', onWarning);
   onTestFinished(() => {
-    process.off('warning', warned);
+    process.off('warning', onWarning);
     links.close();
   });
   for (const member of cluster.members.values()) member.isDown = true;
-  const terms = { clientState: links, time, random: firstChoice, open: cluster.open };
-  const calls = new UnaryCalls({ ...terms, timeoutMs: 60_000, failFast: false });
-  const asking = captureError(calls.send({ method: METHOD, request: {}, kind: 'read' }));
+  const deps = { clientState: links, time, random: firstChoice, open: cluster.open };
+  const calls = new UnaryCalls({ ...deps, timeoutMs: 60_000, failFast: false });
+  const pendingCall = captureError(calls.send({ method: METHOD, request: {}, kind: 'read' }));
   await time.advance(60_000);
-  expect(await asking).toMatchObject({ code: 'UNAVAILABLE' });
+  expect(await pendingCall).toMatchObject({ code: 'UNAVAILABLE' });
   expect(cluster.member(A).connections).toBeGreaterThan(10);
-  expect(warned).not.toHaveBeenCalled();
+  expect(onWarning).not.toHaveBeenCalled();
 });
 
 test('a call with an invalid endpoint option is rejected with INVALID_ARGUMENT', async () => {
-  const { ask } = await setUpCalls();
-  expect(await captureError(ask('read', { endpoint: 'nowhere' }))).toMatchObject({
+  const { callAndSettle } = await setUpCalls();
+  expect(await captureError(callAndSettle('read', { endpoint: 'nowhere' }))).toMatchObject({
     code: 'INVALID_ARGUMENT',
   });
 });

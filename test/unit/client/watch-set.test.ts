@@ -21,11 +21,11 @@ function setUp() {
     seen: { revision: 0, history: '' },
     onChanged: () => undefined,
   });
-  let ids = 0;
-  const takeId = (): number => ++ids;
+  let lastId = 0;
+  const takeId = (): number => ++lastId;
   const send = () => {
-    const started = watches.takeMessages(takeId);
-    return [...started, ...watches.withBarrier([], takeId)];
+    const startMessage = watches.takeMessages(takeId);
+    return [...startMessage, ...watches.withBarrier([], takeId)];
   };
   return { watches, send };
 }
@@ -41,14 +41,14 @@ function eventsAt(revision: number): wire.WatchResponse {
 test('a bookmark sent before the member started a watch does not make that watch skip events', () => {
   const { watches, send } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
-  const told: WatchEvent[] = [];
-  watch.deliverTo({ onEvent: (event) => void told.push(event), onEnd: () => undefined });
+  const events: WatchEvent[] = [];
+  watch.deliverTo({ onEvent: (event) => void events.push(event), onEnd: () => undefined });
   const messages = send();
-  const started = messages.find((message) => message.watch !== undefined)!;
+  const startMessage = messages.find((message) => message.watch !== undefined)!;
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([5, false]);
-  watches.receive(started.id, eventsAt(7));
-  expect(told).toMatchObject([{ type: 'change', revision: 7 }]);
+  watches.receive(startMessage.id, eventsAt(7));
+  expect(events).toMatchObject([{ type: 'change', revision: 7 }]);
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([9, true]);
 });
@@ -57,7 +57,7 @@ test('a watch without events becomes live only after the probe read sent after i
   const { watches, send } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   const messages = send();
-  expect(messages.map(({ watch: started }) => started?.path)).toEqual(['/n', undefined]);
+  expect(messages.map(({ watch: startMessage }) => startMessage?.path)).toEqual(['/n', undefined]);
   expect(messages[1]).toMatchObject(PROBE_REQUEST);
   watches.onResponse(messages[0]!.id, false);
   watches.confirm(9);
@@ -69,13 +69,13 @@ test('a watch without events becomes live only after the probe read sent after i
 
 test('the response to an unwatch does not prove that the member has started another watch', () => {
   const { watches, send } = setUp();
-  const other = new TreeWatch(watches, '/other', { from: 5 });
+  const otherWatch = new TreeWatch(watches, '/other', { from: 5 });
   send();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   send();
-  void other.close();
-  const end = send().find((message) => message.unwatch !== undefined)!;
-  watches.onResponse(end.id, false);
+  void otherWatch.close();
+  const unwatchMessage = send().find((message) => message.unwatch !== undefined)!;
+  watches.onResponse(unwatchMessage.id, false);
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([5, false]);
 });
@@ -87,9 +87,9 @@ test('a rejected probe read does not prove that the member has started a watch, 
   watches.onResponse(probe!.id, true);
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([5, false]);
-  const [second] = send();
-  expect(second).toMatchObject(PROBE_REQUEST);
-  watches.onResponse(second!.id, false);
+  const [secondProbe] = send();
+  expect(secondProbe).toMatchObject(PROBE_REQUEST);
+  watches.onResponse(secondProbe!.id, false);
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([9, true]);
 });
@@ -97,8 +97,8 @@ test('a rejected probe read does not prove that the member has started a watch, 
 test('the rejection of a call sent after a watch does not make that watch skip events', () => {
   const { watches } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
-  let ids = 0;
-  const takeId = (): number => ++ids;
+  let lastId = 0;
+  const takeId = (): number => ++lastId;
   watches.takeMessages(takeId);
   const call = { id: takeId(), seq: 0, timeoutMs: 0, get: { path: 'no path' } };
   expect(watches.withBarrier([call], takeId)).toEqual([call]);

@@ -7,7 +7,7 @@ import {
   ByteReader as Reader,
 } from '../../../src/codec/byte-buffer.js';
 
-function written(write: (writer: ByteWriter) => void): Uint8Array {
+function writeToBytes(write: (writer: ByteWriter) => void): Uint8Array {
   const writer = new ByteWriter(1);
   write(writer);
   return writer.finish();
@@ -22,7 +22,7 @@ describe('ByteWriter and ByteReader', () => {
     for (const value of [...edges, Number.MAX_SAFE_INTEGER]) {
       expect(
         decodeWith(
-          written((w) => w.varint(value)),
+          writeToBytes((w) => w.varint(value)),
           readVarint,
         ),
       ).toBe(value);
@@ -31,7 +31,7 @@ describe('ByteWriter and ByteReader', () => {
       fc.property(fc.maxSafeNat(), (value) => {
         expect(
           decodeWith(
-            written((w) => w.varint(value)),
+            writeToBytes((w) => w.varint(value)),
             readVarint,
           ),
         ).toBe(value);
@@ -48,17 +48,20 @@ describe('ByteWriter and ByteReader', () => {
     expect(decodeWith(Uint8Array.from(bytes), readVarint)).toBeUndefined();
   });
 
-  it.each([-1, 0.5, Number.NaN, 2 ** 53])('the writer throws when asked to write %d as a varint', (value) => {
-    expect(() => written((w) => w.varint(value))).toThrow();
-  });
+  it.each([-1, 0.5, Number.NaN, 2 ** 53])(
+    'the writer throws when asked to write %d as a varint',
+    (value) => {
+      expect(() => writeToBytes((w) => w.varint(value))).toThrow();
+    },
+  );
 
   it('any text round-trips through the writer and reader, including a leading BOM', () => {
-    const anyText = fc.string({ unit: 'grapheme', maxLength: 100 });
+    const textArbitrary = fc.string({ unit: 'grapheme', maxLength: 100 });
     fc.assert(
-      fc.property(anyText, (text) => {
+      fc.property(textArbitrary, (text) => {
         expect(
           decodeWith(
-            written((w) => w.text(text)),
+            writeToBytes((w) => w.text(text)),
             readText,
           ),
         ).toBe(text);
@@ -66,13 +69,13 @@ describe('ByteWriter and ByteReader', () => {
     );
     expect(
       decodeWith(
-        written((w) => w.text('\ufeffx')),
+        writeToBytes((w) => w.text('\ufeffx')),
         readText,
       ),
     ).toBe('\ufeffx');
     expect(
       decodeWith(
-        written((w) => w.text('é'.repeat(32))),
+        writeToBytes((w) => w.text('é'.repeat(32))),
         readText,
       ),
     ).toBe('é'.repeat(32));
@@ -88,7 +91,7 @@ describe('ByteWriter and ByteReader', () => {
   });
 
   it('fixed-width numbers, booleans and byte blocks round-trip through the writer and reader', () => {
-    const bytes = written((w) => {
+    const bytes = writeToBytes((w) => {
       w.u8(200);
       w.u32(0xfffffffe);
       w.f64(-0.25);
@@ -116,9 +119,9 @@ describe('ByteWriter and ByteReader', () => {
   });
 
   it('decodeWith rethrows errors that are not decode errors', () => {
-    const boom = () => {
+    const throwTypeError = () => {
       throw new TypeError('bug');
     };
-    expect(() => decodeWith(new Uint8Array(), boom)).toThrow(TypeError);
+    expect(() => decodeWith(new Uint8Array(), throwTypeError)).toThrow(TypeError);
   });
 });

@@ -43,7 +43,7 @@ const anyCommand = anyCommandBody.chain((body) =>
   fc.tuple(envelopeFor(body.kind), fc.constant(body)),
 );
 
-function encoded(envelope: Envelope, body: CommandBody): Uint8Array {
+function encodeToBytes(envelope: Envelope, body: CommandBody): Uint8Array {
   const writer = new ByteWriter();
   encodeCommand(envelope, encodeBody(body), writer, versionOf(body));
   return writer.finish().slice();
@@ -53,7 +53,7 @@ describe('command encoding', () => {
   it('any command round-trips through encoding and decoding', () => {
     fc.assert(
       fc.property(anyCommand, ([envelope, body]) => {
-        const decoded = decodeCommand(encoded(envelope, body));
+        const decoded = decodeCommand(encodeToBytes(envelope, body));
         expect(decoded?.envelope).toEqual(envelope);
         expect(decoded?.body).toEqual(body);
       }),
@@ -63,10 +63,10 @@ describe('command encoding', () => {
   it('the envelope of a command can be read even when its body is invalid', () => {
     fc.assert(
       fc.property(anyCommand, ([envelope, body]) => {
-        const bytes = encoded(envelope, body);
-        const more = new Uint8Array([...bytes, 0]);
-        expect(peekEnvelope(more)).toEqual(envelope);
-        expect(decodeCommand(more)).toBeUndefined();
+        const bytes = encodeToBytes(envelope, body);
+        const withTrailingByte = new Uint8Array([...bytes, 0]);
+        expect(peekEnvelope(withTrailingByte)).toEqual(envelope);
+        expect(decodeCommand(withTrailingByte)).toBeUndefined();
       }),
     );
   });
@@ -74,7 +74,7 @@ describe('command encoding', () => {
   it('the body hash of a command depends only on the body, not on the envelope', () => {
     const envelope = { ...fc.sample(envelopeFor('set'), 1)[0]!, seq: 1 };
     const body = { kind: 'set', path: '/a', data: new Uint8Array([1]), version: 1 } as const;
-    const hash = (b: CommandBody, e = envelope) => decodeCommand(encoded(e, b))!.bodyHash;
+    const hash = (b: CommandBody, e = envelope) => decodeCommand(encodeToBytes(e, b))!.bodyHash;
     expect(hash(body, { ...envelope, seq: 7 })).toBe(hash(body, { ...envelope, seq: 8 }));
     expect(hash({ ...body, version: 2 })).not.toBe(hash(body));
     expect(hash({ ...body, path: '/b' })).not.toBe(hash(body));
@@ -83,25 +83,28 @@ describe('command encoding', () => {
   it('the body hash is 0 for a command without a sequence number, which needs no retry detection', () => {
     const envelope = { ...fc.sample(envelopeFor('set'), 1)[0]!, seq: 0 };
     const body = { kind: 'set', path: '/a', data: new Uint8Array([1]), version: 1 } as const;
-    expect(decodeCommand(encoded(envelope, body))!.bodyHash).toBe(0);
+    expect(decodeCommand(encodeToBytes(envelope, body))!.bodyHash).toBe(0);
   });
 
   it('an encoded command starts with the cluster version needed to read it', () => {
     const bytes = encodeEntry({ kind: 'raiseVersion', version: 9 });
     expect(getRequiredVersion(bytes)).toBe(9);
     expect(getRequiredVersion(encodeEntry({ kind: 'skip' }))).toBe(FIRST_VERSION);
-    const unknown = encodeEntry({ kind: 'skip' });
-    unknown[1] = 255;
-    expect(getRequiredVersion(unknown)).toBe(MAX_SUPPORTED_VERSION + 1);
+    const unknownKindBytes = encodeEntry({ kind: 'skip' });
+    unknownKindBytes[1] = 255;
+    expect(getRequiredVersion(unknownKindBytes)).toBe(MAX_SUPPORTED_VERSION + 1);
     bytes[0] = 1;
-    expect(decodeCommand(bytes), 'a version raise with an understated version prefix').toBeUndefined();
+    expect(
+      decodeCommand(bytes),
+      'a version raise with an understated version prefix',
+    ).toBeUndefined();
   });
 
   it('a truncated command fails to decode', () => {
     fc.assert(
-      fc.property(anyCommand, fc.nat(), ([envelope, body], at) => {
-        const bytes = encoded(envelope, body);
-        expect(decodeCommand(bytes.subarray(0, at % bytes.length))).toBeUndefined();
+      fc.property(anyCommand, fc.nat(), ([envelope, body], offset) => {
+        const bytes = encodeToBytes(envelope, body);
+        expect(decodeCommand(bytes.subarray(0, offset % bytes.length))).toBeUndefined();
       }),
     );
   });
@@ -114,9 +117,9 @@ describe('command encoding', () => {
       }),
     );
     fc.assert(
-      fc.property(anyCommand, fc.nat(), fc.nat(255), ([envelope, body], at, value) => {
-        const bytes = encoded(envelope, body);
-        bytes[at % bytes.length] = value;
+      fc.property(anyCommand, fc.nat(), fc.nat(255), ([envelope, body], offset, value) => {
+        const bytes = encodeToBytes(envelope, body);
+        bytes[offset % bytes.length] = value;
         const decoded = decodeCommand(bytes);
         if (decoded !== undefined) expect(validateBody(decoded.body)).toBeUndefined();
       }),
@@ -145,7 +148,7 @@ describe('validation of a command body before it is proposed', () => {
     isStatic: false,
     takeover: false,
   } as const;
-  const open = {
+  const openSession = {
     kind: 'openSession',
     secretHash: new Uint8Array(32),
     timeoutMs: 10_000,
@@ -173,9 +176,9 @@ describe('validation of a command body before it is proposed', () => {
   const token = { kind: 'token', roles: ['caller'], hash: 'ab'.repeat(32), expiresAt: 0 } as const;
   const issuer = { kind: 'issuer', issuer: 'https://a.b', audience: 'r', keys: '' } as const;
   const keySet = (key: object) => JSON.stringify({ keys: [key] });
-  const large = new Uint8Array(1024 * 1024 + 1);
+  const oversizedData = new Uint8Array(1024 * 1024 + 1);
   const set = { kind: 'set', path: '/a', data: new Uint8Array(), version: -1 } as const;
-  const many = Array.from({ length: TRANSACTION_OPERATIONS_MAX + 1 }, () => set);
+  const tooManyOperations = Array.from({ length: TRANSACTION_OPERATIONS_MAX + 1 }, () => set);
   const rows: [string, CommandBody, string][] = [
     ['relative path', { ...create, path: 'a' }, 'INVALID_ARGUMENT'],
     [
@@ -188,9 +191,13 @@ describe('validation of a command body before it is proposed', () => {
       { kind: 'transact', guards: [{ path: '//' }], operations: [] },
       'INVALID_ARGUMENT',
     ],
-    ['too many operations', { kind: 'transact', guards: [], operations: many }, 'TOO_LARGE'],
-    ['data beyond 1 MiB', { ...create, data: large }, 'TOO_LARGE'],
-    ['data beyond 1 MiB in a set', { ...set, data: large }, 'TOO_LARGE'],
+    [
+      'too many operations',
+      { kind: 'transact', guards: [], operations: tooManyOperations },
+      'TOO_LARGE',
+    ],
+    ['data beyond 1 MiB', { ...create, data: oversizedData }, 'TOO_LARGE'],
+    ['data beyond 1 MiB in a set', { ...set, data: oversizedData }, 'TOO_LARGE'],
     ['version below -1', { ...set, version: -2 }, 'INVALID_ARGUMENT'],
     ['fractional version', { ...set, version: 0.5 }, 'INVALID_ARGUMENT'],
     ['ttl on a persistent node', { ...create, ttlMs: 5 }, 'INVALID_ARGUMENT'],
@@ -209,24 +216,52 @@ describe('validation of a command body before it is proposed', () => {
     ['empty service', { ...register, service: '' }, 'INVALID_ARGUMENT'],
     ['no address', { ...register, address: '' }, 'INVALID_ARGUMENT'],
     ['port beyond 16 bits', { ...register, port: 65_536 }, 'INVALID_ARGUMENT'],
-    ['session timeout below the minimum', { ...open, timeoutMs: 1999 }, 'INVALID_ARGUMENT'],
-    ['session timeout above the maximum', { ...open, timeoutMs: 600_001 }, 'INVALID_ARGUMENT'],
-    ['session timeout of NaN', { ...open, timeoutMs: Number.NaN }, 'INVALID_ARGUMENT'],
-    ['grace longer than the timeout', { ...open, graceMs: 10_001 }, 'INVALID_ARGUMENT'],
-    ['grace period below the minimum', { ...open, graceMs: 249 }, 'INVALID_ARGUMENT'],
-    ['oversized session label', { ...open, label: 'é'.repeat(129) }, 'TOO_LARGE'],
+    ['session timeout below the minimum', { ...openSession, timeoutMs: 1999 }, 'INVALID_ARGUMENT'],
+    [
+      'session timeout above the maximum',
+      { ...openSession, timeoutMs: 600_001 },
+      'INVALID_ARGUMENT',
+    ],
+    ['session timeout of NaN', { ...openSession, timeoutMs: Number.NaN }, 'INVALID_ARGUMENT'],
+    ['grace longer than the timeout', { ...openSession, graceMs: 10_001 }, 'INVALID_ARGUMENT'],
+    ['grace period below the minimum', { ...openSession, graceMs: 249 }, 'INVALID_ARGUMENT'],
+    ['oversized session label', { ...openSession, label: 'é'.repeat(129) }, 'TOO_LARGE'],
     ['quota below zero', { ...quota, limits: { nodes: -1, bytes: 0 } }, 'INVALID_ARGUMENT'],
     ['oversized audit reason', { ...quota, reason: 'x'.repeat(1025) }, 'TOO_LARGE'],
-    ['oversized service settings', { ...settings, data: large }, 'TOO_LARGE'],
+    ['oversized service settings', { ...settings, data: oversizedData }, 'TOO_LARGE'],
     ['settings with an invalid version', { ...settings, version: -2 }, 'INVALID_ARGUMENT'],
     ['role that grants nothing', { ...rule, rule: { ...role, grants: [] } }, 'INVALID_ARGUMENT'],
-    ['grant with an unknown verb', { ...rule, rule: { ...role, grants: ['see web'] } }, 'INVALID_ARGUMENT'],
-    ['grant without a target', { ...rule, rule: { ...role, grants: ['read'] } }, 'INVALID_ARGUMENT'],
-    ['grant with two targets', { ...rule, rule: { ...role, grants: ['read a b'] } }, 'INVALID_ARGUMENT'],
-    ['grant with an invalid path', { ...rule, rule: { ...role, grants: ['read /a/'] } }, 'INVALID_ARGUMENT'],
-    ['role binding for an identity without a scheme', { ...rule, name: 'ann', rule: holder }, 'INVALID_ARGUMENT'],
+    [
+      'grant with an unknown verb',
+      { ...rule, rule: { ...role, grants: ['see web'] } },
+      'INVALID_ARGUMENT',
+    ],
+    [
+      'grant without a target',
+      { ...rule, rule: { ...role, grants: ['read'] } },
+      'INVALID_ARGUMENT',
+    ],
+    [
+      'grant with two targets',
+      { ...rule, rule: { ...role, grants: ['read a b'] } },
+      'INVALID_ARGUMENT',
+    ],
+    [
+      'grant with an invalid path',
+      { ...rule, rule: { ...role, grants: ['read /a/'] } },
+      'INVALID_ARGUMENT',
+    ],
+    [
+      'role binding for an identity without a scheme',
+      { ...rule, name: 'ann', rule: holder },
+      'INVALID_ARGUMENT',
+    ],
     ['invalid CIDR range', { ...rule, name: 'ip:10.0.0.0/33', rule: holder }, 'INVALID_ARGUMENT'],
-    ['access mode rule with a name', { ...rule, rule: { kind: 'mode', mode: 'open' } }, 'INVALID_ARGUMENT'],
+    [
+      'access mode rule with a name',
+      { ...rule, rule: { kind: 'mode', mode: 'open' } },
+      'INVALID_ARGUMENT',
+    ],
     ['malformed token hash', { ...rule, rule: { ...token, hash: 'secret' } }, 'INVALID_ARGUMENT'],
     ['issuer name with a colon', { ...rule, name: 'a:b', rule: issuer }, 'INVALID_ARGUMENT'],
     [
@@ -234,8 +269,16 @@ describe('validation of a command body before it is proposed', () => {
       { ...rule, rule: { ...issuer, issuer: 'http://a.b' } },
       'INVALID_ARGUMENT',
     ],
-    ['issuer without an audience', { ...rule, rule: { ...issuer, audience: '' } }, 'INVALID_ARGUMENT'],
-    ['key set URL without TLS', { ...rule, rule: { ...issuer, keys: 'http://a.b' } }, 'INVALID_ARGUMENT'],
+    [
+      'issuer without an audience',
+      { ...rule, rule: { ...issuer, audience: '' } },
+      'INVALID_ARGUMENT',
+    ],
+    [
+      'key set URL without TLS',
+      { ...rule, rule: { ...issuer, keys: 'http://a.b' } },
+      'INVALID_ARGUMENT',
+    ],
     ['invalid key set', { ...rule, rule: { ...issuer, keys: '{}' } }, 'INVALID_ARGUMENT'],
     [
       'private key of an issuer',
@@ -260,12 +303,12 @@ describe('validation of a command body before it is proposed', () => {
     ['invalid path in a recursive delete', { kind: 'deleteTree', path: '/a/' }, 'INVALID_ARGUMENT'],
     [
       'guard on more data than a node holds',
-      { kind: 'transact', guards: [{ path: '/a', data: large }], operations: [] },
+      { kind: 'transact', guards: [{ path: '/a', data: oversizedData }], operations: [] },
       'TOO_LARGE',
     ],
     [
       'secret hash of the wrong length',
-      { ...open, secretHash: new Uint8Array(16) },
+      { ...openSession, secretHash: new Uint8Array(16) },
       'INVALID_ARGUMENT',
     ],
   ];
@@ -292,7 +335,7 @@ describe('validation of a command body before it is proposed', () => {
       { ...rule, rule: { ...issuer, issuer: 'urn:a', keys: keySet({ kty: 'RSA', n: 'x' }) } },
       { ...rule, name: 'ip:10.0.0.0/8', rule: holder },
     ];
-    for (const body of [create, register, open, set, quota, settings, ...rules])
+    for (const body of [create, register, openSession, set, quota, settings, ...rules])
       expect(validateBody(body)).toBeUndefined();
     expect(validateBody({ ...create, path: '/', sequential: true })).toBeUndefined();
   });
@@ -303,7 +346,9 @@ it('an encoded body is not overwritten when further bodies are encoded, includin
     const data = new Uint8Array(i % 100 === 0 ? 100_000 : 100).fill(i);
     return { kind: 'set', path: `/${i}`, data, version: -1 };
   });
-  const encoded = bodies.map(encodeBody);
-  const asTheyWere = bodies.map((body) => encodeBody(body).slice());
-  expect(encoded.every((bytes, i) => Buffer.compare(bytes, asTheyWere[i]!) === 0)).toBe(true);
+  const encodedBodies = bodies.map(encodeBody);
+  const freshCopies = bodies.map((body) => encodeBody(body).slice());
+  expect(encodedBodies.every((bytes, i) => Buffer.compare(bytes, freshCopies[i]!) === 0)).toBe(
+    true,
+  );
 });

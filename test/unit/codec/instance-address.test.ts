@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { instanceUrl } from '../../../src/codec/instance.js';
 import { validateInstanceUrl } from '../../../src/codec/instance-address.js';
 
-const PLACE = { address: '10.0.0.1', protocol: 'http', basePath: '' };
+const BASE_ADDRESS = { address: '10.0.0.1', protocol: 'http', basePath: '' };
 
 describe('instance address validation', () => {
   test.each([
@@ -32,9 +32,9 @@ describe('instance address validation', () => {
     ':::1',
     '👋'.slice(0, 1),
   ])('rejects the instance address %j with a message that says what to use instead', (address) => {
-    const problem = validateInstanceUrl({ ...PLACE, address });
-    expect(problem).toBeDefined();
-    expect(problem).toMatchSnapshot();
+    const error = validateInstanceUrl({ ...BASE_ADDRESS, address });
+    expect(error).toBeDefined();
+    expect(error).toMatchSnapshot();
   });
 
   test.each([
@@ -50,8 +50,8 @@ describe('instance address validation', () => {
     'r2d2',
     '3com.example',
   ])('accepts the instance address %j, which forms a valid URL', (address) => {
-    expect(validateInstanceUrl({ ...PLACE, address })).toBeUndefined();
-    expect(URL.canParse(instanceUrl({ ...PLACE, address, port: 80 }))).toBe(true);
+    expect(validateInstanceUrl({ ...BASE_ADDRESS, address })).toBeUndefined();
+    expect(URL.canParse(instanceUrl({ ...BASE_ADDRESS, address, port: 80 }))).toBe(true);
   });
 });
 
@@ -61,8 +61,8 @@ test.each([
   { protocol: '1x' },
   { basePath: '/a b' },
   { basePath: '/a?b=c' },
-])('rejects the invalid protocol or base path %j', (wrong) => {
-  const problem = validateInstanceUrl({ ...PLACE, ...wrong });
-  expect(problem).toBeDefined();
-  expect(problem).toMatchSnapshot();
+])('rejects the invalid protocol or base path %j', (invalidFields) => {
+  const error = validateInstanceUrl({ ...BASE_ADDRESS, ...invalidFields });
+  expect(error).toBeDefined();
+  expect(error).toMatchSnapshot();
 });

@@ -32,30 +32,30 @@ const anySpec: fc.Arbitrary<InstanceSpec> = fc.record({
 });
 const [stat] = fc.sample(anyStat, 1) as [NodeStat];
 
-function nodeOf(json: unknown, override?: Override): TreeNode {
+function makeNode(json: unknown, override?: Override): TreeNode {
   const data = new TextEncoder().encode(typeof json === 'string' ? json : JSON.stringify(json));
   const node = { path: instancePath('web', 'a'), data, stat };
   return override === undefined ? node : { ...node, override };
 }
 
-const plain = { address: '10.0.0.1', port: 80 };
+const minimalFields = { address: '10.0.0.1', port: 80 };
 
 describe('instance encoding', () => {
   it('any instance spec round-trips through encoding and decoding', () => {
     fc.assert(
-      fc.property(anySpec, anyStat, (spec, someStat) => {
+      fc.property(anySpec, anyStat, (spec, nodeStat) => {
         const node = {
           path: instancePath(spec.service, spec.id),
           data: encodeInstance(spec),
-          stat: someStat,
+          stat: nodeStat,
         };
         expect(decodeInstance(node)).toEqual({
           ...spec,
-          sequence: someStat.sequence,
-          revision: someStat.modifyRevision,
-          createRevision: someStat.createRevision,
-          ordinal: someStat.ordinal,
-          incarnation: someStat.incarnation,
+          sequence: nodeStat.sequence,
+          revision: nodeStat.modifyRevision,
+          createRevision: nodeStat.createRevision,
+          ordinal: nodeStat.ordinal,
+          incarnation: nodeStat.incarnation,
           url: instanceUrl(spec),
           overridden: false,
         });
@@ -85,13 +85,16 @@ describe('instance encoding', () => {
     ['UP', true],
     ['DRAINING', false],
     ['DOWN', false],
-  ] as const)('an instance in state %s is encoded with the Curator field enabled = %s', (state, enabled) => {
-    const spec = { ...fc.sample(anySpec, 1)[0]!, state };
-    expect(JSON.parse(new TextDecoder().decode(encodeInstance(spec))).enabled).toBe(enabled);
-  });
+  ] as const)(
+    'an instance in state %s is encoded with the Curator field enabled = %s',
+    (state, enabled) => {
+      const spec = { ...fc.sample(anySpec, 1)[0]!, state };
+      expect(JSON.parse(new TextDecoder().decode(encodeInstance(spec))).enabled).toBe(enabled);
+    },
+  );
 
   it('an instance record written by Curator is decoded', () => {
-    const foreign = {
+    const curatorRecord = {
       name: 'web',
       id: 'a',
       address: '10.0.0.9',
@@ -103,7 +106,7 @@ describe('instance encoding', () => {
       uriSpec: null,
       enabled: false,
     };
-    expect(decodeInstance(nodeOf(foreign))).toMatchObject({
+    expect(decodeInstance(makeNode(curatorRecord))).toMatchObject({
       service: 'web',
       id: 'a',
       port: 8443,
@@ -121,19 +124,24 @@ describe('instance encoding', () => {
     ['a wildcard address', { address: '0.0.0.0' }],
     ['port 0', { port: 0 }],
     ['no protocol', { protocol: '' }],
-  ])('an externally written instance with %s is decoded as DOWN, because it is unreachable', (_, wrong) => {
-    expect(decodeInstance(nodeOf({ ...plain, ...wrong }))).toMatchObject({ state: 'DOWN' });
-  });
+  ])(
+    'an externally written instance with %s is decoded as DOWN, because it is unreachable',
+    (_, invalidFields) => {
+      expect(decodeInstance(makeNode({ ...minimalFields, ...invalidFields }))).toMatchObject({
+        state: 'DOWN',
+      });
+    },
+  );
 
   it('an instance under a drain override is decoded as DRAINING and flagged as overridden', () => {
     const revision = asRevision(stat.modifyRevision + 1);
     const override = { action: 'drain', actor: 'ops', reason: '', until: 0, revision } as const;
-    const instance = decodeInstance(nodeOf(plain, override));
+    const instance = decodeInstance(makeNode(minimalFields, override));
     expect(instance).toMatchObject({ state: 'DRAINING', overridden: true, revision });
   });
 
   it('an instance takes its service and ID from its node path, not from its data', () => {
-    const instance = decodeInstance(nodeOf({ ...plain, name: 'bank', id: 'root' }));
+    const instance = decodeInstance(makeNode({ ...minimalFields, name: 'bank', id: 'root' }));
     expect(instance).toMatchObject({ service: 'web', id: 'a' });
   });
 
@@ -147,7 +155,7 @@ describe('instance encoding', () => {
     ['an object with a port out of range', { address: 'a', port: 70_000 }],
     ['an object with a string as the port', { address: 'a', port: '80' }],
   ])('a node is not decoded as an instance when its data is %s', (_, json) => {
-    expect(decodeInstance(nodeOf(json))).toBeUndefined();
+    expect(decodeInstance(makeNode(json))).toBeUndefined();
   });
 
   it('decoding an instance never throws on arbitrary bytes or JSON', () => {
@@ -157,8 +165,8 @@ describe('instance encoding', () => {
         decodeInstance({ path: '/', data, stat });
       }),
     );
-    fc.assert(fc.property(fc.json(), (json) => void decodeInstance(nodeOf(json))));
-    const hostile = fc.record({
+    fc.assert(fc.property(fc.json(), (json) => void decodeInstance(makeNode(json))));
+    const malformedFields = fc.record({
       address: fc.constant('a'),
       port: fc.constant(1),
       ports: fc.anything(),
@@ -167,14 +175,14 @@ describe('instance encoding', () => {
       state: fc.anything(),
     });
     fc.assert(
-      fc.property(hostile, (value) => {
+      fc.property(malformedFields, (value) => {
         let json: string;
         try {
           json = JSON.stringify(value);
         } catch {
           return;
         }
-        expect(decodeInstance(nodeOf(json))).toBeDefined();
+        expect(decodeInstance(makeNode(json))).toBeDefined();
       }),
     );
   });
@@ -182,7 +190,7 @@ describe('instance encoding', () => {
   it('decoding an instance is safe from prototype pollution', () => {
     const json =
       '{"address":"a","port":1,"tags":{"__proto__":"x","constructor":"y"},"__proto__":{"zone":"evil"}}';
-    const instance = decodeInstance(nodeOf(json))!;
+    const instance = decodeInstance(makeNode(json))!;
     expect(instance.zone).toBe('');
     expect(Object.keys(instance.tags)).toEqual(['constructor']);
     expect(Object.getPrototypeOf(instance.tags)).toBe(Object.prototype);

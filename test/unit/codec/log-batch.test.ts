@@ -13,18 +13,18 @@ import { asIndex, asTerm } from '../../../src/model/ids.js';
 import type { LogBatch } from '../../../src/model/raft-log.js';
 import { anyConfiguration, anyLogBatch } from '../../support/codec/arbitraries.js';
 
-function bytesOf(run: LogBatch): Uint8Array {
+function encodeToBytes(logBatch: LogBatch): Uint8Array {
   const writer = new ByteWriter();
-  encodeLogBatch(run, writer);
+  encodeLogBatch(logBatch, writer);
   return writer.finish().slice();
 }
 
 describe('log batch encoding', () => {
   it('any log batch round-trips through encoding and decoding', () => {
     fc.assert(
-      fc.property(anyLogBatch(), (run) => {
-        const reader = new ByteReader(bytesOf(run));
-        expect(decodeLogBatch(reader)).toEqual(run);
+      fc.property(anyLogBatch(), (logBatch) => {
+        const reader = new ByteReader(encodeToBytes(logBatch));
+        expect(decodeLogBatch(reader)).toEqual(logBatch);
         expect(reader.remaining).toBe(0);
       }),
     );
@@ -33,7 +33,7 @@ describe('log batch encoding', () => {
   it('decoding a log batch consumes only its own bytes', () => {
     fc.assert(
       fc.property(anyLogBatch(), anyLogBatch(), (a, b) => {
-        const reader = new ByteReader(Buffer.concat([bytesOf(a), bytesOf(b)]));
+        const reader = new ByteReader(Buffer.concat([encodeToBytes(a), encodeToBytes(b)]));
         expect(decodeLogBatch(reader)).toMatchObject({ first: a.first, count: a.count });
         expect(decodeLogBatch(reader)).toMatchObject({ first: b.first, count: b.count });
       }),
@@ -42,21 +42,23 @@ describe('log batch encoding', () => {
 
   it('an encoded log batch is its header followed by its entry buffer', () => {
     fc.assert(
-      fc.property(anyLogBatch(), (run) => {
+      fc.property(anyLogBatch(), (logBatch) => {
         const header = new ByteWriter();
-        encodeLogBatchHeader(run, header);
-        expect(Buffer.concat([header.finish(), run.bytes])).toEqual(Buffer.from(bytesOf(run)));
+        encodeLogBatchHeader(logBatch, header);
+        expect(Buffer.concat([header.finish(), logBatch.bytes])).toEqual(
+          Buffer.from(encodeToBytes(logBatch)),
+        );
       }),
     );
   });
 
   it('a decoded log batch is a view on the input, not a copy', () => {
-    const bytes = bytesOf(run(['one', 'two']));
+    const bytes = encodeToBytes(makeLogBatch(['one', 'two']));
     expect(decodeLogBatch(new ByteReader(bytes))?.bytes.buffer).toBe(bytes.buffer);
   });
 
   it('a log batch truncated at any offset fails to decode', () => {
-    const bytes = bytesOf(run(['one', 'two', 'three']));
+    const bytes = encodeToBytes(makeLogBatch(['one', 'two', 'three']));
     for (let end = 0; end < bytes.length; end++) {
       expect(decodeLogBatch(new ByteReader(bytes, 0, end))).toBeUndefined();
     }
@@ -64,11 +66,11 @@ describe('log batch encoding', () => {
 
   it('decoding a corrupted log batch never throws, and any result satisfies the invariants', () => {
     fc.assert(
-      fc.property(anyLogBatch(), fc.nat(), fc.nat({ max: 255 }), (run, at, value) => {
-        const bytes = bytesOf(run);
-        bytes[at % bytes.length] = value;
+      fc.property(anyLogBatch(), fc.nat(), fc.nat({ max: 255 }), (logBatch, offset, value) => {
+        const bytes = encodeToBytes(logBatch);
+        bytes[offset % bytes.length] = value;
         const decoded = decodeLogBatch(new ByteReader(bytes));
-        if (decoded !== undefined) checkRun(decoded);
+        if (decoded !== undefined) expectValidBatch(decoded);
       }),
     );
   });
@@ -79,11 +81,13 @@ describe('log batch encoding', () => {
     ['no entries', { count: 0, offsets: Uint32Array.of(0), bytes: new Uint8Array() }],
     ['indexes beyond the safe integer range', { first: asIndex(Number.MAX_SAFE_INTEGER) }],
     ['two no-op entries', { kind: 'noop' as const }],
-    ['a no-op with a payload', { kind: 'noop' as const, ...batch(['x']) }],
-    ['an invalid configuration entry', { kind: 'configuration' as const, ...batch(['x']) }],
-  ])('rejects a log batch with %s', (_, broken) => {
+    ['a no-op with a payload', { kind: 'noop' as const, ...packEntries(['x']) }],
+    ['an invalid configuration entry', { kind: 'configuration' as const, ...packEntries(['x']) }],
+  ])('rejects a log batch with %s', (_, invalidFields) => {
     expect(
-      decodeLogBatch(new ByteReader(bytesOf({ ...run(['a', 'b']), ...broken }))),
+      decodeLogBatch(
+        new ByteReader(encodeToBytes({ ...makeLogBatch(['a', 'b']), ...invalidFields })),
+      ),
     ).toBeUndefined();
   });
 });
@@ -93,9 +97,11 @@ describe('Raft configuration encoding', () => {
     const unread = { version: MAX_SUPPORTED_VERSION + 1, bytes: Uint8Array.of(1, 2, 3) };
     const bytes = encodeConfiguration({ voters: [], learners: [], unread });
     expect(decodeConfiguration(bytes)).toEqual({ voters: [], learners: [], unread });
-    const known = { version: MAX_SUPPORTED_VERSION, bytes: Uint8Array.of(1) };
+    const knownVersionPayload = { version: MAX_SUPPORTED_VERSION, bytes: Uint8Array.of(1) };
     expect(
-      decodeConfiguration(encodeConfiguration({ voters: [], learners: [], unread: known })),
+      decodeConfiguration(
+        encodeConfiguration({ voters: [], learners: [], unread: knownVersionPayload }),
+      ),
     ).toBeUndefined();
   });
 
@@ -109,14 +115,14 @@ describe('Raft configuration encoding', () => {
 
   it('rejects a Raft configuration with a duplicate member or trailing bytes', () => {
     const member = { id: 'a' as never, name: 'a', peerAddress: 'h:1' };
-    const twice = encodeConfiguration({ voters: [member], learners: [member] });
-    expect(decodeConfiguration(twice)).toBeUndefined();
-    const once = encodeConfiguration({ voters: [member], learners: [] });
-    expect(decodeConfiguration(Buffer.concat([once, Buffer.of(0)]))).toBeUndefined();
+    const duplicateMemberBytes = encodeConfiguration({ voters: [member], learners: [member] });
+    expect(decodeConfiguration(duplicateMemberBytes)).toBeUndefined();
+    const validBytes = encodeConfiguration({ voters: [member], learners: [] });
+    expect(decodeConfiguration(Buffer.concat([validBytes, Buffer.of(0)]))).toBeUndefined();
   });
 });
 
-function batch(entries: string[]): Pick<LogBatch, 'count' | 'offsets' | 'bytes'> {
+function packEntries(entries: string[]): Pick<LogBatch, 'count' | 'offsets' | 'bytes'> {
   const offsets = new Uint32Array(entries.length + 1);
   entries.forEach((entry, i) => {
     offsets[i + 1] = offsets[i]! + entry.length;
@@ -124,22 +130,22 @@ function batch(entries: string[]): Pick<LogBatch, 'count' | 'offsets' | 'bytes'>
   return { count: entries.length, offsets, bytes: new TextEncoder().encode(entries.join('')) };
 }
 
-function run(entries: string[]): LogBatch {
+function makeLogBatch(entries: string[]): LogBatch {
   return {
     kind: 'command',
     term: asTerm(3),
     first: asIndex(7),
     time: 1_700_000_000_000,
-    ...batch(entries),
+    ...packEntries(entries),
   };
 }
 
-function checkRun(run: LogBatch): void {
-  expect(run.count).toBeGreaterThanOrEqual(1);
-  expect(run.offsets.length).toBe(run.count + 1);
-  expect(run.offsets[0]).toBe(0);
-  for (let i = 0; i < run.count; i++) {
-    expect(run.offsets[i + 1]).toBeGreaterThanOrEqual(run.offsets[i]!);
+function expectValidBatch(logBatch: LogBatch): void {
+  expect(logBatch.count).toBeGreaterThanOrEqual(1);
+  expect(logBatch.offsets.length).toBe(logBatch.count + 1);
+  expect(logBatch.offsets[0]).toBe(0);
+  for (let i = 0; i < logBatch.count; i++) {
+    expect(logBatch.offsets[i + 1]).toBeGreaterThanOrEqual(logBatch.offsets[i]!);
   }
-  expect(run.offsets[run.count]).toBe(run.bytes.length);
+  expect(logBatch.offsets[logBatch.count]).toBe(logBatch.bytes.length);
 }

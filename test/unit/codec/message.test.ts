@@ -6,7 +6,7 @@ import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import { anyRaftMessage } from '../../support/codec/arbitraries.js';
 import { propertyRuns } from '../../support/property-runs.js';
 
-function bytesOf(message: RaftMessage): Uint8Array {
+function encodeToBytes(message: RaftMessage): Uint8Array {
   const writer = new ByteWriter();
   encodeMessage(message, writer);
   return writer.finish().slice();
@@ -16,7 +16,7 @@ describe('Raft message encoding', () => {
   it('any Raft message round-trips through encoding and decoding', () => {
     fc.assert(
       fc.property(anyRaftMessage(), (message) => {
-        expect(decodeMessage(bytesOf(message))).toEqual(message);
+        expect(decodeMessage(encodeToBytes(message))).toEqual(message);
       }),
       { numRuns: propertyRuns(500) },
     );
@@ -24,9 +24,9 @@ describe('Raft message encoding', () => {
 
   it('rejects a Raft message that is truncated or has trailing bytes', () => {
     fc.assert(
-      fc.property(anyRaftMessage(), fc.nat(), (message, cut) => {
-        const bytes = bytesOf(message);
-        expect(decodeMessage(bytes.subarray(0, cut % bytes.length))).toBeUndefined();
+      fc.property(anyRaftMessage(), fc.nat(), (message, truncateAt) => {
+        const bytes = encodeToBytes(message);
+        expect(decodeMessage(bytes.subarray(0, truncateAt % bytes.length))).toBeUndefined();
         expect(decodeMessage(Buffer.concat([bytes, Buffer.of(0)]))).toBeUndefined();
       }),
     );
@@ -35,10 +35,10 @@ describe('Raft message encoding', () => {
   it('decoding a corrupted Raft message never throws, and any result re-encodes to the same bytes', () => {
     fc.assert(
       fc.property(anyRaftMessage(), fc.array(fc.tuple(fc.nat(), fc.nat(255))), (message, edits) => {
-        const bytes = bytesOf(message);
-        for (const [at, value] of edits) bytes[at % bytes.length] = value;
+        const bytes = encodeToBytes(message);
+        for (const [offset, value] of edits) bytes[offset % bytes.length] = value;
         const decoded = decodeMessage(bytes);
-        if (decoded !== undefined) expect(bytesOf(decoded)).toEqual(bytes);
+        if (decoded !== undefined) expect(encodeToBytes(decoded)).toEqual(bytes);
       }),
       { numRuns: propertyRuns(500) },
     );

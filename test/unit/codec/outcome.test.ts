@@ -5,7 +5,7 @@ import { decodeOutcome, encodeOutcome } from '../../../src/codec/outcome.js';
 import type { Outcome } from '../../../src/model/outcome.js';
 import { anyOutcome } from '../../support/codec/command-arbitraries.js';
 
-function encoded(outcome: Outcome): Uint8Array {
+function encodeToBytes(outcome: Outcome): Uint8Array {
   const writer = new ByteWriter();
   encodeOutcome(outcome, writer);
   return writer.finish().slice();
@@ -14,16 +14,16 @@ function encoded(outcome: Outcome): Uint8Array {
 it('any command outcome round-trips through encoding and decoding', () => {
   fc.assert(
     fc.property(anyOutcome, (outcome) => {
-      expect(decodeOutcome(encoded(outcome))).toEqual(outcome);
+      expect(decodeOutcome(encodeToBytes(outcome))).toEqual(outcome);
     }),
   );
 });
 
 it('rejects an encoded outcome that is truncated or has trailing bytes', () => {
   fc.assert(
-    fc.property(anyOutcome, fc.nat(), (outcome, at) => {
-      const bytes = encoded(outcome);
-      expect(decodeOutcome(bytes.subarray(0, at % bytes.length))).toBeUndefined();
+    fc.property(anyOutcome, fc.nat(), (outcome, offset) => {
+      const bytes = encodeToBytes(outcome);
+      expect(decodeOutcome(bytes.subarray(0, offset % bytes.length))).toBeUndefined();
       expect(decodeOutcome(new Uint8Array([...bytes, 0]))).toBeUndefined();
     }),
   );

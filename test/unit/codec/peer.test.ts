@@ -31,19 +31,22 @@ describe('peer messages', () => {
 
   it('encoded peer messages can be concatenated', () => {
     fc.assert(
-      fc.property(anyPeerMessage(), anyPeerMessage(), (one, two) => {
-        const joined = Buffer.concat([encodePeerMessages([one]), encodePeerMessages([two])]);
-        expect(decodePeerMessages(new Uint8Array(joined))).toEqual([one, two]);
+      fc.property(anyPeerMessage(), anyPeerMessage(), (firstMessage, secondMessage) => {
+        const joined = Buffer.concat([
+          encodePeerMessages([firstMessage]),
+          encodePeerMessages([secondMessage]),
+        ]);
+        expect(decodePeerMessages(new Uint8Array(joined))).toEqual([firstMessage, secondMessage]);
       }),
     );
   });
 
   it('rejects a truncated peer message', () => {
     fc.assert(
-      fc.property(anyPeerMessage(), fc.nat(), (message, at) => {
+      fc.property(anyPeerMessage(), fc.nat(), (message, offset) => {
         const bytes = encodePeerMessages([message]);
-        const cut = bytes.subarray(0, 1 + (at % (bytes.length - 1)));
-        expect(decodePeerMessages(cut)).toBeUndefined();
+        const truncated = bytes.subarray(0, 1 + (offset % (bytes.length - 1)));
+        expect(decodePeerMessages(truncated)).toBeUndefined();
       }),
     );
   });
@@ -57,9 +60,9 @@ describe('peer messages', () => {
       { numRuns: propertyRuns(2_000) },
     );
     fc.assert(
-      fc.property(anyPeerMessage(), fc.nat(), fc.nat(255), (message, at, byte) => {
+      fc.property(anyPeerMessage(), fc.nat(), fc.nat(255), (message, offset, byte) => {
         const bytes = encodePeerMessages([message]).slice();
-        bytes[at % bytes.length] = byte;
+        bytes[offset % bytes.length] = byte;
         decodePeerMessages(bytes);
       }),
       { numRuns: propertyRuns(500) },
@@ -112,20 +115,23 @@ describe('the peer hello message', () => {
 
   it('a peer hello round-trips with and without its optional fields', () => {
     expect(decodeHello(encodeHello(hello))).toEqual(hello);
-    const unfounded = { ...hello, history: undefined };
-    expect(decodeHello(encodeHello(unfounded))).toEqual(unfounded);
-    const answer = { ...hello, remembered: { term: asTerm(300), index: asIndex(0) } };
-    expect(decodeHello(encodeHello(answer))).toEqual(answer);
-    const named = { ...hello, cluster: 'staging' };
-    expect(decodeHello(encodeHello(named))).toEqual(named);
-    const farewell = { ...answer, remembered: { ...answer.remembered, isRemoved: true } };
-    expect(decodeHello(encodeHello(farewell))).toEqual(farewell);
+    const helloWithoutCluster = { ...hello, history: undefined };
+    expect(decodeHello(encodeHello(helloWithoutCluster))).toEqual(helloWithoutCluster);
+    const helloResponse = { ...hello, remembered: { term: asTerm(300), index: asIndex(0) } };
+    expect(decodeHello(encodeHello(helloResponse))).toEqual(helloResponse);
+    const helloWithClusterName = { ...hello, cluster: 'staging' };
+    expect(decodeHello(encodeHello(helloWithClusterName))).toEqual(helloWithClusterName);
+    const removedResponse = {
+      ...helloResponse,
+      remembered: { ...helloResponse.remembered, isRemoved: true },
+    };
+    expect(decodeHello(encodeHello(removedResponse))).toEqual(removedResponse);
   });
 
   it('decoding a peer hello ignores fields appended by a later version', () => {
-    const named = { ...hello, cluster: 'staging' };
-    const longer = Uint8Array.from([...encodeHello(named), 1, 2, 3]);
-    expect(decodeHello(longer)).toEqual(named);
+    const helloWithClusterName = { ...hello, cluster: 'staging' };
+    const extendedBytes = Uint8Array.from([...encodeHello(helloWithClusterName), 1, 2, 3]);
+    expect(decodeHello(extendedBytes)).toEqual(helloWithClusterName);
   });
 
   it('is rejected when it is truncated', () => {

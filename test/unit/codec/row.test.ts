@@ -22,13 +22,13 @@ describe('checkpoint row encoding', () => {
 
   it('decoding a truncated or corrupted checkpoint row never throws', () => {
     fc.assert(
-      fc.property(anyRow, fc.nat(), fc.nat(255), (row, at, byte) => {
+      fc.property(anyRow, fc.nat(), fc.nat(255), (row, offset, byte) => {
         const { key, value } = encodeRow(row);
-        expect(decodeRow({ key, value: value.subarray(0, at % value.length) })).toBeUndefined();
-        const flipped = value.slice();
-        flipped[at % value.length] = byte;
-        decodeRow({ key, value: flipped });
-        decodeRow({ key: key.subarray(0, at % key.length), value });
+        expect(decodeRow({ key, value: value.subarray(0, offset % value.length) })).toBeUndefined();
+        const corrupted = value.slice();
+        corrupted[offset % value.length] = byte;
+        decodeRow({ key, value: corrupted });
+        decodeRow({ key: key.subarray(0, offset % key.length), value });
       }),
     );
   });
@@ -40,7 +40,7 @@ describe('checkpoint row encoding', () => {
 });
 
 describe('partial decoding of a node row', () => {
-  const tiesOf = ({ key, value }: Row) => {
+  const linksFromFullDecode = ({ key, value }: Row) => {
     const row = decodeRow({ key, value });
     if (row?.table !== 'node') return undefined;
     const { path, stat, acl, data } = row;
@@ -50,13 +50,19 @@ describe('partial decoding of a node row', () => {
   it('decoding only the link fields of a node row agrees with a full decode, also on corrupt input', () => {
     const anyNode = anyPath.chain(anyNodeRow).map(encodeRow);
     fc.assert(
-      fc.property(anyNode, fc.nat(), fc.nat(255), ({ key, value }, at, byte) => {
-        expect(decodeNodeSummary({ key, value })).toEqual(tiesOf({ key, value }));
-        const flipped = value.slice();
-        flipped[at % value.length] = byte;
-        const bad = [flipped, value.subarray(0, at % value.length), new Uint8Array([...value, 0])];
-        for (const one of bad)
-          expect(decodeNodeSummary({ key, value: one })).toEqual(tiesOf({ key, value: one }));
+      fc.property(anyNode, fc.nat(), fc.nat(255), ({ key, value }, offset, byte) => {
+        expect(decodeNodeSummary({ key, value })).toEqual(linksFromFullDecode({ key, value }));
+        const corrupted = value.slice();
+        corrupted[offset % value.length] = byte;
+        const invalidValues = [
+          corrupted,
+          value.subarray(0, offset % value.length),
+          new Uint8Array([...value, 0]),
+        ];
+        for (const invalidValue of invalidValues)
+          expect(decodeNodeSummary({ key, value: invalidValue })).toEqual(
+            linksFromFullDecode({ key, value: invalidValue }),
+          );
       }),
       { numRuns: propertyRuns(500) },
     );

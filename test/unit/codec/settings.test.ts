@@ -12,8 +12,12 @@ import {
 } from '../../../src/model/settings.js';
 import { mentioning } from '../../support/errors.js';
 
-const json = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
-const some: ServiceSettings = { policy: 'p2c', minimumHealthy: 50, fields: { 'x-team': 'search' } };
+const toJsonBytes = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
+const sampleSettings: ServiceSettings = {
+  policy: 'p2c',
+  minimumHealthy: 50,
+  fields: { 'x-team': 'search' },
+};
 
 const anySettings: fc.Arbitrary<ServiceSettings> = fc.record({
   policy: fc.constantFrom('', ...SERVICE_POLICIES),
@@ -41,12 +45,14 @@ describe('service settings encoding', () => {
   });
 
   it('decoding service settings from a later version drops only the unknown fields', () => {
-    expect(decodeSettings(json({ ...some, split: { a: 1 } }))).toEqual(some);
+    expect(decodeSettings(toJsonBytes({ ...sampleSettings, split: { a: 1 } }))).toEqual(
+      sampleSettings,
+    );
   });
 
   it('service settings with values of the wrong type are decoded as unset', () => {
-    const odd = { policy: 7, minimumHealthy: 101, fields: { a: 1, b: 'c' } };
-    expect(decodeSettings(json(odd))).toEqual({ ...NO_SETTINGS, fields: { b: 'c' } });
+    const wrongTypes = { policy: 7, minimumHealthy: 101, fields: { a: 1, b: 'c' } };
+    expect(decodeSettings(toJsonBytes(wrongTypes))).toEqual({ ...NO_SETTINGS, fields: { b: 'c' } });
   });
 
   it('decoding service settings is safe from prototype pollution', () => {
@@ -56,18 +62,21 @@ describe('service settings encoding', () => {
     expect(decoded.policy).toBe('');
   });
 
-  it.each([['[]'], ['"x"'], ['null'], ['{'], ['7'], ['\u0000']])('%s does not decode as service settings', (text) => {
-    expect(decodeSettings(new TextEncoder().encode(text))).toBeUndefined();
-  });
+  it.each([['[]'], ['"x"'], ['null'], ['{'], ['7'], ['\u0000']])(
+    '%s does not decode as service settings',
+    (text) => {
+      expect(decodeSettings(new TextEncoder().encode(text))).toBeUndefined();
+    },
+  );
 
   it('decoding service settings never throws on arbitrary bytes or JSON', () => {
     fc.assert(fc.property(fc.uint8Array(), (bytes) => void decodeSettings(bytes)));
-    fc.assert(fc.property(fc.jsonValue(), (value) => void decodeSettings(json(value))));
+    fc.assert(fc.property(fc.jsonValue(), (value) => void decodeSettings(toJsonBytes(value))));
   });
 });
 
 describe('validation of service settings before they are proposed', () => {
-  const many = Object.fromEntries(Array.from({ length: 257 }, (_, i) => [`x-${i}`, '']));
+  const tooManyFields = Object.fromEntries(Array.from({ length: 257 }, (_, i) => [`x-${i}`, '']));
   // The last column is data that the message must contain; the snapshot has the whole text.
   // The prefix "too large" is not prose: the API derives the code TOO_LARGE from it.
   const rows: [string, Partial<ServiceSettings>, string[]][] = [
@@ -86,7 +95,11 @@ describe('validation of service settings before they are proposed', () => {
     ['a field that is misspelt', { fields: { 'breaker.openMS': '5' } }, ['breaker.openMs']],
     ['an unknown field without the x- prefix', { fields: { owner: 'ann' } }, ['x-owner']],
     ['a number out of its range', { fields: { panicPercent: '101' } }, ['100', '101']],
-    ['an empty value for a numeric field', { fields: { 'retry.maxAttempts': '' } }, ['retry.maxAttempts', '10']],
+    [
+      'an empty value for a numeric field',
+      { fields: { 'retry.maxAttempts': '' } },
+      ['retry.maxAttempts', '10'],
+    ],
     ['a fractional expected instance count', { fields: { expected: '2.5' } }, ['expected', '2.5']],
     ['a fractional subset size', { fields: { subset: '2.5' } }, ['subset', '2.5']],
     [
@@ -94,23 +107,23 @@ describe('validation of service settings before they are proposed', () => {
       { policy: 'ring-hash', fields: { subset: '20' } },
       ['ring-hash', 'subset'],
     ],
-    ['a value other than on or off for a switch', { fields: { ejection: 'no' } }, ['ejection', 'off']],
-    ['an invalid failover list', { fields: { failover: 'a,,b' } }, ['failover', 'place', 'off']],
-    ['more than 256 fields', { fields: many }, ['too large', '256']],
     [
-      'more than 64 KiB of data',
-      { fields: { 'x-a': 'x'.repeat(65_536) } },
-      ['too large', '65536'],
+      'a value other than on or off for a switch',
+      { fields: { ejection: 'no' } },
+      ['ejection', 'off'],
     ],
+    ['an invalid failover list', { fields: { failover: 'a,,b' } }, ['failover', 'place', 'off']],
+    ['more than 256 fields', { fields: tooManyFields }, ['too large', '256']],
+    ['more than 64 KiB of data', { fields: { 'x-a': 'x'.repeat(65_536) } }, ['too large', '65536']],
   ];
-  it.each(rows)('rejects service settings with %s', (_, change, data) => {
-    const problem = validateSettings({ ...some, ...change });
-    expect(problem).toEqual(mentioning(...data));
-    expect(problem).toMatchSnapshot();
+  it.each(rows)('rejects service settings with %s', (_, overrides, expectedFragments) => {
+    const error = validateSettings({ ...sampleSettings, ...overrides });
+    expect(error).toEqual(mentioning(...expectedFragments));
+    expect(error).toMatchSnapshot();
   });
 
   it('valid service settings pass validation', () => {
-    expect(validateSettings(some)).toBeUndefined();
+    expect(validateSettings(sampleSettings)).toBeUndefined();
     expect(validateSettings(NO_SETTINGS)).toBeUndefined();
     const fields = {
       'breaker.openMs': '1000',
@@ -121,6 +134,6 @@ describe('validation of service settings before they are proposed', () => {
       expected: '10',
       subset: '20',
     };
-    expect(validateSettings({ ...some, policy: 'pick-first', fields })).toBeUndefined();
+    expect(validateSettings({ ...sampleSettings, policy: 'pick-first', fields })).toBeUndefined();
   });
 });

@@ -12,15 +12,15 @@ export interface DiskUnderTest {
   readonly dispose: () => Promise<void>;
 }
 
-export function describeDisk(name: string, create: () => Promise<DiskUnderTest>): void {
+export function describeDiskContract(name: string, create: () => Promise<DiskUnderTest>): void {
   describe(`${name} satisfies the Disk contract`, () => {
-    let made: DiskUnderTest;
+    let fixture: DiskUnderTest;
     let disk: Disk;
     beforeEach(async () => {
-      made = await create();
-      disk = made.disk;
+      fixture = await create();
+      disk = fixture.disk;
     });
-    afterEach(() => made.dispose());
+    afterEach(() => fixture.dispose());
 
     it('reads back data that was written at an offset in several parts', async () => {
       const file = await disk.open('a', 'create');
@@ -40,9 +40,9 @@ export function describeDisk(name: string, create: () => Promise<DiskUnderTest>)
 
     it('a write does not retain the buffer of the caller', async () => {
       const file = await disk.open('a', 'create');
-      const given = bytes(1, 2, 3);
-      await file.write(0, [given]);
-      given.fill(9);
+      const sourceBuffer = bytes(1, 2, 3);
+      await file.write(0, [sourceBuffer]);
+      sourceBuffer.fill(9);
       expect(await file.read(0, 3)).toEqual(bytes(1, 2, 3));
       await file.close();
     });

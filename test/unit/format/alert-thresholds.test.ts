@@ -24,8 +24,8 @@ test('the Prometheus alert rules use the same latency thresholds as the web UI',
 });
 
 test('the alert rules select only health reasons that the members report', () => {
-  const selected = [...RULES.matchAll(/service_health\{reason=~?"([^"]+)"/g)];
-  const reasons = new Set(selected.flatMap((match) => match[1]!.split('|')));
+  const selectorMatches = [...RULES.matchAll(/service_health\{reason=~?"([^"]+)"/g)];
+  const reasons = new Set(selectorMatches.flatMap((match) => match[1]!.split('|')));
   expect(Object.keys(HEALTH_REASONS).filter((reason) => !reasons.delete(reason))).toEqual([
     'empty',
     'instances_down',
@@ -36,10 +36,10 @@ test('the alert rules select only health reasons that the members report', () =>
 });
 
 test('a service is not flagged as slow at low traffic, or when its latency is usually that high', () => {
-  const seen = { perSecond: 10, p99Ms: 1_500 };
-  expect([isSlow(seen, 400), isSlow(seen, 800), isSlow({ ...seen, perSecond: 1 }, 400)]).toEqual([
-    true,
-    false,
-    false,
-  ]);
+  const callStats = { perSecond: 10, p99Ms: 1_500 };
+  expect([
+    isSlow(callStats, 400),
+    isSlow(callStats, 800),
+    isSlow({ ...callStats, perSecond: 1 }, 400),
+  ]).toEqual([true, false, false]);
 });

@@ -42,7 +42,7 @@ import { createRandom, makeBatchFromEntries } from '../../support/storage/wal-su
 const MEMBER = asMemberId('1111111122222222');
 export const OWNER = { clusterId: asClusterId('c'.repeat(32)), memberId: MEMBER };
 const TIME = 1_790_000_000_000;
-export const FOUNDERS = {
+export const INITIAL_CONFIGURATION = {
   voters: [
     { id: MEMBER, name: 'r1', peerAddress: '10.0.0.1:8656' },
     { id: asMemberId('3333333344444444'), name: 'r2', peerAddress: '10.0.0.2:8656' },
@@ -50,14 +50,14 @@ export const FOUNDERS = {
   learners: [],
 };
 
-const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
-const rev = (n: number) => asRevision(n);
+const toBytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
+const toRevision = (n: number) => asRevision(n);
 
 const STAT: NodeStat = {
   kind: 'persistent',
-  createRevision: rev(3),
-  modifyRevision: rev(7),
-  childrenRevision: rev(9),
+  createRevision: toRevision(3),
+  modifyRevision: toRevision(7),
+  childrenRevision: toRevision(9),
   createTime: TIME,
   modifyTime: TIME + 1_000,
   version: 2,
@@ -67,18 +67,22 @@ const STAT: NodeStat = {
   ttlMs: 0,
   ordinal: 0,
   sequence: 0,
-  incarnation: rev(0),
+  incarnation: toRevision(0),
   dataLength: 0,
   childCount: 0,
 };
 
-function node(path: string, data: Uint8Array, changes: Partial<NodeStat> = {}): NodeRow {
-  const stat = { ...STAT, ...changes, dataLength: data.length };
+function makeNodeRow(
+  path: string,
+  data: Uint8Array,
+  statOverrides: Partial<NodeStat> = {},
+): NodeRow {
+  const stat = { ...STAT, ...statOverrides, dataLength: data.length };
   return { table: 'node', path, stat, author: undefined, data, acl: [] };
 }
 
-const ANN = { actor: 'ann as token:ops', reason: 'more room' } as const;
-const LIMITS = { ...node('/limits', bytes('{"rps":100}')), author: ANN };
+const AUTHOR = { actor: 'ann as token:ops', reason: 'more room' } as const;
+const LIMITS_NODE = { ...makeNodeRow('/limits', toBytes('{"rps":100}')), author: AUTHOR };
 
 const STAGING = toNamespaceRoot('staging');
 
@@ -109,7 +113,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     graceMs: 2_000,
     detached: true,
     lastSeq: 2,
-    lastRevision: rev(51),
+    lastRevision: toRevision(51),
     label: 'vm-1',
     openedTime: TIME,
     member: MEMBER,
@@ -117,11 +121,11 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     holder: 'cert:web',
     identities: ['ip:10.0.0.7', 'token:web'],
     window: [
-      { seq: 1, bodyHash: 0xdeadbeef, revision: rev(50), outcome: { type: 'deleted' } },
+      { seq: 1, bodyHash: 0xdeadbeef, revision: toRevision(50), outcome: { type: 'deleted' } },
       {
         seq: 2,
         bodyHash: 0x01020304,
-        revision: rev(51),
+        revision: toRevision(51),
         outcome: { type: 'refused', code: 'NODE_EXISTS', position: -1, detail: '/a' },
       },
     ],
@@ -135,7 +139,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     graceMs: 0,
     detached: false,
     lastSeq: 1,
-    lastRevision: rev(52),
+    lastRevision: toRevision(52),
     label: '',
     openedTime: TIME,
     member: MEMBER,
@@ -146,7 +150,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
       {
         seq: 1,
         bodyHash: 0x01020304,
-        revision: rev(52),
+        revision: toRevision(52),
         outcome: { type: 'transacted', results: [{ type: 'deleted' }, { type: 'checked' }] },
       },
     ],
@@ -160,7 +164,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     graceMs: 0,
     detached: false,
     lastSeq: 0,
-    lastRevision: rev(53),
+    lastRevision: toRevision(53),
     label: '',
     openedTime: TIME,
     member: MEMBER,
@@ -173,43 +177,49 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     table: 'override',
     service: 'web',
     id: 'vm-1-80',
-    override: { action: 'drain', actor: 'ann', reason: 'disk', until: TIME, revision: rev(12) },
+    override: {
+      action: 'drain',
+      actor: 'ann',
+      reason: 'disk',
+      until: TIME,
+      revision: toRevision(12),
+    },
   },
   'an override in a namespace': {
     table: 'override',
     service: `${STAGING}/web`,
     id: 'vm-1-80',
-    override: { action: 'drain', actor: 'ann', reason: '', until: 0, revision: rev(12) },
+    override: { action: 'drain', actor: 'ann', reason: '', until: 0, revision: toRevision(12) },
   },
-  'the root': node('/', bytes('')),
+  'the root': makeNodeRow('/', toBytes('')),
   'a node with an access list': {
-    ...node('/jobs/ä', bytes('hello'), { kind: 'ttl', ttlMs: 60_000 }),
+    ...makeNodeRow('/jobs/ä', toBytes('hello'), { kind: 'ttl', ttlMs: 60_000 }),
     acl: [{ scheme: 'world', id: 'anyone', permissions: 31 }],
   },
-  'a node that tells who wrote it': LIMITS,
-  'a node whose data is null': node('/nothing', NULL_DATA),
-  'an instance': node('/services/web/vm-1-80', bytes('{"name":"web"}'), {
+  'a node that tells who wrote it': LIMITS_NODE,
+  'a node whose data is null': makeNodeRow('/nothing', NULL_DATA),
+  'an instance': makeNodeRow('/services/web/vm-1-80', toBytes('{"name":"web"}'), {
     kind: 'ephemeral',
     owner: asSessionId(40),
     ordinal: 1,
     sequence: 4,
-    incarnation: rev(7),
+    incarnation: toRevision(7),
   }),
-  'the root of a namespace': node(STAGING, bytes('')),
-  'a node in a namespace': node(`${STAGING}/jobs`, bytes('x')),
+  'the root of a namespace': makeNodeRow(STAGING, toBytes('')),
+  'a node in a namespace': makeNodeRow(`${STAGING}/jobs`, toBytes('x')),
   'a departure': {
     table: 'departure',
     service: 'web',
     id: 'vm-1-80',
-    revision: rev(60),
+    revision: toRevision(60),
     ordinal: 1,
     time: TIME,
     reason: 'expired',
     address: '10.0.0.1',
     port: 80,
     sequence: 4,
-    createRevision: rev(3),
-    incarnation: rev(7),
+    createRevision: toRevision(3),
+    incarnation: toRevision(7),
     session: asSessionId(40),
     timeoutMs: 10_000,
     graceMs: 2_000,
@@ -219,7 +229,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
   },
   'an audit entry': {
     table: 'audit',
-    revision: rev(61),
+    revision: toRevision(61),
     time: TIME,
     action: 'drain',
     subject: 'web/vm-1-80',
@@ -245,22 +255,22 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
   'a value that a node had': {
     table: 'past',
     path: '/limits',
-    revision: rev(70),
+    revision: toRevision(70),
     ordinal: 1,
     time: TIME,
     isDeleted: true,
     by: { actor: 'ip:10.0.0.7', reason: '' },
-    node: encodeRow(LIMITS).value,
+    node: encodeRow(LIMITS_NODE).value,
   },
   'a suspect': {
     table: 'suspect',
     path: '/services/web/vm-1-80',
     source: 'probe',
-    revision: rev(60),
+    revision: toRevision(60),
     time: TIME,
     timeoutMs: 10_000,
-    claimRevision: rev(7),
-    data: bytes('{"name":"web"}'),
+    claimRevision: toRevision(7),
+    data: toBytes('{"name":"web"}'),
     acl: [{ scheme: 'world', id: 'anyone', permissions: 31 }],
     identities: ['token:web'],
   },
@@ -273,7 +283,11 @@ export function encodeRow(row: StateRow): Row {
   return { key: key.finish().slice(), value: value.finish().slice() };
 }
 
-const SNAPSHOT: SnapshotMeta = { index: asIndex(2), term: asTerm(1), configuration: FOUNDERS };
+const SNAPSHOT: SnapshotMeta = {
+  index: asIndex(2),
+  term: asTerm(1),
+  configuration: INITIAL_CONFIGURATION,
+};
 
 export const CHECKPOINT: CheckpointMeta = {
   formatVersion: 1,
@@ -282,8 +296,8 @@ export const CHECKPOINT: CheckpointMeta = {
   digest: '0123456789abcdef',
 };
 
-const STEPS = [
-  create('/a', { data: bytes('x'), nodeKind: 'ephemeral', sequential: true }),
+const TRANSACTION_OPERATIONS = [
+  create('/a', { data: toBytes('x'), nodeKind: 'ephemeral', sequential: true }),
   set('/a', 'y', 3),
   remove('/b'),
 ] as const;
@@ -294,7 +308,7 @@ const GUARDS = [{ path: '/a', exists: true, version: 7 }] as const;
  * only plain creates, does not.
  */
 export const BODIES: Readonly<Record<string, CommandBody>> = {
-  'a transaction': { kind: 'transact', guards: GUARDS, operations: STEPS },
+  'a transaction': { kind: 'transact', guards: GUARDS, operations: TRANSACTION_OPERATIONS },
   'null as data': {
     kind: 'transact',
     guards: [],
@@ -303,7 +317,7 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
   'a transaction that checks': {
     kind: 'transact',
     guards: [],
-    operations: [...STEPS, { kind: 'check', path: '/a', version: 4 }],
+    operations: [...TRANSACTION_OPERATIONS, { kind: 'check', path: '/a', version: 4 }],
   },
   'a transaction that raises numbers': {
     kind: 'transact',
@@ -340,14 +354,14 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     session: asSessionId(40),
     epoch: 2,
     term: asTerm(3),
-    lastRevision: rev(51),
+    lastRevision: toRevision(51),
     cause: 'expiry',
     suspects: 'listed',
   },
   'an update of a suspect': {
     kind: 'updateSuspect',
     path: '/services/web/vm-1-80',
-    revision: rev(60),
+    revision: toRevision(60),
     action: 'unlist',
   },
   'a probe timeout': { kind: 'reportTimeout', service: 'web', id: 'vm-1-80', timeoutMs: 15_000 },
@@ -372,9 +386,9 @@ export const NAMESPACES: Readonly<Record<string, string>> = {
 };
 
 const ENTRIES = ['/a', '/b', '/c'].map((path) =>
-  encodeEntry(create(path, { data: bytes(path) }), { number: 1 }),
+  encodeEntry(create(path, { data: toBytes(path) }), { number: 1 }),
 );
-export const RUNS = [
+export const LOG_BATCHES = [
   makeBatchFromEntries(1, ENTRIES.slice(0, 2), 1),
   makeBatchFromEntries(3, ENTRIES.slice(2), 2),
 ];
@@ -388,22 +402,27 @@ export const HARD_STATE: HardState = {
  * Builds a data directory whose log has a preamble, a log marker, two entries, a third entry in a
  * later term, a masked payload, and a trim after the second entry.
  */
-export async function exampleDisk(): Promise<MemoryDisk> {
+export async function createExampleDisk(): Promise<MemoryDisk> {
   const disk = new MemoryDisk();
   const history = initialEpoch(OWNER.clusterId);
   await writeIdentity(disk, {
     memberId: MEMBER,
     history,
-    founders: FOUNDERS,
+    founders: INITIAL_CONFIGURATION,
     version: 12,
     boot: 4,
     name: 'r1',
   });
-  const options = { ...OWNER, founders: FOUNDERS, random: createRandom(1), allocateBytes: 512 };
+  const options = {
+    ...OWNER,
+    founders: INITIAL_CONFIGURATION,
+    random: createRandom(1),
+    allocateBytes: 512,
+  };
   const { log } = await openWal(disk, options);
-  await log.append({ runs: [RUNS[0]!], hardState: { ...HARD_STATE, term: asTerm(1) } });
-  await log.append({ runs: [RUNS[1]!], hardState: HARD_STATE });
-  await log.append({ runs: [MASKED], hardState: HARD_STATE });
+  await log.append({ runs: [LOG_BATCHES[0]!], hardState: { ...HARD_STATE, term: asTerm(1) } });
+  await log.append({ runs: [LOG_BATCHES[1]!], hardState: HARD_STATE });
+  await log.append({ runs: [MASKED_BATCH], hardState: HARD_STATE });
   await log.trim(SNAPSHOT);
   await log.quarantine('no frame at 4096', { hardStateIntact: true });
   await openCheckpointStore(disk, new MemoryStateDatabases(), undefined);
@@ -413,7 +432,7 @@ export async function exampleDisk(): Promise<MemoryDisk> {
 /**
  * A batch with 1 KiB of zeros. The log must mask it, or two of its sectors would look unwritten.
  */
-export const MASKED = makeBatchFromEntries(
+export const MASKED_BATCH = makeBatchFromEntries(
   4,
   [encodeEntry(create('/zeros', { data: new Uint8Array(1_024) }))],
   2,
@@ -423,25 +442,25 @@ export const SEGMENT = 'log-000000000001.wal';
 export const JSON_FILES = ['identity.json', 'current-state.json', 'quarantine.json'];
 
 export const CONFIGURATIONS: Readonly<Record<string, Configuration>> = {
-  'the founders': FOUNDERS,
+  'the founders': INITIAL_CONFIGURATION,
   'one learns where another was removed': {
-    voters: FOUNDERS.voters.slice(0, 1),
+    voters: INITIAL_CONFIGURATION.voters.slice(0, 1),
     learners: [{ id: asMemberId('5555555566666666'), name: 'r2', peerAddress: '10.0.0.2:8656' }],
     removed: [asMemberId('3333333344444444')],
     barred: ['r3'],
   },
   'an operator wants five voters': {
-    ...FOUNDERS,
+    ...INITIAL_CONFIGURATION,
     target: 5,
     act: { action: 'memberVoters', subject: '5', actor: 'ada@ops', reason: 'a third rack' },
   },
 };
 
 /** Returns the example checkpoint metadata in the form that is sent to another member. */
-export function checkpointDescription(): Uint8Array {
+export function encodeWireCheckpointMeta(): Uint8Array {
   return encodeCheckpointMeta(CHECKPOINT).slice();
 }
 
-export function storedDescription(): Uint8Array {
+export function encodeStoredCheckpointMeta(): Uint8Array {
   return encodeStoredMeta(CHECKPOINT);
 }

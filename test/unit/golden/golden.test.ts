@@ -31,112 +31,112 @@ import {
   BODIES,
   CHECKPOINT,
   CONFIGURATIONS,
-  checkpointDescription,
+  createExampleDisk,
   encodeRow,
-  exampleDisk,
-  FOUNDERS,
+  encodeStoredCheckpointMeta,
+  encodeWireCheckpointMeta,
   HARD_STATE,
+  INITIAL_CONFIGURATION,
   JSON_FILES,
-  MASKED,
+  LOG_BATCHES,
+  MASKED_BATCH,
   NAMESPACES,
   OWNER,
   ROWS,
-  RUNS,
   SEGMENT,
-  storedDescription,
 } from './examples.js';
 
-const FOLDER = fileURLToPath(new URL('./files/', import.meta.url));
+const GOLDEN_DIR = fileURLToPath(new URL('./files/', import.meta.url));
 const ROW_FILE = 'rows.txt';
 const BODY_FILE = 'bodies.txt';
 const CHECKPOINT_FILE = 'checkpoint.hex';
 const STORED_CHECKPOINT_FILE = 'checkpoint-2.hex';
 const SEGMENT_FILE = `${SEGMENT}.hex`;
 const CONFIGURATION_FILE = 'configurations.txt';
-const BYTES_A_LINE = 32;
+const BYTES_PER_LINE = 32;
 
-const disk = await exampleDisk();
-const written: ReadonlyMap<string, string> = new Map([
-  [SEGMENT_FILE, dump(disk.contents(SEGMENT))],
-  [CHECKPOINT_FILE, dump(checkpointDescription())],
-  [STORED_CHECKPOINT_FILE, dump(storedDescription())],
-  [ROW_FILE, Object.keys(ROWS).map(rowLine).join('')],
-  [BODY_FILE, Object.keys(BODIES).map(bodyLine).join('')],
-  [CONFIGURATION_FILE, Object.keys(CONFIGURATIONS).map(configurationLine).join('')],
+const disk = await createExampleDisk();
+const generatedFiles: ReadonlyMap<string, string> = new Map([
+  [SEGMENT_FILE, toHexDump(disk.contents(SEGMENT))],
+  [CHECKPOINT_FILE, toHexDump(encodeWireCheckpointMeta())],
+  [STORED_CHECKPOINT_FILE, toHexDump(encodeStoredCheckpointMeta())],
+  [ROW_FILE, Object.keys(ROWS).map(formatRowEntry).join('')],
+  [BODY_FILE, Object.keys(BODIES).map(formatBodyEntry).join('')],
+  [CONFIGURATION_FILE, Object.keys(CONFIGURATIONS).map(formatConfigurationEntry).join('')],
   ...JSON_FILES.map(
     (name) => [`${name}.txt`, Buffer.from(disk.contents(name)).toString()] as const,
   ),
 ]);
 if (process.env.ROLLCALL_GOLDEN === 'write') {
-  for (const [name, text] of written) writeFileSync(`${FOLDER}${name}`, text);
+  for (const [name, text] of generatedFiles) writeFileSync(`${GOLDEN_DIR}${name}`, text);
 }
 
-function hex(bytes: Uint8Array): string {
+function toHex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
 
-function dump(bytes: Uint8Array): string {
-  const text = hex(bytes);
-  return `${text.match(new RegExp(`.{1,${BYTES_A_LINE * 2}}`, 'g'))!.join('\n')}\n`;
+function toHexDump(bytes: Uint8Array): string {
+  const text = toHex(bytes);
+  return `${text.match(new RegExp(`.{1,${BYTES_PER_LINE * 2}}`, 'g'))!.join('\n')}\n`;
 }
 
-function undump(text: string): Uint8Array {
+function fromHexDump(text: string): Uint8Array {
   return new Uint8Array(Buffer.from(text.replaceAll('\n', ''), 'hex'));
 }
 
-function rowLine(name: string): string {
+function formatRowEntry(name: string): string {
   const { key, value } = encodeRow(ROWS[name]!);
-  return `${name}\n  ${hex(key)}\n  ${hex(value)}\n`;
+  return `${name}\n  ${toHex(key)}\n  ${toHex(value)}\n`;
 }
 
-function askingOf(name: string) {
+function getEnvelopeOverrides(name: string) {
   return NAMESPACES[name] === undefined ? {} : { namespace: NAMESPACES[name] };
 }
 
-function bodyLine(name: string): string {
-  return `${name}\n  ${hex(encodeEntry(BODIES[name]!, askingOf(name)))}\n`;
+function formatBodyEntry(name: string): string {
+  return `${name}\n  ${toHex(encodeEntry(BODIES[name]!, getEnvelopeOverrides(name)))}\n`;
 }
 
-function configurationLine(name: string): string {
-  return `${name}\n  ${hex(encodeConfiguration(CONFIGURATIONS[name]!))}\n`;
+function formatConfigurationEntry(name: string): string {
+  return `${name}\n  ${toHex(encodeConfiguration(CONFIGURATIONS[name]!))}\n`;
 }
 
-function golden(name: string): string {
-  return readFileSync(`${FOLDER}${name}`, 'utf8');
+function readGoldenFile(name: string): string {
+  return readFileSync(`${GOLDEN_DIR}${name}`, 'utf8');
 }
 
 test('everything that a member writes to disk matches the golden files byte for byte', () => {
-  expect(readdirSync(FOLDER).sort()).toEqual([...written.keys()].sort());
-  for (const [name, text] of written) expect(text, name).toBe(golden(name));
+  expect(readdirSync(GOLDEN_DIR).sort()).toEqual([...generatedFiles.keys()].sort());
+  for (const [name, text] of generatedFiles) expect(text, name).toBe(readGoldenFile(name));
 });
 
 /**
  * Number of command kinds in the first release. A member of that release stops when it reads any
  * other kind.
  */
-const FIRST_KINDS = 34;
+const FIRST_RELEASE_KIND_COUNT = 34;
 
 test('every new command kind declares its version in model/cluster-version.ts and has an example in examples.ts', () => {
-  const shown = new Set(Object.values(BODIES).map(({ kind }) => kind));
-  const newer = COMMAND_KINDS.slice(FIRST_KINDS);
+  const kindsWithExample = new Set(Object.values(BODIES).map(({ kind }) => kind));
+  const newerKinds = COMMAND_KINDS.slice(FIRST_RELEASE_KIND_COUNT);
   const isKnown = (version: number) => version > FIRST_VERSION && version <= MAX_SUPPORTED_VERSION;
-  expect(COMMAND_KINDS[FIRST_KINDS - 1]).toBe('reportTimeout');
-  expect(newer.filter((kind) => !isKnown(minVersionForCommand(kind)))).toEqual([]);
-  expect(newer.filter((kind) => !shown.has(kind))).toEqual([]);
+  expect(COMMAND_KINDS[FIRST_RELEASE_KIND_COUNT - 1]).toBe('reportTimeout');
+  expect(newerKinds.filter((kind) => !isKnown(minVersionForCommand(kind)))).toEqual([]);
+  expect(newerKinds.filter((kind) => !kindsWithExample.has(kind))).toEqual([]);
 });
 
 describe('the golden log segment', () => {
-  const read = () => undump(golden(SEGMENT_FILE));
+  const readGoldenSegment = () => fromHexDump(readGoldenFile(SEGMENT_FILE));
 
   test('scanning the golden log segment yields the expected operations', () => {
-    const scan = scanSegment(read(), { owner: OWNER, number: 1 });
+    const scan = scanSegment(readGoldenSegment(), { owner: OWNER, number: 1 });
     expect(scan.verdict).toEqual({ type: 'sound' });
     expect(scan.preamble).toMatchObject({ ...OWNER, number: 1 });
     expect(scan.hardState).toEqual(HARD_STATE);
-    const runs = scan.operations.filter(({ type }) => type === 'run');
-    expect(runs.map((operation) => 'run' in operation && plain(operation.run))).toEqual(
-      [...RUNS, MASKED].map(plain),
-    );
+    const batchOperations = scan.operations.filter(({ type }) => type === 'run');
+    expect(
+      batchOperations.map((operation) => 'run' in operation && toComparable(operation.run)),
+    ).toEqual([...LOG_BATCHES, MASKED_BATCH].map(toComparable));
     expect(scan.operations.find(({ type }) => type === 'trim')).toEqual({
       type: 'trim',
       base: CHECKPOINT.snapshot,
@@ -144,32 +144,37 @@ describe('the golden log segment', () => {
   });
 
   test('log recovery from the golden segment yields the expected base, hard state and entries', async () => {
-    const found = new MemoryDisk();
-    found.overwrite(SEGMENT, read());
-    const options = { ...OWNER, founders: FOUNDERS, random: createRandom(2) };
-    const { recovered } = await openWal(found, options);
+    const goldenDisk = new MemoryDisk();
+    goldenDisk.overwrite(SEGMENT, readGoldenSegment());
+    const options = { ...OWNER, founders: INITIAL_CONFIGURATION, random: createRandom(2) };
+    const { recovered } = await openWal(goldenDisk, options);
     expect(recovered.damage).toBeUndefined();
     expect(recovered.base).toEqual(CHECKPOINT.snapshot);
     expect(recovered.hardState).toEqual(HARD_STATE);
-    expect(recovered.runs.map(plain)).toEqual([RUNS[1]!, MASKED].map(plain));
+    expect(recovered.runs.map(toComparable)).toEqual(
+      [LOG_BATCHES[1]!, MASKED_BATCH].map(toComparable),
+    );
   });
 });
 
 describe('the golden checkpoint rows', () => {
-  const lines = golden(ROW_FILE).split('\n');
-  const found = Array.from({ length: Math.floor(lines.length / 3) }, (_, i) => ({
+  const lines = readGoldenFile(ROW_FILE).split('\n');
+  const goldenRows = Array.from({ length: Math.floor(lines.length / 3) }, (_, i) => ({
     name: lines[i * 3]!,
-    key: undump(lines[i * 3 + 1]!.trim()),
-    value: undump(lines[i * 3 + 2]!.trim()),
+    key: fromHexDump(lines[i * 3 + 1]!.trim()),
+    value: fromHexDump(lines[i * 3 + 2]!.trim()),
   }));
 
-  test.each(found)('the golden row for $name decodes to its example and encodes to the same bytes', ({ name, key, value }) => {
-    expect(decodeRow({ key, value })).toEqual(ROWS[name]);
-    expect(encodeRow(ROWS[name]!)).toEqual({ key, value });
-  });
+  test.each(goldenRows)(
+    'the golden row for $name decodes to its example and encodes to the same bytes',
+    ({ name, key, value }) => {
+      expect(decodeRow({ key, value })).toEqual(ROWS[name]);
+      expect(encodeRow(ROWS[name]!)).toEqual({ key, value });
+    },
+  );
 
   test('the golden row keys cover every table and sort by table, with parents before children', () => {
-    const keys = found.map(({ key }) => Buffer.from(key));
+    const keys = goldenRows.map(({ key }) => Buffer.from(key));
     expect([...keys].sort(Buffer.compare)).toEqual(keys);
     expect(new Set(keys.map((key) => key[0]))).toEqual(
       new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]),
@@ -177,47 +182,59 @@ describe('the golden checkpoint rows', () => {
   });
 });
 
-test.each(Object.entries(BODIES))('the golden log entry for %s decodes to its example command', (name, body) => {
-  const [, bytes = ''] = golden(BODY_FILE).split(`${name}\n  `);
-  expect(decodeCommand(undump(bytes.split('\n')[0]!))?.body).toEqual(body);
-});
+test.each(Object.entries(BODIES))(
+  'the golden log entry for %s decodes to its example command',
+  (name, body) => {
+    const [, bytes = ''] = readGoldenFile(BODY_FILE).split(`${name}\n  `);
+    expect(decodeCommand(fromHexDump(bytes.split('\n')[0]!))?.body).toEqual(body);
+  },
+);
 
-test.each(Object.entries(CONFIGURATIONS))('the golden Raft configuration decodes to its example: %s', (name, configuration) => {
-  const [, bytes = ''] = golden(CONFIGURATION_FILE).split(`${name}\n  `);
-  expect(decodeConfiguration(undump(bytes.split('\n')[0]!))).toEqual(configuration);
-});
+test.each(Object.entries(CONFIGURATIONS))(
+  'the golden Raft configuration decodes to its example: %s',
+  (name, configuration) => {
+    const [, bytes = ''] = readGoldenFile(CONFIGURATION_FILE).split(`${name}\n  `);
+    expect(decodeConfiguration(fromHexDump(bytes.split('\n')[0]!))).toEqual(configuration);
+  },
+);
 
 test('the golden checkpoint metadata decodes in both its wire form and its stored form', () => {
-  expect(decodeCheckpointMeta(undump(golden(CHECKPOINT_FILE)))).toEqual(CHECKPOINT);
-  expect(decodeStoredMeta(undump(golden(STORED_CHECKPOINT_FILE)))).toEqual(CHECKPOINT);
+  expect(decodeCheckpointMeta(fromHexDump(readGoldenFile(CHECKPOINT_FILE)))).toEqual(CHECKPOINT);
+  expect(decodeStoredMeta(fromHexDump(readGoldenFile(STORED_CHECKPOINT_FILE)))).toEqual(CHECKPOINT);
 });
 
 test('the golden identity.json decodes to the expected member identity', async () => {
-  const found = new MemoryDisk();
-  found.overwrite('identity.json', new Uint8Array(Buffer.from(golden('identity.json.txt'))));
+  const goldenDisk = new MemoryDisk();
+  goldenDisk.overwrite(
+    'identity.json',
+    new Uint8Array(Buffer.from(readGoldenFile('identity.json.txt'))),
+  );
   const { memberId, clusterId } = OWNER;
   const identity = {
     memberId,
     history: initialEpoch(clusterId),
-    founders: FOUNDERS,
+    founders: INITIAL_CONFIGURATION,
     version: 12,
     boot: 4,
     name: 'r1',
   };
-  expect(await readIdentity(found)).toEqual(identity);
+  expect(await readIdentity(goldenDisk)).toEqual(identity);
 });
 
 test('the golden quarantine.json is recovered with its reason and hard state flag', async () => {
-  const found = await exampleDisk();
-  found.overwrite('quarantine.json', new Uint8Array(Buffer.from(golden('quarantine.json.txt'))));
-  const options = { ...OWNER, founders: FOUNDERS, random: createRandom(2) };
-  const { recovered } = await openWal(found, options);
+  const goldenDisk = await createExampleDisk();
+  goldenDisk.overwrite(
+    'quarantine.json',
+    new Uint8Array(Buffer.from(readGoldenFile('quarantine.json.txt'))),
+  );
+  const options = { ...OWNER, founders: INITIAL_CONFIGURATION, random: createRandom(2) };
+  const { recovered } = await openWal(goldenDisk, options);
   expect(recovered).toMatchObject({ damage: 'no frame at 4096', hardStateIntact: true });
 });
 
 /**
  * Converts a log batch to plain values, so that views on larger buffers are compared by content.
  */
-function plain(run: (typeof RUNS)[number]) {
-  return { ...run, bytes: hex(run.bytes), offsets: [...run.offsets] };
+function toComparable(run: (typeof LOG_BATCHES)[number]) {
+  return { ...run, bytes: toHex(run.bytes), offsets: [...run.offsets] };
 }

@@ -18,15 +18,15 @@ describe('name suggestions', () => {
     ['database', ['api'], [], 'no similar name'],
     ['x', ['a', 'b'], [], 'no suggestions for a single character'],
     ['web', ['web'], [], 'an exact match is not suggested'],
-  ])('the suggestions for %s among %j are %j (%s)', (wanted, names, near) => {
-    expect(findSimilarNames(wanted, names)).toEqual(near);
+  ])('the suggestions for %s among %j are %j (%s)', (input, names, suggestions) => {
+    expect(findSimilarNames(input, names)).toEqual(suggestions);
   });
 
   it('suggests at most the three closest names', () => {
     const names = ['abcdez', 'abcdxf', 'abcdef1', 'abcdfe', 'abcxyz'];
-    const near = findSimilarNames('abcdef', names);
-    expect(near).toHaveLength(3);
-    expect(near).not.toContain('abcxyz');
+    const suggestions = findSimilarNames('abcdef', names);
+    expect(suggestions).toHaveLength(3);
+    expect(suggestions).not.toContain('abcxyz');
   });
 
   it('formats suggestions as a "did you mean" question', () => {
@@ -40,17 +40,17 @@ describe('name suggestions', () => {
  * Reference implementation of the edit distance with transpositions, using the full textbook
  * matrix.
  */
-function slowDistance(a: string, b: string): number {
+function referenceDistance(a: string, b: string): number {
   const d = Array.from({ length: a.length + 1 }, (_, i) =>
     Array.from({ length: b.length + 1 }, (_, j) => (i === 0 ? j : j === 0 ? i : 0)),
   );
   for (let i = 1; i <= a.length; i++) {
     for (let j = 1; j <= b.length; j++) {
       const cost = a[i - 1] === b[j - 1] ? 0 : 1;
-      const steps = [d[i - 1]![j]! + 1, d[i]![j - 1]! + 1, d[i - 1]![j - 1]! + cost];
+      const candidateCosts = [d[i - 1]![j]! + 1, d[i]![j - 1]! + 1, d[i - 1]![j - 1]! + cost];
       const isSwap = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1];
-      if (isSwap) steps.push(d[i - 2]![j - 2]! + 1);
-      d[i]![j] = Math.min(...steps);
+      if (isSwap) candidateCosts.push(d[i - 2]![j - 2]! + 1);
+      d[i]![j] = Math.min(...candidateCosts);
     }
   }
   return d[a.length]![b.length]!;
@@ -61,8 +61,10 @@ describe('edit distance', () => {
     const word = fc.string({ unit: fc.constantFrom('a', 'b', 'c'), maxLength: 8 });
     fc.assert(
       fc.property(word, word, fc.integer({ min: 0, max: 4 }), (a, b, limit) => {
-        const whole = slowDistance(a, b);
-        expect(editDistance(a, b, limit)).toBe(whole <= limit ? whole : undefined);
+        const expectedDistance = referenceDistance(a, b);
+        expect(editDistance(a, b, limit)).toBe(
+          expectedDistance <= limit ? expectedDistance : undefined,
+        );
       }),
     );
   });

@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { hash32, mix } from '../../../src/lib/murmur3.js';
-import { seeded } from '../client/balancers/support.js';
+import { seededRandom } from '../client/balancers/support.js';
 
 test.each([
   ['', 0, 0],
@@ -37,8 +37,8 @@ test('hashes text longer than the internal buffer, astral characters and lone su
  * Returns the largest deviation from 0.5 of the probability that flipping one input bit flips one
  * output bit.
  */
-function worstBias(hash: (a: number, b: number) => number, flipsFirst: boolean): number {
-  const random = seeded(3);
+function measureWorstBias(hash: (a: number, b: number) => number, flipsFirst: boolean): number {
+  const random = seededRandom(3);
   const trials = 4_000;
   const flips = Array.from({ length: 32 }, () => new Array<number>(32).fill(0));
   for (let trial = 0; trial < trials; trial++) {
@@ -46,15 +46,16 @@ function worstBias(hash: (a: number, b: number) => number, flipsFirst: boolean):
     const before = hash(a, b);
     for (let bit = 0; bit < 32; bit++) {
       const after = flipsFirst ? hash(a ^ (1 << bit), b) : hash(a, b ^ (1 << bit));
-      for (let out = 0; out < 32; out++) flips[bit]![out]! += ((before ^ after) >>> out) & 1;
+      for (let outputBit = 0; outputBit < 32; outputBit++)
+        flips[bit]![outputBit]! += ((before ^ after) >>> outputBit) & 1;
     }
   }
   return Math.max(...flips.flat().map((count) => Math.abs(count / trials - 0.5)));
 }
 
 test('the mixer meets the avalanche criterion for both of its inputs', () => {
-  expect(worstBias(mix, true)).toBeLessThan(0.05);
-  expect(worstBias(mix, false)).toBeLessThan(0.05);
+  expect(measureWorstBias(mix, true)).toBeLessThan(0.05);
+  expect(measureWorstBias(mix, false)).toBeLessThan(0.05);
 });
 
 test('the mixer spreads small inputs uniformly over the 32-bit range', () => {
@@ -62,6 +63,6 @@ test('the mixer spreads small inputs uniformly over the 32-bit range', () => {
   for (let a = 0; a < 100; a++) {
     for (let b = 0; b < 100; b++) buckets[mix(a, b) >>> 26]!++;
   }
-  const chi = buckets.reduce((sum, count) => sum + (count - 156.25) ** 2 / 156.25, 0);
-  expect(chi).toBeLessThan(63 + 4 * Math.sqrt(2 * 63));
+  const chiSquared = buckets.reduce((sum, count) => sum + (count - 156.25) ** 2 / 156.25, 0);
+  expect(chiSquared).toBeLessThan(63 + 4 * Math.sqrt(2 * 63));
 });

@@ -2,7 +2,7 @@ import { inspect } from 'node:util';
 import { expect, test } from 'vitest';
 import { Secret } from '../../../src/lib/secret.js';
 
-const SHOWN = '•••';
+const REDACTED = '•••';
 const secret = new Secret('swordfish');
 
 test.each<[string, () => string]>([
@@ -12,16 +12,16 @@ test.each<[string, () => string]>([
   ['when inspected with hidden fields', () => inspect({ secret }, { showHidden: true, depth: 9 })],
   ['as the cause of an error', () => inspect(new Error('failed', { cause: { secret } }))],
   ['as a property of an error', () => inspect(Object.assign(new Error('failed'), { secret }))],
-  ['when copied with object spread', () => `${inspect({ ...secret })}${SHOWN}`],
+  ['when copied with object spread', () => `${inspect({ ...secret })}${REDACTED}`],
   ['as a key of an object', () => inspect({ [String(secret)]: 1 })],
-])('a Secret is redacted %s', (_, shown) => {
-  expect(shown()).toContain(SHOWN);
-  expect(shown()).not.toContain('sword');
+])('a Secret is redacted %s', (_, render) => {
+  expect(render()).toContain(REDACTED);
+  expect(render()).not.toContain('sword');
 });
 
 test('reveal() returns the value of a Secret', () => {
   expect(secret.reveal()).toBe('swordfish');
   const bytes = new Secret(Buffer.from('swordfish'));
-  expect(inspect(bytes)).toBe(SHOWN);
+  expect(inspect(bytes)).toBe(REDACTED);
   expect(String(bytes.reveal())).toBe('swordfish');
 });

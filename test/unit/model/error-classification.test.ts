@@ -13,7 +13,7 @@ import {
 } from '../../../src/model/error-classification.js';
 
 const emfile = { code: 'EMFILE', syscall: 'connect', port: 80 };
-const late = { name: 'TimeoutError', code: 23 };
+const timeoutError = { name: 'TimeoutError', code: 23 };
 const metadata = {};
 
 describe('classifying a call error', () => {
@@ -68,16 +68,16 @@ describe('classifying a call error', () => {
     ['an abort of node:http', { name: 'AbortError', code: 'ABORT_ERR' }, 'cancelled'],
     ['an abort of axios', { name: 'CanceledError', code: 'ERR_CANCELED' }, 'cancelled'],
     ['CANCELLED', { code: 1, details: 'Cancelled on client', metadata }, 'cancelled'],
-    ['a timeout', late, 'error'],
-    ['a timeout from node:http', { name: 'AbortError', cause: late }, 'error'],
+    ['a timeout', timeoutError, 'error'],
+    ['a timeout from node:http', { name: 'AbortError', cause: timeoutError }, 'error'],
     ['a timeout from axios', { name: 'AxiosError', code: 'ECONNABORTED' }, 'error'],
   ])('classifies a call that fails with %s', (_, error, expected) => {
     expect(classifyError(error)).toBe(expected);
   });
 });
 
-const throwing = (name: string, others = {}): object =>
-  Object.defineProperty({ ...others }, name, {
+const withThrowingGetter = (name: string, otherFields = {}): object =>
+  Object.defineProperty({ ...otherFields }, name, {
     get() {
       throw new Error(`${name} is not readable`);
     },
@@ -90,8 +90,8 @@ test.each([
   ['cause', {}, 'error'],
 ])(
   'an error whose getter for %s throws is classified by its other fields',
-  (name, others, result) => {
-    expect(classifyError(throwing(name, others))).toBe(result);
+  (name, otherFields, result) => {
+    expect(classifyError(withThrowingGetter(name, otherFields))).toBe(result);
   },
 );
 
@@ -104,7 +104,7 @@ test.each<[string, unknown, string]>([
   ['a status that is text', { status: '500' }, 'ok'],
   ['a text status beside a statusCode', { status: 'failed', statusCode: 500 }, 'error'],
   ['a nested status', { response: { status: 500 }, cause: { status: 500 } }, 'ok'],
-  ['a getter that throws', throwing('status'), 'ok'],
+  ['a getter that throws', withThrowingGetter('status'), 'ok'],
   ['a number', 500, 'ok'],
   ['null', null, 'ok'],
   ['undefined', undefined, 'ok'],
@@ -114,10 +114,11 @@ test.each<[string, unknown, string]>([
 
 test('gRPC error statuses are client errors unless they are failures or CANCELLED', () => {
   const codes = Array.from({ length: 17 }, (_, code) => code);
-  const having = (result: string) => codes.filter((code) => classifyGrpcStatus(code) === result);
-  expect(having('ok')).toEqual([0]);
-  expect(having('error')).toEqual([2, 4, 13, 14, 15]);
-  expect(having('client_error')).toEqual([3, 5, 6, 7, 8, 9, 10, 11, 12, 16]);
+  const codesWithResult = (result: string) =>
+    codes.filter((code) => classifyGrpcStatus(code) === result);
+  expect(codesWithResult('ok')).toEqual([0]);
+  expect(codesWithResult('error')).toEqual([2, 4, 13, 14, 15]);
+  expect(codesWithResult('client_error')).toEqual([3, 5, 6, 7, 8, 9, 10, 11, 12, 16]);
 });
 
 test('a predicate decides what is a failure, and a 4xx that it accepts stays a client error', () => {
@@ -142,10 +143,10 @@ describe('errors caused by a resource limit of the caller', () => {
   });
 
   test('the ulimit hint is not added to unrelated or frozen errors', () => {
-    const other = new Error('reset');
+    const unrelatedError = new Error('reset');
     const frozen = Object.freeze(new Error('fetch failed', { cause: emfile }));
-    for (const error of [other, frozen, emfile, undefined]) appendResourceLimitHint(error);
-    expect([other.message, frozen.message]).toEqual(['reset', 'fetch failed']);
+    for (const error of [unrelatedError, frozen, emfile, undefined]) appendResourceLimitHint(error);
+    expect([unrelatedError.message, frozen.message]).toEqual(['reset', 'fetch failed']);
   });
 });
 
@@ -153,11 +154,27 @@ describe('detecting a refused connection', () => {
   test.each([
     ['an ECONNREFUSED code', { code: 'ECONNREFUSED' }, true],
     ['a nested EHOSTUNREACH cause', { cause: { cause: { code: 'EHOSTUNREACH' } } }, true],
-    ['failures to connect to all addresses', { errors: [{ code: 'ECONNREFUSED' }, { code: 'ENETUNREACH' }] }, true],
-    ['a refusal on only one of two addresses', { errors: [{ code: 'ECONNREFUSED' }, { code: 'ECONNRESET' }] }, false],
+    [
+      'failures to connect to all addresses',
+      { errors: [{ code: 'ECONNREFUSED' }, { code: 'ENETUNREACH' }] },
+      true,
+    ],
+    [
+      'a refusal on only one of two addresses',
+      { errors: [{ code: 'ECONNREFUSED' }, { code: 'ECONNRESET' }] },
+      false,
+    ],
     ['a connection reset', { code: 'ECONNRESET' }, false],
-    ['a grpc-js call that never connected', { code: 14, details: 'No connection established. Last error: …' }, true],
-    ['a grpc-js call that was dropped in flight', { code: 14, details: 'Connection dropped' }, false],
+    [
+      'a grpc-js call that never connected',
+      { code: 14, details: 'No connection established. Last error: …' },
+      true,
+    ],
+    [
+      'a grpc-js call that was dropped in flight',
+      { code: 14, details: 'Connection dropped' },
+      false,
+    ],
     ['a plain string', 'ECONNREFUSED', false],
     ['undefined', undefined, false],
   ])('decides whether the connection was refused, given %s', (_, error, expected) => {

@@ -7,23 +7,23 @@ import { LOG_BUFFER_LINES_MAX, LOG_LINE_CHARACTERS_MAX } from '../../../src/mode
 import { BufferingLogger } from '../../../src/model/log-buffer.js';
 import { createDenialLogger } from '../../../src/server/condition-logger.js';
 
-function setting() {
-  const written: string[] = [];
-  const note = (_: object, message: string) => void written.push(message);
+function setUpLog() {
+  const writtenMessages: string[] = [];
+  const recordMessage = (_: object, message: string) => void writtenMessages.push(message);
   let now = 0;
   const log = new BufferingLogger(
-    { debug: note, info: note, warn: note, error: note },
+    { debug: recordMessage, info: recordMessage, warn: recordMessage, error: recordMessage },
     () => ++now,
   );
-  return { log, written };
+  return { log, writtenMessages };
 }
 
 test('the log buffer retains warnings and errors with their event and fields, and only forwards other levels', () => {
-  const { log, written } = setting();
+  const { log, writtenMessages } = setUpLog();
   log.info({ peer: 'r2' }, 'linked');
   log.warn({ event: 'peer.down', peer: 'r2' }, 'peer is down');
   log.error({ event: 'member.failed', err: new Error('no room') }, 'stops');
-  expect(written).toEqual(['linked', 'peer is down', 'stops']);
+  expect(writtenMessages).toEqual(['linked', 'peer is down', 'stops']);
   expect(log.since(0)).toEqual([
     { time: 1, level: 'warn', event: 'peer.down', text: 'peer is down (peer r2)' },
     { time: 2, level: 'error', event: 'member.failed', text: 'stops (err no room)' },
@@ -32,19 +32,23 @@ test('the log buffer retains warnings and errors with their event and fields, an
 });
 
 test('the log buffer omits a field whose value already appears in the message', () => {
-  const { log } = setting();
+  const { log } = setUpLog();
   const why = 'token:shop lacks "write /x"';
   const who = 'ip:10.0.0.7 token:shop';
   const clock = { nowMs: () => 0 };
-  const notice = createDenialLogger({ logger: log, clock, metrics: { accessDenied: () => {} } });
-  notice({ identities: who.split(' '), why, isRefused: true });
+  const reportDenial = createDenialLogger({
+    logger: log,
+    clock,
+    metrics: { accessDenied: () => {} },
+  });
+  reportDenial({ identities: who.split(' '), why, isRefused: true });
   expect(log.since(0)[0]!.text).toMatchInlineSnapshot(
     `"refused: token:shop lacks "write /x" (identities ip:10.0.0.7 token:shop)"`,
   );
 });
 
 test('the log buffer keeps only the latest lines and truncates long ones', () => {
-  const { log } = setting();
+  const { log } = setUpLog();
   for (let i = 0; i < LOG_BUFFER_LINES_MAX + 10; i++)
     log.warn({ event: 'call.failed', stack: 'x'.repeat(10_000) }, `${i}`);
   const lines = log.since(0);

@@ -112,7 +112,7 @@ describe('the order of paths', () => {
   });
 
   it('paths sort segment by segment', () => {
-    const bySegments = (a: string, b: string): number => {
+    const compareBySegments = (a: string, b: string): number => {
       const [x, y] = [a, b].map((p) => (p === '/' ? [] : p.slice(1).split('/')));
       for (let i = 0; i < Math.min(x!.length, y!.length); i++) {
         const order = compareNames(x![i]!, y![i]!);
@@ -122,7 +122,7 @@ describe('the order of paths', () => {
     };
     fc.assert(
       fc.property(path, path, (a, b) => {
-        expect(Math.sign(comparePaths(a, b))).toBe(Math.sign(bySegments(a, b)));
+        expect(Math.sign(comparePaths(a, b))).toBe(Math.sign(compareBySegments(a, b)));
       }),
     );
   });

@@ -16,7 +16,7 @@ import { encodeApplications } from '../../../src/protocols/eureka/applications.j
 import { instance } from '../../support/instance.js';
 
 const SPLIT = { tag: 'version', value: '2', weight: 50, seed: 's' };
-const GOOD = instance({ service: 'web', id: 'good', address: '10.0.0.1' });
+const VALID_INSTANCE = instance({ service: 'web', id: 'good', address: '10.0.0.1' });
 
 const name = fc.constantFrom('__proto__', 'constructor', 'consul', 'eureka', '@class', 'a b');
 const number = fc.constantFrom(Number.MAX_VALUE, Number.MIN_VALUE, 1e21, 2 ** 32 - 1, 0.5, 0, -1);
@@ -30,7 +30,7 @@ const anything = fc.oneof(
 /** A valid object in which some fields have arbitrary values. */
 function corrupted(valid: object, fields: readonly string[]) {
   const changes = fc.dictionary(fc.constantFrom(...fields), anything, { maxKeys: 2 });
-  return changes.map((changed) => ({ ...valid, ...changed }));
+  return changes.map((changedFields) => ({ ...valid, ...changedFields }));
 }
 
 function tagText(valid: object, fields: readonly string[]) {
@@ -65,12 +65,16 @@ const arbitraryInstance = fc
     return instance(decodeSpec('web', 'bad', Buffer.from(text))!);
   });
 
-function check(assertion: (instances: readonly Instance[]) => Promise<void> | void) {
-  const property = fc.asyncProperty(arbitraryInstance, async (bad) => assertion([GOOD, bad, bad]));
+function checkWithMalformedInstance(
+  assertion: (instances: readonly Instance[]) => Promise<void> | void,
+) {
+  const property = fc.asyncProperty(arbitraryInstance, async (malformed) =>
+    assertion([VALID_INSTANCE, malformed, malformed]),
+  );
   return fc.assert(property, { numRuns: 300 });
 }
 
-const catalogOf = (instances: readonly Instance[]) => ({
+const makeCatalog = (instances: readonly Instance[]) => ({
   services: new Map([['web', instances]]),
   splits: new Map([['web', SPLIT]]),
   lastChangeRevision: 1,
@@ -80,7 +84,7 @@ const areStrings = (values: unknown[]) => values.every((value) => typeof value =
 const isInt32 = (value: number) => (value | 0) === value;
 
 test('Consul responses keep their field types when a service has a malformed instance', () =>
-  check(async (instances) => {
+  checkWithMalformedInstance(async (instances) => {
     const set = {
       instances,
       settings: { ...readSettingsView(undefined), fields: toSplitFields(SPLIT) },
@@ -95,14 +99,14 @@ test('Consul responses keep their field types when a service has a malformed ins
       expect(Object.keys(Meta)).not.toContain('consul');
     }
     await serviceBody(set, { ...query, tags: ['x'] }, systemTime);
-    const catalog = catalogOf(instances);
+    const catalog = makeCatalog(instances);
     expect((await parse(servicesBody(catalog, systemTime))).web).toSatisfy(areStrings);
     expect(await parse(checksBody(catalog, 'any', systemTime))).toHaveLength(3);
   }));
 
 test('Eureka responses keep their field types when a service has a malformed instance', () =>
-  check(async (instances) => {
-    const catalog = { ...catalogOf(instances), splits: new Map() };
+  checkWithMalformedInstance(async (instances) => {
+    const catalog = { ...makeCatalog(instances), splits: new Map() };
     const { applications } = await parse(encodeApplications(catalog, 'json', systemTime));
     for (const entry of applications.application[0].instance) {
       expect([entry.hostName, entry.ipAddr, entry.homePageUrl]).toSatisfy(areStrings);
@@ -116,7 +120,7 @@ test('Eureka responses keep their field types when a service has a malformed ins
   }));
 
 test('SRV weights stay in range when a service has a malformed instance', () =>
-  check((instances) => {
+  checkWithMalformedInstance((instances) => {
     const weights = toSrvTargets(selectEndpoints(instances, '', { split: SPLIT })).map(
       ({ weight }) => weight,
     );

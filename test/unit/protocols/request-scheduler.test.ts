@@ -12,58 +12,58 @@ beforeEach(useVirtualTimers);
 
 const CALLS = 100;
 
-function work(ms: number): void {
+function simulateWork(ms: number): void {
   vi.advanceTimersByTime(ms);
 }
 
 it('the request scheduler starts only a few milliseconds of calls per event-loop iteration, all in order', async () => {
-  const beginnings = new RequestScheduler(virtualTime);
-  const begun: number[] = [];
-  const begin = (call: number) =>
-    beginnings.add('token:ann', () => {
-      work(0.5);
-      begun.push(call);
+  const scheduler = new RequestScheduler(virtualTime);
+  const started: number[] = [];
+  const submit = (call: number) =>
+    scheduler.add('token:ann', () => {
+      simulateWork(0.5);
+      started.push(call);
     });
-  for (let call = 0; call < CALLS; call++) begin(call);
-  const atOnce = begun.length;
-  expect(atOnce).toBeGreaterThan(0);
+  for (let call = 0; call < CALLS; call++) submit(call);
+  const startedImmediately = started.length;
+  expect(startedImmediately).toBeGreaterThan(0);
   // A call that arrives later must wait behind the queued ones.
-  begin(CALLS);
-  let most = 0;
-  while (begun.length <= CALLS) {
-    const before = begun.length;
+  submit(CALLS);
+  let maxPerIteration = 0;
+  while (started.length <= CALLS) {
+    const startedBefore = started.length;
     await nextTurn();
-    most = Math.max(most, begun.length - before);
+    maxPerIteration = Math.max(maxPerIteration, started.length - startedBefore);
   }
-  const perTurnMax = CLIENT_WORK_SLICE_MS_MAX / 0.5;
-  expect(Math.max(atOnce, most)).toBeLessThanOrEqual(perTurnMax);
-  expect(begun).toEqual(Array.from({ length: CALLS + 1 }, (_, call) => call));
+  const perIterationLimit = CLIENT_WORK_SLICE_MS_MAX / 0.5;
+  expect(Math.max(startedImmediately, maxPerIteration)).toBeLessThanOrEqual(perIterationLimit);
+  expect(started).toEqual(Array.from({ length: CALLS + 1 }, (_, call) => call));
 });
 
 it('the request scheduler starts a single call immediately', async () => {
-  const beginnings = new RequestScheduler(virtualTime);
-  for (let turn = 0; turn < 3; turn++) {
-    let hasBegun = false;
-    beginnings.add('token:ann', () => {
-      hasBegun = true;
+  const scheduler = new RequestScheduler(virtualTime);
+  for (let iteration = 0; iteration < 3; iteration++) {
+    let hasStarted = false;
+    scheduler.add('token:ann', () => {
+      hasStarted = true;
     });
-    expect(hasBegun).toBe(true);
+    expect(hasStarted).toBe(true);
     await nextTurn();
   }
 });
 
 it('the request scheduler starts the only call of one client ahead of the 100-call backlog of another', async () => {
-  const beginnings = new RequestScheduler(virtualTime);
-  const begun: string[] = [];
-  const add = (holder: string) =>
-    beginnings.add(holder, () => {
-      work(0.5);
-      begun.push(holder);
+  const scheduler = new RequestScheduler(virtualTime);
+  const started: string[] = [];
+  const add = (quotaKey: string) =>
+    scheduler.add(quotaKey, () => {
+      simulateWork(0.5);
+      started.push(quotaKey);
     });
   for (let call = 0; call < CALLS; call++) add('token:greedy');
-  const atOnce = begun.length;
+  const startedImmediately = started.length;
   add('token:ann');
-  while (!begun.includes('token:ann')) await nextTurn();
-  expect(begun.indexOf('token:ann') - atOnce).toBeLessThanOrEqual(1);
-  while (begun.length <= CALLS) await nextTurn();
+  while (!started.includes('token:ann')) await nextTurn();
+  expect(started.indexOf('token:ann') - startedImmediately).toBeLessThanOrEqual(1);
+  while (started.length <= CALLS) await nextTurn();
 });

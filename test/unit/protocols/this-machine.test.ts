@@ -14,6 +14,6 @@ test.each([
   ['10.0.0.2', '10.0.0.1', false],
   ['::ffff:10.0.0.2', '::ffff:10.0.0.1', false],
   [undefined, undefined, false],
-])('a connection from %s to %s counts as local: %s', (remoteAddress, localAddress, isHere) => {
-  expect(isFromThisMachine({ remoteAddress, localAddress })).toBe(isHere);
+])('a connection from %s to %s counts as local: %s', (remoteAddress, localAddress, isLocal) => {
+  expect(isFromThisMachine({ remoteAddress, localAddress })).toBe(isLocal);
 });

@@ -5,14 +5,20 @@
 import { describe, expect, it } from 'vitest';
 import { createConfiguration } from '../../support/raft/entries.js';
 import { Cluster } from './support/cluster.js';
-import { ELECTION, elected, logOf, propose, send } from './support/thesis.js';
+import {
+  createClusterWithLeader,
+  ELECTION_TICKS,
+  getLogEntries,
+  propose,
+  send,
+} from './support/thesis.js';
 
 /** Delivers messages until the member leads. What it sends as the leader stays undelivered. */
 function campaign(cluster: Cluster, name: string): void {
   for (const { id } of cluster.members.values())
     cluster.act(id, ({ raft }) => raft.leader && raft.peerDown(raft.leader));
   for (let ticks = 0; cluster.get(name).raft.role !== 'leader'; ticks++) {
-    expect(ticks, `${name} is elected`).toBeLessThan(4 * ELECTION);
+    expect(ticks, `${name} is elected`).toBeLessThan(4 * ELECTION_TICKS);
     cluster.tick(name);
     while (cluster.deliver(({ type }) => type.startsWith('vote')) > 0);
   }
@@ -57,7 +63,7 @@ describe('an entry of an earlier term on the disks of the leader and one followe
     cluster.restart('c');
     campaign(cluster, 'c');
     cluster.settle();
-    expect(logOf(cluster, 'b')).toEqual(['@1', '@2', '@4']);
+    expect(getLogEntries(cluster, 'b')).toEqual(['@1', '@2', '@4']);
     expect(cluster.everApplied.get(2)).toBe('2@2:noop:');
   });
 });
@@ -86,7 +92,7 @@ describe('a commit message for an entry that the follower is still writing', () 
 
 describe('an entry that a learner commits before it receives its own promotion', () => {
   it('survives when the leader crashes and loses the promotion', () => {
-    const cluster = elected(['a', 'b', '+c']);
+    const cluster = createClusterWithLeader(['a', 'b', '+c']);
     cluster.isolate('b');
     propose(cluster, 'a', 'x');
     cluster.deliver(({ to }) => to === 'c');
@@ -103,6 +109,6 @@ describe('an entry that a learner commits before it receives its own promotion',
     expect(() => cluster.elect('b')).toThrow('b was not elected');
     campaign(cluster, 'a');
     cluster.settle();
-    expect(logOf(cluster, 'b')).toContain('x@1');
+    expect(getLogEntries(cluster, 'b')).toContain('x@1');
   });
 });

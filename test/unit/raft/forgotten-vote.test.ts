@@ -5,25 +5,25 @@
 import { expect, test } from 'vitest';
 import { asTerm } from '../../../src/model/ids.js';
 import { Cluster } from './support/cluster.js';
-import { answers, send } from './support/thesis.js';
+import { send, takeMessagesFrom } from './support/thesis.js';
 
-const ask = (cluster: Cluster, term: number) => {
+const requestVote = (cluster: Cluster, term: number) => {
   send(cluster, `a→b voteRequest term=${term} last=0@0`);
-  return answers(cluster, 'b');
+  return takeMessagesFrom(cluster, 'b');
 };
 
 test('a member that learns from its peers that it voted in a term refuses to vote in that term again', () => {
   const cluster = new Cluster(['a', 'b', 'c']);
   cluster.act('b', ({ raft }) => raft.assumeVotedIn(asTerm(5)));
-  expect(ask(cluster, 5)).toMatchObject([{ term: 5, granted: false }]);
-  expect(ask(cluster, 6)).toMatchObject([{ term: 6, granted: true }]);
+  expect(requestVote(cluster, 5)).toMatchObject([{ term: 5, granted: false }]);
+  expect(requestVote(cluster, 6)).toMatchObject([{ term: 6, granted: true }]);
 });
 
 test('a remembered vote for a past, current or implausibly high term changes nothing', () => {
   const cluster = new Cluster(['a', 'b', 'c']);
-  expect(ask(cluster, 6)).toMatchObject([{ granted: true }]);
+  expect(requestVote(cluster, 6)).toMatchObject([{ granted: true }]);
   for (const term of [5, 6, 2 ** 50])
     cluster.act('b', ({ raft }) => raft.assumeVotedIn(asTerm(term)));
   expect(cluster.get('b').raft.term).toBe(6);
-  expect(ask(cluster, 6)).toMatchObject([{ granted: true }]);
+  expect(requestVote(cluster, 6)).toMatchObject([{ granted: true }]);
 });

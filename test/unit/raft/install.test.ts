@@ -8,9 +8,9 @@ import type { SnapshotMeta } from '../../../src/model/raft-log.js';
 import { createConfiguration } from '../../support/raft/entries.js';
 import { Cluster } from './support/cluster.js';
 import { forge } from './support/forge.js';
-import { logOf, send } from './support/thesis.js';
+import { getLogEntries, send } from './support/thesis.js';
 
-function metaAt(index: number, term: number): SnapshotMeta {
+function snapshotMetaAt(index: number, term: number): SnapshotMeta {
   return {
     index: asIndex(index),
     term: asTerm(term),
@@ -18,7 +18,7 @@ function metaAt(index: number, term: number): SnapshotMeta {
   };
 }
 
-function withEntries(): Cluster {
+function createClusterWithEntries(): Cluster {
   const cluster = new Cluster(['a', 'b', 'c']);
   send(cluster, 'a→b append term=2 prev=0@0 commit=0 1@1:u,v,w 4@2:x,y');
   cluster.take();
@@ -28,30 +28,30 @@ function withEntries(): Cluster {
 describe('a configuration that only a newer build can read', () => {
   const unread = { version: MAX_SUPPORTED_VERSION + 1, bytes: Uint8Array.of(1) };
   const configuration = { voters: [], learners: [], unread };
-  const address = { from: asMemberId('a'), to: asMemberId('b'), term: asTerm(2) };
+  const envelope = { from: asMemberId('a'), to: asMemberId('b'), term: asTerm(2) };
 
   it('a configuration entry from a newer build stops the member before it is appended to the log', () => {
-    const { raft } = withEntries().get('b');
+    const { raft } = createClusterWithEntries().get('b');
     const bytes = encodeConfiguration(configuration);
     const offsets = Uint32Array.of(0, bytes.length);
-    const place = { term: asTerm(2), first: asIndex(6), time: 0, count: 1 };
-    const run = { kind: 'configuration', ...place, offsets, bytes } as const;
-    const before = {
+    const batchHeader = { term: asTerm(2), first: asIndex(6), time: 0, count: 1 };
+    const logBatch = { kind: 'configuration', ...batchHeader, offsets, bytes } as const;
+    const appendFields = {
       prevIndex: asIndex(5),
       prevTerm: asTerm(2),
       commitIndex: asIndex(0),
       round: 0,
     };
-    expect(() => raft.step({ type: 'append', ...address, ...before, runs: [run] })).toThrow(
-      'NEWER_VERSION',
-    );
+    expect(() =>
+      raft.step({ type: 'append', ...envelope, ...appendFields, runs: [logBatch] }),
+    ).toThrow('NEWER_VERSION');
     expect(raft.lastIndex).toBe(5);
   });
 
   it('a snapshot with a configuration from a newer build stops the member before it is fetched', () => {
-    const { raft } = withEntries().get('b');
+    const { raft } = createClusterWithEntries().get('b');
     const snapshot = { index: asIndex(9), term: asTerm(2), configuration };
-    expect(() => raft.step({ type: 'installSnapshot', ...address, snapshot })).toThrow(
+    expect(() => raft.step({ type: 'installSnapshot', ...envelope, snapshot })).toThrow(
       'NEWER_VERSION',
     );
   });
@@ -59,8 +59,8 @@ describe('a configuration that only a newer build can read', () => {
 
 describe('an installed snapshot', () => {
   it('a snapshot that matches the log keeps the later entries and has them rewritten', () => {
-    const { raft } = withEntries().get('b');
-    raft.snapshotInstalled(metaAt(2, 1));
+    const { raft } = createClusterWithEntries().get('b');
+    raft.snapshotInstalled(snapshotMetaAt(2, 1));
     expect(raft).toMatchObject({ lastIndex: 5, trimmedIndex: 2, durableIndex: 2, commitIndex: 2 });
     const ready = raft.takeReady();
     expect(ready?.write).toMatchObject({ truncateFrom: 3, runs: [{ first: 3 }, { first: 4 }] });
@@ -68,8 +68,8 @@ describe('an installed snapshot', () => {
   });
 
   it('a snapshot that conflicts with the log replaces it and installs its own configuration', () => {
-    const { raft } = withEntries().get('b');
-    raft.snapshotInstalled(metaAt(4, 1));
+    const { raft } = createClusterWithEntries().get('b');
+    raft.snapshotInstalled(snapshotMetaAt(4, 1));
     expect(raft).toMatchObject({ lastIndex: 4, trimmedIndex: 4, durableIndex: 4, commitIndex: 4 });
     expect(raft.configuration.voters.map(({ id }) => id)).toEqual(['a', 'b', 'c', 'd']);
     expect(raft.takeReady()).toMatchObject({
@@ -79,25 +79,25 @@ describe('an installed snapshot', () => {
   });
 
   it('an installed snapshot may be newer than the one that the leader announced', () => {
-    const cluster = withEntries();
+    const cluster = createClusterWithEntries();
     send(cluster, 'a→b installSnapshot term=2 snapshot=9@2');
     const { raft } = cluster.get('b');
-    raft.snapshotInstalled(metaAt(12, 2));
+    raft.snapshotInstalled(snapshotMetaAt(12, 2));
     expect(raft.lastIndex).toBe(12);
     cluster.get('b').memory = [];
     send(cluster, 'a→b append term=2 prev=12@2 commit=12 13@2:z');
-    expect(logOf(cluster, 'b')).toEqual(['z@2']);
+    expect(getLogEntries(cluster, 'b')).toEqual(['z@2']);
   });
 
   it('installing a snapshot older than the applied index fails an assertion', () => {
-    const cluster = withEntries();
+    const cluster = createClusterWithEntries();
     send(cluster, 'a→b append term=2 prev=5@2 commit=5');
     const { raft } = cluster.get('b');
-    expect(() => raft.snapshotInstalled(metaAt(4, 2))).toThrow(AssertionError);
+    expect(() => raft.snapshotInstalled(snapshotMetaAt(4, 2))).toThrow(AssertionError);
   });
 
   it('while fetching a snapshot, a follower ignores appends and does not campaign', () => {
-    const cluster = withEntries();
+    const cluster = createClusterWithEntries();
     send(cluster, 'a→b installSnapshot term=2 snapshot=9@2');
     send(cluster, 'a→b append term=2 prev=5@2 commit=5 6@2:z');
     cluster.tick('b', 100);
@@ -106,11 +106,11 @@ describe('an installed snapshot', () => {
   });
 
   it('a log write that was in flight before a snapshot install does not advance the durable index', () => {
-    const cluster = withEntries();
+    const cluster = createClusterWithEntries();
     const { raft } = cluster.get('b');
     raft.step(forge('a→b append term=2 prev=5@2 commit=0 6@2:z'.split(' ')));
     const { token } = raft.takeReady()!;
-    raft.snapshotInstalled(metaAt(4, 1));
+    raft.snapshotInstalled(snapshotMetaAt(4, 1));
     raft.persisted(token);
     expect(raft).toMatchObject({ lastIndex: 4, durableIndex: 4 });
   });
@@ -118,12 +118,12 @@ describe('an installed snapshot', () => {
 
 describe('log writes', () => {
   it('acknowledging log writes out of order fails an assertion', () => {
-    const cluster = withEntries();
+    const cluster = createClusterWithEntries();
     const member = cluster.get('b');
     member.isSlow = true;
     send(cluster, 'a→b append term=2 prev=5@2 commit=0 6@2:z');
     send(cluster, 'a→b append term=2 prev=6@2 commit=0 7@2:z');
-    expect(member.writesUnderWay).toBe(2);
+    expect(member.pendingWriteCount).toBe(2);
     expect(() => member.raft.persisted(99)).toThrow(AssertionError);
   });
 });
@@ -132,16 +132,20 @@ describe('a checkpoint', () => {
   it('a checkpoint records the configuration at its own index, not the latest one', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     cluster.elect('a');
-    const next = createConfiguration(['a', 'b', 'c', '+d']);
-    cluster.act('a', ({ raft }) => raft.proposeConfiguration(next));
+    const nextConfiguration = createConfiguration(['a', 'b', 'c', '+d']);
+    cluster.act('a', ({ raft }) => raft.proposeConfiguration(nextConfiguration));
     cluster.settle();
     const { raft } = cluster.get('a');
     expect(raft.snapshotAt(asIndex(1)).configuration.learners).toEqual([]);
-    expect(raft.snapshotAt(asIndex(2))).toMatchObject({ index: 2, term: 1, configuration: next });
+    expect(raft.snapshotAt(asIndex(2))).toMatchObject({
+      index: 2,
+      term: 1,
+      configuration: nextConfiguration,
+    });
   });
 
   it('trimming the log beyond the applied index fails an assertion', () => {
-    const { raft } = withEntries().get('b');
+    const { raft } = createClusterWithEntries().get('b');
     expect(() => raft.trim(asIndex(3))).toThrow(AssertionError);
   });
 });

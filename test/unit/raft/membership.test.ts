@@ -19,13 +19,16 @@ describe('changedMember', () => {
     ['no voter remains (invalid)', 'a', '+a', undefined],
     ['a duplicate member id', 'a b', 'a b b', undefined],
     ['a member is both voter and learner (invalid)', 'a b +c', 'a b c +c', undefined],
-  ])('changedMember returns the changed member, or undefined for an invalid change, when %s', (_, before, after, changed) => {
-    const result = findChangedMember(
-      createConfiguration(before.split(' ')),
-      createConfiguration(after.split(' ')),
-    );
-    expect(result).toBe(changed);
-  });
+  ])(
+    'changedMember returns the changed member, or undefined for an invalid change, when %s',
+    (_, before, after, changed) => {
+      const result = findChangedMember(
+        createConfiguration(before.split(' ')),
+        createConfiguration(after.split(' ')),
+      );
+      expect(result).toBe(changed);
+    },
+  );
 
   it('changedMember treats a new peer address as a change of that member', () => {
     const before = createConfiguration(['a', 'b']);
@@ -35,7 +38,7 @@ describe('changedMember', () => {
 });
 
 describe('ConfigurationHistory', () => {
-  function history(): ConfigurationHistory {
+  function createHistory(): ConfigurationHistory {
     const records = new ConfigurationHistory(asIndex(0), createConfiguration(['a', 'b', 'c']));
     const append = (index: number, names: string[]) =>
       records.append(
@@ -51,13 +54,13 @@ describe('ConfigurationHistory', () => {
   }
 
   it('the configuration history returns the configuration in force at each log index', () => {
-    const records = history();
+    const records = createHistory();
     const voters = [0, 2, 3, 6, 7, 9].map((at) => records.at(asIndex(at)).voters.length);
     expect(voters).toEqual([3, 3, 2, 2, 1, 1]);
   });
 
   it('the configuration history stays in step with the log when it is truncated, trimmed or restarted', () => {
-    const records = history();
+    const records = createHistory();
     records.truncate(asIndex(7));
     expect(records.latest.voterIds).toEqual(['a', 'b']);
     records.trim(asIndex(5));
@@ -69,11 +72,11 @@ describe('ConfigurationHistory', () => {
   });
 
   it('the configuration history reports a removed member as needed until its removal is committed', () => {
-    const records = history();
-    const needs = [0, 3, 6, 7].map((commit) =>
+    const records = createHistory();
+    const isNeededPerCommit = [0, 3, 6, 7].map((commit) =>
       records.mayBeVoter(toMemberId('a'), asIndex(commit)),
     );
-    expect(needs).toEqual([true, true, true, false]);
+    expect(isNeededPerCommit).toEqual([true, true, true, false]);
     expect(records.mayBeVoter(toMemberId('c'), asIndex(2))).toBe(true);
     expect(records.mayBeVoter(toMemberId('c'), asIndex(3))).toBe(false);
   });

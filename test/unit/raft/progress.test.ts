@@ -4,7 +4,7 @@ import { Inflights, Progress } from '../../../src/raft/progress.js';
 
 const LIMITS = { inflightAppendsMax: 3, inflightBytesMax: 100 };
 
-function replicating(match: number): Progress {
+function createReplicatingProgress(match: number): Progress {
   const progress = new Progress(asIndex(match + 1), LIMITS);
   progress.accepted(asIndex(match), asIndex(0));
   return progress;
@@ -30,7 +30,7 @@ describe("Progress (the leader's replication state for one follower)", () => {
   });
 
   it('follower progress lowers matchIndex when repeated rejections show that the follower lost entries', () => {
-    const progress = replicating(8);
+    const progress = createReplicatingProgress(8);
     progress.rejected(asIndex(8), asIndex(2));
     expect(progress).toMatchObject({ mode: 'probe', matchIndex: 8, nextIndex: 9 });
     progress.rejected(asIndex(8), asIndex(2));
@@ -38,13 +38,13 @@ describe("Progress (the leader's replication state for one follower)", () => {
   });
 
   it('follower progress ignores a stale rejection below matchIndex', () => {
-    const progress = replicating(8);
+    const progress = createReplicatingProgress(8);
     progress.rejected(asIndex(5), asIndex(2));
     expect(progress).toMatchObject({ mode: 'replicate', matchIndex: 8 });
   });
 
   it("a stale append acknowledgement never lowers the follower's matchIndex", () => {
-    const progress = replicating(8);
+    const progress = createReplicatingProgress(8);
     expect(progress.accepted(asIndex(6), asIndex(0))).toBe(false);
     expect(progress).toMatchObject({ matchIndex: 8, nextIndex: 9 });
   });
@@ -59,7 +59,7 @@ describe("Progress (the leader's replication state for one follower)", () => {
   });
 
   it('a heartbeat response triggers an empty append only if the follower may be missing entries', () => {
-    const progress = replicating(8);
+    const progress = createReplicatingProgress(8);
     progress.onHeartbeatResponse(asIndex(8));
     expect(progress.needsEmptyAppend).toBe(false);
     progress.onHeartbeatResponse(asIndex(9));

@@ -14,7 +14,7 @@ import { createConfiguration, toEntryBatch } from '../../support/raft/entries.js
 import { Cluster } from './support/cluster.js';
 
 /** Creates a small seeded random number generator (xorshift), so that a seed reproduces a walk. */
-function randomFrom(seed: number): Random {
+function createSeededRandom(seed: number): Random {
   let state = seed | 1;
   return {
     below(bound) {
@@ -26,22 +26,22 @@ function randomFrom(seed: number): Random {
   };
 }
 
-class Walk {
+class RandomWalk {
   readonly cluster: Cluster;
   readonly names: string[];
   readonly #random: Random;
-  #proposed = 0;
+  #proposalCount = 0;
   #target = 'a';
-  readonly #floors: number[] = [];
+  readonly #minReadIndexes: number[] = [];
 
   constructor(size: number, seed: number) {
-    this.#random = randomFrom(seed);
+    this.#random = createSeededRandom(seed);
     this.names = ['a', 'b', 'c', 'd', 'e'].slice(0, size);
     const limits = { appendBytesMax: 80, inflightAppendsMax: 3 };
     this.cluster = new Cluster(this.names, { random: this.#random, limits });
   }
 
-  get #someone(): string {
+  get #randomMember(): string {
     return this.names[this.#random.below(this.names.length)]!;
   }
 
@@ -51,32 +51,37 @@ class Walk {
     this.checkReads();
   }
 
-  #step(dice: number): void {
-    if (dice < 60) this.#deliverOne(dice);
-    else if (dice < 80) this.cluster.tick(this.#someone, 1 + this.#random.below(4));
-    else if (dice < 88) this.#propose();
-    else if (dice < 91) this.#read();
-    else if (dice < 96) this.#disk();
-    else if (dice < 97) this.#reconfigure();
-    else this.#disaster();
+  #step(percentile: number): void {
+    if (percentile < 60) this.#deliverOne(percentile);
+    else if (percentile < 80) this.cluster.tick(this.#randomMember, 1 + this.#random.below(4));
+    else if (percentile < 88) this.#propose();
+    else if (percentile < 91) this.#read();
+    else if (percentile < 96) this.#changeDiskState();
+    else if (percentile < 97) this.#reconfigure();
+    else this.#injectFault();
   }
 
   /**
    * Delivers a random in-flight message. One in twelve is dropped, and one in twelve is duplicated.
    */
-  #deliverOne(dice: number): void {
+  #deliverOne(percentile: number): void {
     const { pending } = this.cluster;
     if (pending.length === 0) return;
     const [message] = pending.splice(this.#random.below(pending.length), 1) as [RaftMessage];
-    if (dice < 5) return;
-    if (dice < 10) pending.push(message);
+    if (percentile < 5) return;
+    if (percentile < 10) pending.push(message);
     this.cluster.step(message);
   }
 
   #propose(): void {
-    const texts = Array.from({ length: 1 + this.#random.below(5) }, () => `v${this.#proposed++}`);
+    const texts = Array.from(
+      { length: 1 + this.#random.below(5) },
+      () => `v${this.#proposalCount++}`,
+    );
     for (const name of this.names) {
-      this.cluster.act(name, (member) => member.raft.propose(toEntryBatch(texts), this.#proposed));
+      this.cluster.act(name, (member) =>
+        member.raft.propose(toEntryBatch(texts), this.#proposalCount),
+      );
     }
   }
 
@@ -85,22 +90,22 @@ class Walk {
    * started.
    */
   #read(): void {
-    this.#floors.push(this.cluster.everApplied.size);
-    const id = this.#floors.length - 1;
-    this.cluster.act(this.#someone, (member) => member.raft.readIndex(id));
+    this.#minReadIndexes.push(this.cluster.everApplied.size);
+    const id = this.#minReadIndexes.length - 1;
+    this.cluster.act(this.#randomMember, (member) => member.raft.readIndex(id));
   }
 
   checkReads(): void {
     for (const name of this.names) {
       for (const { id, index } of this.cluster.get(name).reads) {
-        if (index < this.#floors[id]!) throw new Error(`read ${id} is stale at ${index}`);
+        if (index < this.#minReadIndexes[id]!) throw new Error(`read ${id} is stale at ${index}`);
       }
     }
   }
 
-  #disk(): void {
-    this.cluster.act(this.#someone, (member) => {
-      if (member.writesUnderWay > 0) member.persist();
+  #changeDiskState(): void {
+    this.cluster.act(this.#randomMember, (member) => {
+      if (member.pendingWriteCount > 0) member.persist();
       else member.isSlow = !member.isSlow;
     });
   }
@@ -117,7 +122,7 @@ class Walk {
       .filter((name) => name.replace('+', '') !== this.#target);
     const next = [[], [`+${this.#target}`], [this.#target]][this.#random.below(3)]!;
     this.#configure(leader, [...others, ...next]);
-    this.#target = this.#someone;
+    this.#target = this.#randomMember;
   }
 
   #configure(leader: string, names: string[]): void {
@@ -125,8 +130,8 @@ class Walk {
     this.cluster.act(leader, ({ raft }) => raft.proposeConfiguration(next));
   }
 
-  #disaster(): void {
-    const name = this.#someone;
+  #injectFault(): void {
+    const name = this.#randomMember;
     const member = this.cluster.get(name);
     const kind = this.#random.below(6);
     if (!member.isUp) this.cluster.restart(name);
@@ -165,27 +170,29 @@ class Walk {
     const leader = this.names.find((name) => this.cluster.get(name).raft.isReady);
     if (leader === undefined) return;
     const { voters, learners } = this.cluster.get(leader).raft.configuration;
-    const present = voters.map((voter) => voter.id as string);
-    const missing = this.names.find((name) => !present.includes(name));
+    const voterIds = voters.map((voter) => voter.id as string);
+    const missing = this.names.find((name) => !voterIds.includes(name));
     if (missing === undefined) return;
-    const rest = learners.map((learner) => `+${learner.id}`).filter((id) => id !== `+${missing}`);
-    this.#configure(leader, [...present, ...rest, missing]);
+    const otherLearners = learners
+      .map((learner) => `+${learner.id}`)
+      .filter((id) => id !== `+${missing}`);
+    this.#configure(leader, [...voterIds, ...otherLearners, missing]);
   }
 
   #repair(name: string): void {
     const member = this.cluster.get(name);
     if (!member.isUp) this.cluster.restart(name);
     member.isSlow = false;
-    while (member.writesUnderWay > 0) member.persist();
+    while (member.pendingWriteCount > 0) member.persist();
     member.pump();
   }
 }
 
-function walk(size: number, seed: number): void {
-  const journey = new Walk(size, seed);
-  journey.run(1500);
-  journey.heal();
-  const { cluster, names } = journey;
+function runRandomWalk(size: number, seed: number): void {
+  const randomWalk = new RandomWalk(size, seed);
+  randomWalk.run(1500);
+  randomWalk.heal();
+  const { cluster, names } = randomWalk;
   expect(names.filter((name) => cluster.get(name).raft.role === 'leader')).toHaveLength(1);
   for (const name of names)
     expect(cluster.get(name).applied).toHaveLength(cluster.everApplied.size);
@@ -193,11 +200,14 @@ function walk(size: number, seed: number): void {
 }
 
 describe('Raft under random message reordering, loss, crashes and slow disks', () => {
-  it.each([3, 5])('%d Raft members never disagree under random faults, and converge once the faults are healed', (size) => {
-    const anySeed = fc.integer({ min: 1, max: 2 ** 30 });
-    fc.assert(
-      fc.property(anySeed, (seed) => walk(size, seed)),
-      { numRuns: propertyRuns(40) },
-    );
-  });
+  it.each([3, 5])(
+    '%d Raft members never disagree under random faults, and converge once the faults are healed',
+    (size) => {
+      const anySeed = fc.integer({ min: 1, max: 2 ** 30 });
+      fc.assert(
+        fc.property(anySeed, (seed) => runRandomWalk(size, seed)),
+        { numRuns: propertyRuns(40) },
+      );
+    },
+  );
 });

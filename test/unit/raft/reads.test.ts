@@ -39,12 +39,12 @@ describe('ReadRounds (ReadIndex rounds on the leader)', () => {
 });
 
 describe('ForwardedReads (reads that a follower forwards to the leader)', () => {
-  function create(start: number): ForwardedReads {
+  function createForwardedReads(start: number): ForwardedReads {
     return new ForwardedReads({ below: () => start });
   }
 
   it('forwarded reads never reuse a request ID, after a retry or after a restart', () => {
-    const reads = create(5);
+    const reads = createForwardedReads(5);
     reads.add(1);
     const first = reads.nextRequestId()!;
     reads.tick(1);
@@ -52,30 +52,30 @@ describe('ForwardedReads (reads that a follower forwards to the leader)', () => 
     expect(second).not.toBe(first);
     expect(reads.takeResolved(second)).toEqual([1]);
     expect(reads.takeResolved(first)).toEqual([]);
-    const restarted = create(6);
+    const restarted = createForwardedReads(6);
     restarted.add(1);
     expect(Math.abs(restarted.nextRequestId()! - first)).toBeGreaterThan(1_000_000);
   });
 
   it('forwarded reads retry with backoff, and complete even if the response to the first attempt arrives after the retries', () => {
-    const reads = create(0);
+    const reads = createForwardedReads(0);
     reads.add(1);
-    const numbers = [reads.nextRequestId()!];
+    const attemptIds = [reads.nextRequestId()!];
     reads.add(2);
-    const later = reads.nextRequestId()!;
+    const secondReadAttemptId = reads.nextRequestId()!;
     for (let tick = 0; tick < 100; tick++) {
       reads.tick(10);
       for (let number = reads.nextRequestId(); number !== undefined; number = reads.nextRequestId())
-        numbers.push(number);
+        attemptIds.push(number);
     }
-    expect(numbers).toHaveLength(1 + 2 * 3);
-    expect(reads.takeResolved(numbers[0]!)).toEqual([1]);
-    expect(reads.takeResolved(later)).toEqual([2]);
-    expect(numbers.flatMap((number) => reads.takeResolved(number))).toEqual([]);
+    expect(attemptIds).toHaveLength(1 + 2 * 3);
+    expect(reads.takeResolved(attemptIds[0]!)).toEqual([1]);
+    expect(reads.takeResolved(secondReadAttemptId)).toEqual([2]);
+    expect(attemptIds.flatMap((number) => reads.takeResolved(number))).toEqual([]);
   });
 
   it('a follower has at most RAFT_FORWARDED_READS_MAX read requests in flight, and batches the remaining reads', () => {
-    const reads = create(0);
+    const reads = createForwardedReads(0);
     const attempts: number[] = [];
     for (let id = 0; id < 10; id++) {
       reads.add(id);
@@ -88,7 +88,7 @@ describe('ForwardedReads (reads that a follower forwards to the leader)', () => 
   });
 
   it('takeAll returns every forwarded read, sent or queued, when the leader is lost', () => {
-    const reads = create(0);
+    const reads = createForwardedReads(0);
     reads.add(1);
     reads.nextRequestId();
     reads.add(2);

@@ -7,15 +7,15 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { runScript } from './support/script.js';
 
-const FOLDER = new URL('./scripts/', import.meta.url);
-const names = readdirSync(FOLDER).filter((name) => name.endsWith('.txt'));
+const SCRIPTS_DIR = new URL('./scripts/', import.meta.url);
+const names = readdirSync(SCRIPTS_DIR).filter((name) => name.endsWith('.txt'));
 
 describe('Raft script tests', () => {
   it.each(names)('a scripted Raft cluster produces the trace recorded in %s', (name) => {
-    const file = new URL(name, FOLDER);
+    const file = new URL(name, SCRIPTS_DIR);
     const text = readFileSync(file, 'utf8');
-    const seen = runScript(text);
-    if (process.env.UPDATE_SCRIPTS === '1') writeFileSync(file, seen);
-    else expect(seen).toBe(text);
+    const actualOutput = runScript(text);
+    if (process.env.UPDATE_SCRIPTS === '1') writeFileSync(file, actualOutput);
+    else expect(actualOutput).toBe(text);
   });
 });

@@ -6,11 +6,19 @@ import { describe, expect, it } from 'vitest';
 import { createConfiguration, toEntryBatch, toMemberId } from '../../support/raft/entries.js';
 import { Cluster, TICKS } from './support/cluster.js';
 import { forge } from './support/forge.js';
-import { answers, ELECTION, elected, from, logOf, propose, send } from './support/thesis.js';
+import {
+  createClusterWithLeader,
+  ELECTION_TICKS,
+  getLogEntries,
+  propose,
+  send,
+  sentBy,
+  takeMessagesFrom,
+} from './support/thesis.js';
 
 describe('thesis 3.10: leadership transfer', () => {
   it('during a leadership transfer the leader rejects proposals, and the target wins without waiting for a timeout', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.act('a', ({ raft }) => {
       expect(raft.transferLeadership(toMemberId('b'))).toBe(true);
       expect(raft.propose(toEntryBatch(['x']), 0)).toBeUndefined();
@@ -20,12 +28,12 @@ describe('thesis 3.10: leadership transfer', () => {
   });
 
   it('a leadership transfer is aborted after an election timeout if the target does not respond', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.isolate('b');
     cluster.act('a', ({ raft }) => raft.transferLeadership(toMemberId('b')));
     cluster.tick('a', TICKS.heartbeatTicks);
     cluster.settle();
-    cluster.tick('a', ELECTION - TICKS.heartbeatTicks);
+    cluster.tick('a', ELECTION_TICKS - TICKS.heartbeatTicks);
     expect(cluster.get('a').raft).toMatchObject({ role: 'leader', isTransferring: false });
   });
 });
@@ -45,16 +53,16 @@ describe('thesis 10.2.1: a new leader that received a commit notice as a followe
   it('a new leader does not count entries committed by its election write against the uncommitted-bytes limit', () => {
     const limits = { uncommittedBytesMax: 8 };
     const { raft } = new Cluster(['a', 'b', 'c'], { limits }).get('b');
-    const hear = (text: string): void => raft.step(forge(text.split(' ')));
-    hear('a→b append term=1 prev=0@0 commit=0 1@1:xxxx');
-    hear('a→b commit term=1 entry=1@1');
-    hear('a→b timeoutNow term=1');
+    const receive = (text: string): void => raft.step(forge(text.split(' ')));
+    receive('a→b append term=1 prev=0@0 commit=0 1@1:xxxx');
+    receive('a→b commit term=1 entry=1@1');
+    receive('a→b timeoutNow term=1');
     const vote = raft.takeReady()!;
-    hear('c→b voteResponse term=2 granted');
+    receive('c→b voteResponse term=2 granted');
     raft.persisted(vote.token);
     expect(raft).toMatchObject({ role: 'leader', commitIndex: 1 });
     raft.persisted(raft.takeReady()!.token);
-    hear('c→b appendResponse term=2 index=2');
+    receive('c→b appendResponse term=2 index=2');
     expect(raft).toMatchObject({ commitIndex: 2 });
     expect(raft.propose(toEntryBatch(['1234']), 0)).toBe(3);
     expect(raft.propose(toEntryBatch(['5678']), 0)).toBe(4);
@@ -63,7 +71,7 @@ describe('thesis 10.2.1: a new leader that received a commit notice as a followe
 
 describe('thesis 4: membership', () => {
   it('4.1: a configuration takes effect as soon as it is appended to the log', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.act('a', ({ raft }) => raft.proposeConfiguration(createConfiguration(['a', 'b'])));
     propose(cluster, 'a', 'x');
     cluster.cut('a', 'c');
@@ -72,22 +80,22 @@ describe('thesis 4: membership', () => {
   });
 
   it('4.1: the leader allows one membership change at a time, and none before it commits an entry of its own term', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     const next = createConfiguration(['a', 'b', 'c', '+d']);
     cluster.act('a', ({ raft }) => {
       expect(raft.proposeConfiguration(createConfiguration(['a', 'b']))).toBe('accepted');
       expect(raft.proposeConfiguration(next)).toBe('pending');
     });
-    const fresh = new Cluster(['a', 'b', 'c']);
-    fresh.tick('a', ELECTION);
-    send(fresh, 'b→a voteResponse term=1 pre granted');
-    send(fresh, 'b→a voteResponse term=1 granted');
-    expect(fresh.get('a').raft.role).toBe('leader');
-    expect(fresh.get('a').raft.proposeConfiguration(next)).toBe('pending');
+    const newCluster = new Cluster(['a', 'b', 'c']);
+    newCluster.tick('a', ELECTION_TICKS);
+    send(newCluster, 'b→a voteResponse term=1 pre granted');
+    send(newCluster, 'b→a voteResponse term=1 granted');
+    expect(newCluster.get('a').raft.role).toBe('leader');
+    expect(newCluster.get('a').raft.proposeConfiguration(next)).toBe('pending');
   });
 
   it('4.1: the leader rejects a configuration that members could not decode (oversized member ID)', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     const next = createConfiguration(['a', 'b', 'c', `+${'d'.repeat(600)}`]);
     cluster.act('a', ({ raft }) => expect(raft.proposeConfiguration(next)).toBe('invalid'));
     expect(cluster.get('a').raft.configuration).toEqual(createConfiguration(['a', 'b', 'c']));
@@ -96,22 +104,22 @@ describe('thesis 4: membership', () => {
   it('4.1: a member responds to a vote request from a peer that is not in its configuration', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     send(cluster, 'x→b voteRequest term=1 last=0@0');
-    expect(answers(cluster, 'b')).toMatchObject([{ to: 'x', granted: true }]);
+    expect(takeMessagesFrom(cluster, 'b')).toMatchObject([{ to: 'x', granted: true }]);
   });
 
   it('4.2.1: a learner replicates entries, but does not count toward quorum and never campaigns', () => {
-    const cluster = elected(['a', 'b', '+c']);
+    const cluster = createClusterWithLeader(['a', 'b', '+c']);
     cluster.isolate('b');
     propose(cluster, 'a', 'x');
     cluster.settle();
-    expect(logOf(cluster, 'c')).toEqual(logOf(cluster, 'a'));
+    expect(getLogEntries(cluster, 'c')).toEqual(getLogEntries(cluster, 'a'));
     expect(cluster.get('a').raft.commitIndex).toBe(1);
-    cluster.tick('c', 10 * ELECTION);
+    cluster.tick('c', 10 * ELECTION_TICKS);
     expect(cluster.get('c').raft.role).toBe('follower');
   });
 
   it('4.2.1: a learner is not promoted while it lacks entries that the leader has trimmed', () => {
-    const cluster = elected(['a', 'b', '+c']);
+    const cluster = createClusterWithLeader(['a', 'b', '+c']);
     cluster.cut('a', 'c');
     for (const value of ['x', 'y', 'z']) propose(cluster, 'a', value);
     cluster.settle();
@@ -123,19 +131,19 @@ describe('thesis 4: membership', () => {
   });
 
   it('4.2.2: a leader that removes itself leads until the change commits, without counting itself toward quorum', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.act('a', ({ raft }) => raft.proposeConfiguration(createConfiguration(['b', 'c'])));
-    cluster.deliver(from('a'));
-    cluster.deliver(from('b'));
+    cluster.deliver(sentBy('a'));
+    cluster.deliver(sentBy('b'));
     expect(cluster.get('a').raft).toMatchObject({ role: 'leader', commitIndex: 1 });
-    cluster.deliver(from('c'));
+    cluster.deliver(sentBy('c'));
     expect(cluster.get('a').raft).toMatchObject({ role: 'follower', commitIndex: 2 });
-    cluster.tick('a', 10 * ELECTION);
+    cluster.tick('a', 10 * ELECTION_TICKS);
     expect(cluster.get('a').raft.role).toBe('follower');
   });
 
   it('4.2.3: members with a live leader ignore vote requests, so removed members cannot disrupt the cluster', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     send(cluster, 'c→b voteRequest term=7 last=9@6');
     send(cluster, 'c→a voteRequest term=7 last=9@6');
     expect(cluster.get('b').raft.term).toBe(1);
@@ -146,7 +154,7 @@ describe('thesis 4: membership', () => {
 
 describe('thesis 5: compaction', () => {
   it('a snapshot carries index, term and configuration, and replication resumes after it is installed', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.isolate('c');
     propose(cluster, 'a', 'x', 'y');
     cluster.settle();
@@ -166,15 +174,15 @@ describe('thesis 5: compaction', () => {
 
 describe('thesis 6: clients', () => {
   it('6.2: a leader steps down when it has no contact with a quorum for an election timeout', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.isolate('a');
-    cluster.tick('a', 2 * ELECTION);
+    cluster.tick('a', 2 * ELECTION_TICKS);
     expect(cluster.get('a').raft).toMatchObject({ role: 'follower', leader: undefined });
   });
 
   it('6.4: a new leader delays reads until the no-op entry of its own term is committed', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
-    cluster.tick('a', ELECTION);
+    cluster.tick('a', ELECTION_TICKS);
     send(cluster, 'b→a voteResponse term=1 pre granted');
     send(cluster, 'b→a voteResponse term=1 granted');
     cluster.act('a', ({ raft }) => raft.readIndex(1));
@@ -185,31 +193,31 @@ describe('thesis 6: clients', () => {
   });
 
   it('6.4: heartbeats sent for a read reset the timer for periodic heartbeats', () => {
-    const cluster = elected(['a', 'b', 'c']);
-    const heartbeats = () => cluster.take(from('a', 'heartbeat')).length;
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
+    const takeHeartbeatCount = () => cluster.take(sentBy('a', 'heartbeat')).length;
     cluster.tick('a', TICKS.heartbeatTicks - 1);
-    heartbeats();
+    takeHeartbeatCount();
     cluster.act('a', ({ raft }) => raft.readIndex(1));
-    expect(heartbeats()).toBe(2);
+    expect(takeHeartbeatCount()).toBe(2);
     cluster.tick('a', TICKS.heartbeatTicks - 1);
-    expect(heartbeats()).toBe(0);
+    expect(takeHeartbeatCount()).toBe(0);
     cluster.tick('a');
-    expect(heartbeats()).toBe(2);
+    expect(takeHeartbeatCount()).toBe(2);
   });
 
   it('6.4: a deposed leader fails reads instead of serving them', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.isolate('a');
     cluster.elect('b');
     propose(cluster, 'b', 'x');
     cluster.settle();
     cluster.act('a', ({ raft }) => raft.readIndex(1));
-    cluster.tick('a', 2 * ELECTION);
+    cluster.tick('a', 2 * ELECTION_TICKS);
     expect(cluster.get('a')).toMatchObject({ reads: [], readsFailed: [1] });
   });
 
   it('6.4: a follower serves reads at an index that the leader has confirmed', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     propose(cluster, 'a', 'x');
     cluster.settle();
     cluster.act('b', ({ raft }) => raft.readIndex(1));
@@ -220,9 +228,9 @@ describe('thesis 6: clients', () => {
 
 describe('thesis 9.6: pre-vote', () => {
   it('with pre-vote, a partitioned member never increments its term and does not disrupt the leader on rejoining', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.isolate('c');
-    cluster.tick('c', 100 * ELECTION);
+    cluster.tick('c', 100 * ELECTION_TICKS);
     expect(cluster.get('c').raft.term).toBe(1);
     cluster.heal();
     cluster.tick('a', TICKS.heartbeatTicks);
@@ -235,14 +243,14 @@ describe('thesis 9.6: pre-vote', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     send(cluster, 'a→b voteRequest term=1 last=0@0 pre');
     send(cluster, 'c→b voteRequest term=1 last=0@0 pre');
-    expect(answers(cluster, 'b')).toMatchObject([{ granted: true }, { granted: true }]);
+    expect(takeMessagesFrom(cluster, 'b')).toMatchObject([{ granted: true }, { granted: true }]);
     expect(cluster.get('b').disk.hardState).toMatchObject({ term: 0, votedFor: undefined });
   });
 });
 
 describe('thesis 10.2: performance', () => {
   it('10.2.1: the leader sends appends before its own disk write completes, and entries can commit without that write', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.get('a').isSlow = true;
     propose(cluster, 'a', 'x');
     cluster.settle();
@@ -253,13 +261,13 @@ describe('thesis 10.2: performance', () => {
   });
 
   it('10.2.2: proposals made before the same Ready are batched into one append, and appends are pipelined', () => {
-    const cluster = elected(['a', 'b']);
+    const cluster = createClusterWithLeader(['a', 'b']);
     cluster.act('a', ({ raft }) => {
       raft.propose(toEntryBatch(['x']), 0);
       raft.propose(toEntryBatch(['y']), 0);
     });
     propose(cluster, 'a', 'z');
-    const appends = cluster.take(from('a', 'append'));
+    const appends = cluster.take(sentBy('a', 'append'));
     expect(appends).toMatchObject([
       { runs: [{ first: 2 }, { first: 3 }] },
       { runs: [{ first: 4 }] },

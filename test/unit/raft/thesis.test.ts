@@ -7,26 +7,34 @@
 import { describe, expect, it } from 'vitest';
 import { toMemberId } from '../../support/raft/entries.js';
 import { Cluster, TICKS } from './support/cluster.js';
-import { answers, ELECTION, elected, from, logOf, propose, send } from './support/thesis.js';
+import {
+  createClusterWithLeader,
+  ELECTION_TICKS,
+  getLogEntries,
+  propose,
+  send,
+  sentBy,
+  takeMessagesFrom,
+} from './support/thesis.js';
 
 describe('thesis 3.3: terms', () => {
   it('a leader that sees a higher term adopts it and steps down', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     send(cluster, 'b→a heartbeat term=5 round=1');
     expect(cluster.get('a').raft).toMatchObject({ role: 'follower', term: 5, leader: 'b' });
   });
 
   it('a member rejects an append from an earlier term', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     send(cluster, 'c→b append term=0 prev=0@0 commit=0 1@0:x');
-    expect(answers(cluster, 'b')).toMatchObject([{ accepted: false, term: 1 }]);
+    expect(takeMessagesFrom(cluster, 'b')).toMatchObject([{ accepted: false, term: 1 }]);
   });
 });
 
 describe('thesis 3.4: leader election', () => {
   it('a follower that receives heartbeats from its leader never starts an election', () => {
-    const cluster = elected(['a', 'b', 'c']);
-    for (let i = 0; i < 10 * ELECTION; i++) {
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
+    for (let i = 0; i < 10 * ELECTION_TICKS; i++) {
       for (const name of ['a', 'b', 'c']) cluster.tick(name);
       cluster.settle();
     }
@@ -37,7 +45,7 @@ describe('thesis 3.4: leader election', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     send(cluster, 'a→b voteRequest term=1 last=0@0');
     send(cluster, 'c→b voteRequest term=1 last=0@0');
-    expect(answers(cluster, 'b')).toMatchObject([
+    expect(takeMessagesFrom(cluster, 'b')).toMatchObject([
       { to: 'a', granted: true },
       { to: 'c', granted: false },
     ]);
@@ -45,7 +53,7 @@ describe('thesis 3.4: leader election', () => {
 
   it('a candidate becomes a follower when it receives a heartbeat from the leader of its term', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
-    cluster.tick('a', ELECTION);
+    cluster.tick('a', ELECTION_TICKS);
     send(cluster, 'b→a voteResponse term=1 pre granted');
     expect(cluster.get('a').raft).toMatchObject({ role: 'candidate', term: 1 });
     send(cluster, 'c→a heartbeat term=1 round=1');
@@ -53,20 +61,20 @@ describe('thesis 3.4: leader election', () => {
   });
 
   it('the election timeout is re-randomized over the full interval for each election, to resolve split votes', () => {
-    const drawn: number[] = [];
+    const randomValues: number[] = [];
     const bounds: number[] = [];
     const random = {
       below(bound: number) {
         bounds.push(bound);
-        return drawn.shift() ?? 0;
+        return randomValues.shift() ?? 0;
       },
     };
     const cluster = new Cluster(['a', 'b', 'c'], { random });
     expect(bounds).toContain(TICKS.electionTicksMax - TICKS.electionTicksMin + 1);
-    drawn.push(7);
-    cluster.tick('a', ELECTION);
+    randomValues.push(7);
+    cluster.tick('a', ELECTION_TICKS);
     cluster.take();
-    cluster.tick('a', ELECTION + 6);
+    cluster.tick('a', ELECTION_TICKS + 6);
     expect(cluster.take()).toHaveLength(0);
     cluster.tick('a');
     expect(cluster.take()).toHaveLength(2);
@@ -74,7 +82,7 @@ describe('thesis 3.4: leader election', () => {
 
   it('a candidate reverts to follower as soon as a majority rejects its pre-vote', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
-    cluster.tick('a', ELECTION);
+    cluster.tick('a', ELECTION_TICKS);
     send(cluster, 'b→a voteResponse term=0 pre refused');
     send(cluster, 'c→a voteResponse term=0 pre refused');
     expect(cluster.get('a').raft.role).toBe('follower');
@@ -84,9 +92,9 @@ describe('thesis 3.4: leader election', () => {
 describe('thesis figure 3.2: safety properties', () => {
   it('election safety: at most one of two candidates in the same term wins', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
-    cluster.tick('a', ELECTION);
+    cluster.tick('a', ELECTION_TICKS);
     send(cluster, 'b→a voteResponse term=1 pre granted');
-    cluster.tick('c', ELECTION);
+    cluster.tick('c', ELECTION_TICKS);
     send(cluster, 'b→c voteResponse term=1 pre granted');
     expect([cluster.get('a').raft.role, cluster.get('c').raft.role]).toEqual([
       'candidate',
@@ -98,12 +106,12 @@ describe('thesis figure 3.2: safety properties', () => {
   });
 
   it("leader append-only: no incoming message of the same term changes the leader's log", () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     propose(cluster, 'a', 'x');
-    const before = logOf(cluster, 'a');
+    const before = getLogEntries(cluster, 'a');
     send(cluster, 'b→a append term=1 prev=0@0 commit=0 1@1:evil');
     send(cluster, 'b→a installSnapshot term=1 snapshot=9@1');
-    expect(logOf(cluster, 'a')).toEqual(before);
+    expect(getLogEntries(cluster, 'a')).toEqual(before);
     expect(cluster.get('a').raft.role).toBe('leader');
   });
 
@@ -112,13 +120,13 @@ describe('thesis figure 3.2: safety properties', () => {
     send(cluster, 'a→b append term=2 prev=0@0 commit=0 1@1:x,y');
     send(cluster, 'a→b append term=2 prev=2@2 commit=0 3@2:z');
     send(cluster, 'a→b append term=2 prev=3@1 commit=0 4@2:z');
-    expect(logOf(cluster, 'b')).toEqual(['x@1', 'y@1']);
+    expect(getLogEntries(cluster, 'b')).toEqual(['x@1', 'y@1']);
     send(cluster, 'a→b append term=2 prev=2@1 commit=0 3@2:z');
-    expect(logOf(cluster, 'b')).toEqual(['x@1', 'y@1', 'z@2']);
+    expect(getLogEntries(cluster, 'b')).toEqual(['x@1', 'y@1', 'z@2']);
   });
 
   it('leader completeness: a member that lacks a committed entry cannot win an election', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.isolate('c');
     propose(cluster, 'a', 'x');
     cluster.settle();
@@ -127,7 +135,7 @@ describe('thesis figure 3.2: safety properties', () => {
     cluster.heal();
     cluster.act('b', ({ raft }) => raft.peerDown(toMemberId('a')));
     for (let i = 0; i < 5; i++) {
-      cluster.tick('c', ELECTION);
+      cluster.tick('c', ELECTION_TICKS);
       cluster.settle();
     }
     expect(cluster.get('c').raft.role).not.toBe('leader');
@@ -136,10 +144,10 @@ describe('thesis figure 3.2: safety properties', () => {
   });
 
   it('state machine safety: an applied entry survives even if the leader crashes before announcing the commit', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     propose(cluster, 'a', 'x');
-    cluster.deliver(from('a'));
-    cluster.deliver(from('b'));
+    cluster.deliver(sentBy('a'));
+    cluster.deliver(sentBy('b'));
     expect(cluster.get('a').applied.at(-1)?.text).toBe('x');
     cluster.crash('a');
     cluster.elect('c');
@@ -149,24 +157,24 @@ describe('thesis figure 3.2: safety properties', () => {
 
 describe('thesis 3.5: log replication', () => {
   it('an entry is committed once the leader has replicated it on a majority', () => {
-    const cluster = elected(['a', 'b', 'c', 'd', 'e']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c', 'd', 'e']);
     propose(cluster, 'a', 'x');
-    cluster.deliver(from('a'));
-    cluster.deliver(from('b'));
+    cluster.deliver(sentBy('a'));
+    cluster.deliver(sentBy('b'));
     expect(cluster.get('a').raft.commitIndex).toBe(1);
-    cluster.deliver(from('c'));
+    cluster.deliver(sentBy('c'));
     expect(cluster.get('a').raft.commitIndex).toBe(2);
   });
 
   it("the leader retries indefinitely until a lagging follower's log matches its own", () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.isolate('c');
     for (let i = 0; i < 20; i++) propose(cluster, 'a', `x${i}`);
     cluster.settle();
     cluster.heal();
     cluster.tick('a', TICKS.heartbeatTicks);
     cluster.settle();
-    expect(logOf(cluster, 'c')).toEqual(logOf(cluster, 'a'));
+    expect(getLogEntries(cluster, 'c')).toEqual(getLogEntries(cluster, 'a'));
   });
 });
 
@@ -177,15 +185,18 @@ describe('thesis 3.6: safety', () => {
     ['a longer log with the same last term', '4@2', true],
     ['a shorter log with the same last term', '2@2', false],
     ['a longer log with a lower last term', '9@1', false],
-  ])('3.6.1: a member votes only for a candidate whose log is at least as up to date (candidate has %s)', (_, last, granted) => {
-    const cluster = new Cluster(['a', 'b', 'c']);
-    send(cluster, 'a→b append term=2 prev=0@0 commit=0 1@1:x 2@2:y,z');
-    cluster.act('b', ({ raft }) => raft.peerDown(toMemberId('a')));
-    cluster.take();
-    send(cluster, `c→b voteRequest term=9 last=${last} pre`);
-    send(cluster, `c→b voteRequest term=9 last=${last}`);
-    expect(answers(cluster, 'b')).toMatchObject([{ granted }, { granted }]);
-  });
+  ])(
+    '3.6.1: a member votes only for a candidate whose log is at least as up to date (candidate has %s)',
+    (_, last, granted) => {
+      const cluster = new Cluster(['a', 'b', 'c']);
+      send(cluster, 'a→b append term=2 prev=0@0 commit=0 1@1:x 2@2:y,z');
+      cluster.act('b', ({ raft }) => raft.peerDown(toMemberId('a')));
+      cluster.take();
+      send(cluster, `c→b voteRequest term=9 last=${last} pre`);
+      send(cluster, `c→b voteRequest term=9 last=${last}`);
+      expect(takeMessagesFrom(cluster, 'b')).toMatchObject([{ granted }, { granted }]);
+    },
+  );
 
   it('3.6.2: entries from earlier terms are not committed by counting replicas (script r03 covers figure 3.7)', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
@@ -193,7 +204,7 @@ describe('thesis 3.6: safety', () => {
     send(cluster, 'x→b append term=1 prev=0@0 commit=0 1@1:old');
     cluster.take();
     cluster.act('b', ({ raft }) => raft.peerDown(toMemberId('x')));
-    cluster.tick('a', ELECTION);
+    cluster.tick('a', ELECTION_TICKS);
     cluster.settle();
     expect(cluster.get('a').raft).toMatchObject({ role: 'leader', commitIndex: 2 });
     const trace = cluster.trace.join('\n');
@@ -203,32 +214,32 @@ describe('thesis 3.6: safety', () => {
 
 describe('thesis 3.7 and 3.8: crashes and persistent state', () => {
   it("3.7: a duplicated append leaves the follower's log identical to the leader's", () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     propose(cluster, 'a', 'x');
-    const appends = cluster.take(from('a'));
+    const appends = cluster.take(sentBy('a'));
     for (const message of [...appends, ...appends]) cluster.step(message);
     cluster.settle();
-    expect(logOf(cluster, 'b')).toEqual(logOf(cluster, 'a'));
+    expect(getLogEntries(cluster, 'b')).toEqual(getLogEntries(cluster, 'a'));
   });
 
   it('3.8: term, vote and log survive a restart', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     propose(cluster, 'a', 'x');
     cluster.settle();
-    const before = logOf(cluster, 'b');
+    const before = getLogEntries(cluster, 'b');
     cluster.crash('b');
     cluster.restart('b');
     expect(cluster.get('b').disk.hardState).toMatchObject({ term: 1, votedFor: 'a' });
-    expect(logOf(cluster, 'b')).toEqual(before);
+    expect(getLogEntries(cluster, 'b')).toEqual(before);
   });
 
   it('3.8: a follower acknowledges an append only after it is persisted', () => {
-    const cluster = elected(['a', 'b', 'c']);
+    const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.get('b').isSlow = true;
     propose(cluster, 'a', 'x');
-    cluster.deliver(from('a'));
-    expect(answers(cluster, 'b')).toEqual([]);
+    cluster.deliver(sentBy('a'));
+    expect(takeMessagesFrom(cluster, 'b')).toEqual([]);
     cluster.get('b').persist();
-    expect(answers(cluster, 'b')).toMatchObject([{ type: 'appendResponse', index: 2 }]);
+    expect(takeMessagesFrom(cluster, 'b')).toMatchObject([{ type: 'appendResponse', index: 2 }]);
   });
 });

@@ -19,8 +19,8 @@ describe('quorumValue', () => {
   it('quorumValue returns the highest value that a majority has reached', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(9), { minLength: 1, maxLength: 9 }), (values) => {
-        const reachedBy = (value: number) => values.filter((v) => v >= value).length;
-        const candidates = values.filter((value) => reachedBy(value) * 2 > values.length);
+        const countAtLeast = (value: number) => values.filter((v) => v >= value).length;
+        const candidates = values.filter((value) => countAtLeast(value) * 2 > values.length);
         expect(quorumValue([...values])).toBe(Math.max(...candidates));
       }),
       { numRuns: 2000 },
@@ -37,15 +37,15 @@ describe('voteResult', () => {
   it('voteResult is won with a majority, pending while a majority is still possible, and lost otherwise', () => {
     const anyVote = fc.constantFrom(true, false, undefined);
     fc.assert(
-      fc.property(fc.array(anyVote, { minLength: 1, maxLength: 9 }), (cast) => {
-        const voters = cast.map((_, i) => toMemberId(`m${i}`));
+      fc.property(fc.array(anyVote, { minLength: 1, maxLength: 9 }), (ballots) => {
+        const voters = ballots.map((_, i) => toMemberId(`m${i}`));
         const votes = new Map(
-          cast.flatMap((vote, i) => (vote === undefined ? [] : [[voters[i]!, vote] as const])),
+          ballots.flatMap((vote, i) => (vote === undefined ? [] : [[voters[i]!, vote] as const])),
         );
         votes.set(toMemberId('stranger'), true);
-        const isMajority = (count: number) => count * 2 > cast.length;
-        const granted = cast.filter((vote) => vote === true).length;
-        const possible = cast.filter((vote) => vote !== false).length;
+        const isMajority = (count: number) => count * 2 > ballots.length;
+        const granted = ballots.filter((vote) => vote === true).length;
+        const possible = ballots.filter((vote) => vote !== false).length;
         const expected = isMajority(granted) ? 'won' : isMajority(possible) ? 'pending' : 'lost';
         expect(voteResult(voters, votes)).toBe(expected);
       }),
@@ -55,7 +55,7 @@ describe('voteResult', () => {
 });
 
 /** Reference implementation of the Raft log as a plain array of entries. */
-class SlowLog {
+class ReferenceLog {
   trimmed = { index: 0, term: 0 };
   entries: PlainEntry[] = [];
 
@@ -87,37 +87,37 @@ const anyStep: fc.Arbitrary<Step> = fc.record({
   at: fc.nat(100),
 });
 
-function take(log: RaftLog, slow: SlowLog, step: Step): void {
-  const span = slow.last - slow.trimmed.index;
+function applyStep(log: RaftLog, reference: ReferenceLog, step: Step): void {
+  const span = reference.last - reference.trimmed.index;
   if (step.kind === 'append') {
-    append(log, slow, step);
+    append(log, reference, step);
     return;
   }
   if (span === 0) return;
-  const index = asIndex(slow.trimmed.index + 1 + (step.at % span));
+  const index = asIndex(reference.trimmed.index + 1 + (step.at % span));
   if (step.kind === 'truncate') {
     log.truncate(index);
-    slow.entries = slow.entries.filter((entry) => entry.index < index);
+    reference.entries = reference.entries.filter((entry) => entry.index < index);
   } else {
     log.trim(index);
-    slow.trimmed = { index, term: slow.termAt(index)! };
-    slow.entries = slow.entries.filter((entry) => entry.index > index);
+    reference.trimmed = { index, term: reference.termAt(index)! };
+    reference.entries = reference.entries.filter((entry) => entry.index > index);
   }
 }
 
-function append(log: RaftLog, slow: SlowLog, step: Step): void {
+function append(log: RaftLog, reference: ReferenceLog, step: Step): void {
   const term = Math.max(1, log.lastTerm + step.termStep);
-  const texts = Array.from({ length: step.count }, (_, i) => `${slow.last + i}`);
-  const run = createLogBatch(slow.last + 1, term, texts);
+  const texts = Array.from({ length: step.count }, (_, i) => `${reference.last + i}`);
+  const run = createLogBatch(reference.last + 1, term, texts);
   log.append(run);
-  slow.entries.push(...toPlainEntries([run]));
+  reference.entries.push(...toPlainEntries([run]));
 }
 
-function build(steps: readonly Step[]): { log: RaftLog; slow: SlowLog } {
+function buildLogs(steps: readonly Step[]): { log: RaftLog; reference: ReferenceLog } {
   const log = new RaftLog({ index: asIndex(0), term: asTerm(0) }, []);
-  const slow = new SlowLog();
-  for (const step of steps) take(log, slow, step);
-  return { log, slow };
+  const reference = new ReferenceLog();
+  for (const step of steps) applyStep(log, reference, step);
+  return { log, reference };
 }
 
 const anySteps = fc.array(anyStep, { minLength: 1, maxLength: 25 });
@@ -126,14 +126,14 @@ describe('RaftLog', () => {
   it('RaftLog holds the same entries as a plain array after random appends, truncations and trims', () => {
     fc.assert(
       fc.property(anySteps, fc.nat(60), fc.nat(20), (steps, from, length) => {
-        const { log, slow } = build(steps);
-        expect([log.lastIndex, log.trimmed]).toEqual([slow.last, slow.trimmed]);
-        for (let index = 0; index <= slow.last + 2; index++) {
-          expect(log.termAt(asIndex(index))).toBe(slow.termAt(index));
+        const { log, reference } = buildLogs(steps);
+        expect([log.lastIndex, log.trimmed]).toEqual([reference.last, reference.trimmed]);
+        for (let index = 0; index <= reference.last + 2; index++) {
+          expect(log.termAt(asIndex(index))).toBe(reference.termAt(index));
         }
-        const low = Math.max(from, slow.trimmed.index + 1);
-        const high = Math.min(low + length, slow.last);
-        const expected = slow.between(low, high);
+        const low = Math.max(from, reference.trimmed.index + 1);
+        const high = Math.min(low + length, reference.last);
+        const expected = reference.between(low, high);
         expect(toPlainEntries(log.read(asIndex(low), asIndex(high)))).toEqual(expected);
         const bytes = expected.reduce((sum, entry) => sum + entry.text.length, 0);
         expect(log.bytesBetween(asIndex(low), asIndex(high))).toBe(bytes);
@@ -145,9 +145,10 @@ describe('RaftLog', () => {
   it('lastIndexWithin matches a linear backward search for the last entry at or below a term', () => {
     fc.assert(
       fc.property(anySteps, fc.nat(60), fc.nat(20), (steps, index, term) => {
-        const { log, slow } = build(steps);
-        let expected = Math.min(index, slow.last);
-        while (expected > slow.trimmed.index && slow.termAt(expected)! > term) expected -= 1;
+        const { log, reference } = buildLogs(steps);
+        let expected = Math.min(index, reference.last);
+        while (expected > reference.trimmed.index && reference.termAt(expected)! > term)
+          expected -= 1;
         expect(log.lastIndexWithin(asIndex(index), asTerm(term))).toBe(expected);
       }),
       { numRuns: 500 },
@@ -156,12 +157,13 @@ describe('RaftLog', () => {
 
   it('firstDifference matches an entry-by-entry comparison of two logs', () => {
     fc.assert(
-      fc.property(anySteps, anySteps, (ours, theirs) => {
-        const { log, slow } = build(ours);
-        const others = build(theirs.filter((step) => step.kind !== 'trim')).log;
-        const runs = others.read(asIndex(1), others.lastIndex);
+      fc.property(anySteps, anySteps, (localSteps, remoteSteps) => {
+        const { log, reference } = buildLogs(localSteps);
+        const remoteLog = buildLogs(remoteSteps.filter((step) => step.kind !== 'trim')).log;
+        const runs = remoteLog.read(asIndex(1), remoteLog.lastIndex);
         const expected = toPlainEntries(runs).find(
-          (entry) => entry.index > slow.trimmed.index && slow.termAt(entry.index) !== entry.term,
+          (entry) =>
+            entry.index > reference.trimmed.index && reference.termAt(entry.index) !== entry.term,
         );
         expect(log.findFirstConflict(runs)).toBe(expected?.index);
       }),
@@ -172,16 +174,16 @@ describe('RaftLog', () => {
   it('successive size-limited reads of the Raft log add up to the entire log', () => {
     fc.assert(
       fc.property(anySteps, fc.integer({ min: 1, max: 120 }), (steps, bytesMax) => {
-        const { log, slow } = build(steps);
-        const read: LogBatch[] = [];
+        const { log, reference } = buildLogs(steps);
+        const batchesRead: LogBatch[] = [];
         let next = log.trimmed.index + 1;
         while (next <= log.lastIndex) {
           const runs = log.readBounded(asIndex(next), bytesMax);
           expect(runs.length).toBeGreaterThan(0);
-          read.push(...runs);
+          batchesRead.push(...runs);
           next = toPlainEntries(runs).at(-1)!.index + 1;
         }
-        expect(toPlainEntries(read)).toEqual(slow.entries);
+        expect(toPlainEntries(batchesRead)).toEqual(reference.entries);
       }),
       { numRuns: 500 },
     );

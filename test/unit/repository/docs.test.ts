@@ -4,27 +4,29 @@ import { expect, test } from 'vitest';
 import { ERROR_CODES, isRetryable } from '../../../src/model/errors.js';
 
 const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
-const rows = (text: string) => [...text.matchAll(/^\| (\w+) \|(.*)\|$/gm)];
+const parseTableRows = (text: string) => [...text.matchAll(/^\| (\w+) \|(.*)\|$/gm)];
 
 test('docs/reference/errors.md lists every code, with whether it is retryable', () => {
-  const listed = rows(read('docs/reference/errors.md')).filter(([, code]) => code !== 'Code');
-  expect(listed.map(([, code]) => code).sort()).toEqual([...ERROR_CODES].sort());
-  for (const [, code, rest] of listed) {
-    const known = ERROR_CODES.find((name) => name === code)!;
-    expect([code, rest!.includes('| yes ')]).toEqual([code, isRetryable(known)]);
+  const documentedRows = parseTableRows(read('docs/reference/errors.md')).filter(
+    ([, code]) => code !== 'Code',
+  );
+  expect(documentedRows.map(([, code]) => code).sort()).toEqual([...ERROR_CODES].sort());
+  for (const [, code, rest] of documentedRows) {
+    const errorCode = ERROR_CODES.find((name) => name === code)!;
+    expect([code, rest!.includes('| yes ')]).toEqual([code, isRetryable(errorCode)]);
   }
 });
 
 test('docs/internals/build-rules.md has the 28 rules, in order', () => {
-  const rules = rows(read('docs/internals/build-rules.md')).map(([, code]) => code);
-  const wanted = Array.from({ length: 28 }, (_, i) => `R${i + 1}`);
-  expect(rules.filter((code) => code !== 'Rule')).toEqual(wanted);
+  const rules = parseTableRows(read('docs/internals/build-rules.md')).map(([, code]) => code);
+  const expectedRules = Array.from({ length: 28 }, (_, i) => `R${i + 1}`);
+  expect(rules.filter((code) => code !== 'Rule')).toEqual(expectedRules);
 });
 
 test('docs/internals/guarantees.md lists every guarantee code only once', () => {
-  const codes = rows(read('docs/internals/guarantees.md')).map(([, code]) => code);
-  const promises = codes.filter((code) => code !== 'Code');
-  expect(new Set(promises).size).toBe(promises.length);
+  const codes = parseTableRows(read('docs/internals/guarantees.md')).map(([, code]) => code);
+  const guaranteeCodes = codes.filter((code) => code !== 'Code');
+  expect(new Set(guaranteeCodes).size).toBe(guaranteeCodes.length);
 });
 
 test('every .mjs file that a package.json script runs exists', () => {

@@ -22,16 +22,16 @@ const SMALL_ENTRIES = [
 ];
 const read = (path: string): string => readFileSync(`${ROOT}${path}`, 'utf8');
 
-const TABLE = [
+const CASES = [
   ...ENTRIES.map((entry) => [entry, 5] as const),
   ...SMALL_ENTRIES.map((entry) => [entry, 2] as const),
 ];
 
-test.each(TABLE)('every export of %s is documented', (entry, least) => {
+test.each(CASES)('every export of %s is documented', (entry, minExports) => {
   const names = listPublicNames(entry, read);
-  expect(names.length).toBeGreaterThanOrEqual(least);
-  const silent = names.filter(({ isDocumented }) => !isDocumented);
-  expect(silent.map(({ name, path }) => `${path}: ${name}`)).toEqual([]);
+  expect(names.length).toBeGreaterThanOrEqual(minExports);
+  const undocumented = names.filter(({ isDocumented }) => !isDocumented);
+  expect(undocumented.map(({ name, path }) => `${path}: ${name}`)).toEqual([]);
 });
 
 test('publicNames follows re-exports, and does not count a file header as the doc comment of the first export', () => {

@@ -31,8 +31,8 @@ import { findFunctions, findImports, stripCommentsAndStrings } from '../../suppo
 import { checkTierRules } from '../../support/tidy/tiers.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
-const CODE = /\.(tsx?|mjs|js)$/;
-const ENTRIES = [
+const CODE_FILE_PATTERN = /\.(tsx?|mjs|js)$/;
+const ENTRY_POINTS = [
   'src/cli/main.ts',
   'src/client/index.ts',
   'src/testing/index.ts',
@@ -45,7 +45,7 @@ const ENTRIES = [
   'src/ui/main.tsx',
 ];
 /** Matches the in-memory fakes of I/O interfaces, which only tests use. */
-const TWIN = /^src\/\w+\/memory-[\w-]+\.ts$/;
+const IN_MEMORY_FAKE_PATTERN = /^src\/\w+\/memory-[\w-]+\.ts$/;
 const TOP_DOCUMENTS = [
   'README.md',
   'ARCHITECTURE.md',
@@ -56,15 +56,15 @@ const TOP_DOCUMENTS = [
   'cluster/docker/README.md',
 ];
 
-function read(folder: string): Map<string, string> {
-  const paths: string[] = existsSync(join(ROOT, folder)) ? listFiles(folder) : [];
-  const code = paths.filter((path) => CODE.test(path));
+function readSources(dir: string): Map<string, string> {
+  const paths: string[] = existsSync(join(ROOT, dir)) ? listFiles(dir) : [];
+  const code = paths.filter((path) => CODE_FILE_PATTERN.test(path));
   return new Map(code.map((path) => [path, readFileSync(join(ROOT, path), 'utf8')]));
 }
 
-const src = new Map([...read('src')].filter(([path]) => !path.startsWith('src/gen/')));
+const src = new Map([...readSources('src')].filter(([path]) => !path.startsWith('src/gen/')));
 /** Standalone programs. They follow the same size and header rules as `src`. */
-const PROGRAM_FOLDERS = [
+const PROGRAM_DIRS = [
   '.ci',
   'scripts',
   'docs/examples',
@@ -72,21 +72,21 @@ const PROGRAM_FOLDERS = [
   'test/bench',
   'test/tools',
 ];
-const programs = new Map(PROGRAM_FOLDERS.flatMap((folder) => [...read(folder)]));
-const tests = new Map([...read('test')].filter(([path]) => !programs.has(path)));
-const all = new Map([...src, ...tests, ...programs]);
+const programs = new Map(PROGRAM_DIRS.flatMap((dir) => [...readSources(dir)]));
+const tests = new Map([...readSources('test')].filter(([path]) => !programs.has(path)));
+const allSources = new Map([...src, ...tests, ...programs]);
 
 type Check = (path: string, source: string) => string[];
-const over = (files: ReadonlyMap<string, string>, check: Check) =>
+const runCheck = (files: ReadonlyMap<string, string>, check: Check) =>
   [...files].flatMap(([path, source]) => check(path, source));
-const belowSrc =
+const relativeToSrc =
   (check: Check): Check =>
   (path, source) =>
     check(path.slice('src/'.length), source);
 
 describe('the repository', () => {
   test('imports follow the layer order, in one direction only', () => {
-    expect(over(src, belowSrc(checkImports))).toEqual([]);
+    expect(runCheck(src, relativeToSrc(checkImports))).toEqual([]);
   });
 
   test('the sources have no import cycles, including type-only imports', () => {
@@ -94,96 +94,102 @@ describe('the repository', () => {
   });
 
   test('pure layers use no timers, clocks, randomness or async code', () => {
-    expect(over(src, belowSrc(checkPurity))).toEqual([]);
+    expect(runCheck(src, relativeToSrc(checkPurity))).toEqual([]);
   });
 
   test('only the shared routing code checks whether an instance is UP', () => {
-    expect(over(src, belowSrc(checkStateComparisons))).toEqual([]);
+    expect(runCheck(src, relativeToSrc(checkStateComparisons))).toEqual([]);
     expect(checkStateComparisons('protocols/dns/zone.ts', "state === 'UP'")).toHaveLength(1);
   });
 
   test('protocol adapters do not use the system clock', () => {
-    expect(over(src, belowSrc(checkClockUsage))).toEqual([]);
+    expect(runCheck(src, relativeToSrc(checkClockUsage))).toEqual([]);
   });
 
   test('files and functions stay within the size limits', () => {
-    expect(over(new Map([...src, ...programs]), checkSizes)).toEqual([]);
-    const long = over(tests, checkSizes).filter((problem) => problem.includes('allowed'));
-    expect(long).toEqual([]);
+    expect(runCheck(new Map([...src, ...programs]), checkSizes)).toEqual([]);
+    const oversized = runCheck(tests, checkSizes).filter((violation) =>
+      violation.includes('allowed'),
+    );
+    expect(oversized).toEqual([]);
   });
 
   test('the code contains no banned words', () => {
-    const spoken = new Map([...all].filter(([path]) => !path.startsWith('test/support/tidy/')));
-    spoken.delete('test/unit/repository/tidy.test.ts');
-    expect(over(spoken, checkBannedWords)).toEqual([]);
+    const checkedSources = new Map(
+      [...allSources].filter(([path]) => !path.startsWith('test/support/tidy/')),
+    );
+    checkedSources.delete('test/unit/repository/tidy.test.ts');
+    expect(runCheck(checkedSources, checkBannedWords)).toEqual([]);
   });
 
   test('all file names follow the naming rules', () => {
-    expect([...all.keys()].flatMap(checkFileName)).toEqual([]);
+    expect([...allSources.keys()].flatMap(checkFileName)).toEqual([]);
   });
 
   test('every source file starts with a header comment', () => {
-    expect(over(new Map([...src, ...programs]), checkFileHeader)).toEqual([]);
+    expect(runCheck(new Map([...src, ...programs]), checkFileHeader)).toEqual([]);
   });
 
   test('no test is focused with .only or disabled with .skip', () => {
-    expect(over(tests, checkFocusedTests)).toEqual([]);
+    expect(runCheck(tests, checkFocusedTests)).toEqual([]);
   });
 
   test('every test belongs to a tier, and the tiers in npm test use no real time', () => {
     const checked = new Map(
-      [...read('test')].filter(([path]) => path !== 'test/unit/repository/tidy.test.ts'),
+      [...readSources('test')].filter(([path]) => path !== 'test/unit/repository/tidy.test.ts'),
     );
-    expect(over(checked, checkTierRules)).toEqual([]);
+    expect(runCheck(checked, checkTierRules)).toEqual([]);
   });
 
   test('does not spread array or object literals', () => {
-    expect(over(all, literalSpreadProblems)).toEqual([]);
+    expect(runCheck(allSources, literalSpreadProblems)).toEqual([]);
   });
 
   test('the sources have no default exports', () => {
-    expect(over(src, checkDefaultExports)).toEqual([]);
+    expect(runCheck(src, checkDefaultExports)).toEqual([]);
   });
 
   test('every file is reachable from an entry point or a test', () => {
-    const twins = [...src.keys()].filter((path) => TWIN.test(path));
-    expect(findUnusedFiles(src, [...ENTRIES, ...twins])).toEqual([]);
-    const runs = [...tests.keys()].filter((path) => path.endsWith('.test.ts'));
-    const started = [...tests.keys()].filter(
+    const fakes = [...src.keys()].filter((path) => IN_MEMORY_FAKE_PATTERN.test(path));
+    expect(findUnusedFiles(src, [...ENTRY_POINTS, ...fakes])).toEqual([]);
+    const testFiles = [...tests.keys()].filter((path) => path.endsWith('.test.ts'));
+    const spawnedPrograms = [...tests.keys()].filter(
       (path) => path.startsWith('test/support/programs/') || path === 'test/support/tier-setup.ts',
     );
-    expect(findUnusedFiles(tests, [...runs, ...started])).toEqual([]);
-    const unusedByTests = new Set(findUnusedFiles(new Map([...src, ...tests]), runs));
-    expect(twins.filter((path) => unusedByTests.has(`${path}: unused`))).toEqual([]);
+    expect(findUnusedFiles(tests, [...testFiles, ...spawnedPrograms])).toEqual([]);
+    const unusedByTests = new Set(findUnusedFiles(new Map([...src, ...tests]), testFiles));
+    expect(fakes.filter((path) => unusedByTests.has(`${path}: unused`))).toEqual([]);
   });
 
   test('scripts started through import.meta.url are siblings of the caller, as they are in the bundle', () => {
-    const started = [...src].flatMap(([path, text]) =>
+    const references = [...src].flatMap(([path, text]) =>
       [...text.matchAll(/new URL\('([^']+\.js)', import\.meta\.url\)/g)].map(
         ([, name]) => `${path} starts ${name}`,
       ),
     );
-    expect(started.length).toBeGreaterThan(0);
-    expect(started.filter((one) => !/ starts \.\/[\w-]+\.js$/.test(one))).toEqual([]);
+    expect(references.length).toBeGreaterThan(0);
+    expect(references.filter((reference) => !/ starts \.\/[\w-]+\.js$/.test(reference))).toEqual(
+      [],
+    );
   });
 
   test('every document has a title and no broken links', () => {
     const documents = [...TOP_DOCUMENTS, ...listFiles('docs')].filter((p) => p.endsWith('.md'));
-    const problems = documents.flatMap((path) =>
+    const violations = documents.flatMap((path) =>
       checkDocument(path, readFileSync(join(ROOT, path), 'utf8'), (target) =>
         existsSync(join(ROOT, target)),
       ),
     );
-    expect(problems).toEqual([]);
+    expect(violations).toEqual([]);
   });
 });
 
 test('every file named in ARCHITECTURE.md or in a comment exists', () => {
-  const paths = [...all.keys(), ...listFiles('src/gen')].map((path) => `/${path}`);
+  const paths = [...allSources.keys(), ...listFiles('src/gen')].map((path) => `/${path}`);
   const exists = (name: string): boolean => paths.some((path) => path.endsWith(`/${name}`));
-  const map = readFileSync(join(ROOT, 'ARCHITECTURE.md'), 'utf8');
-  const texts = new Map([...src, ...programs, ['ARCHITECTURE.md', map]]);
-  expect(over(texts, (path, text) => checkFileReferences(path, text, exists))).toEqual([]);
+  const architectureDoc = readFileSync(join(ROOT, 'ARCHITECTURE.md'), 'utf8');
+  const texts = new Map([...src, ...programs, ['ARCHITECTURE.md', architectureDoc]]);
+  expect(runCheck(texts, (path, text) => checkFileReferences(path, text, exists))).toEqual([]);
 });
 
 describe('the convention checks', () => {
@@ -302,8 +308,8 @@ describe('the convention checks', () => {
     const method = `class A {\n  async run<T>(a: T): Promise<void> {\n${body}  }\n}\n`;
     expect(findFunctions(method).map(({ line, length }) => [line, length])).toEqual([[2, 82]]);
     expect(checkSizes('a.ts', method)).toHaveLength(1);
-    const wide = `function f(\n  a: number,\n): void {\n${body}}\n`;
-    expect(checkSizes('a.ts', wide)).toHaveLength(1);
+    const multilineSignature = `function f(\n  a: number,\n): void {\n${body}}\n`;
+    expect(checkSizes('a.ts', multilineSignature)).toHaveLength(1);
     expect(checkSizes('a.ts', `const f = (a) => {\n${body}};\n`)).toHaveLength(1);
     expect(checkSizes('a.ts', `if (a) {\n${body}}\n`)).toEqual([]);
     expect(checkSizes('a.ts', 'a();\n'.repeat(801))).toHaveLength(1);

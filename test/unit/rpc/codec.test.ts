@@ -11,7 +11,7 @@ interface LongClass {
   isLong(value: unknown): boolean;
 }
 
-const plainRoot = () => {
+const loadUnpatchedRoot = () => {
   const root = new protobuf.Root();
   root.resolvePath = (_origin, target) => `${process.cwd()}/proto/${target}`;
   return root.loadSync('rollcall/v1/sessions.proto');
@@ -26,10 +26,10 @@ describe('message codecs', () => {
   });
 
   it('decoding rejects a 64-bit value above 2^53 − 1 with a RangeError', () => {
-    const type = plainRoot().lookupType('rollcall.v1.DeleteResponse');
-    const above = Long.fromString('9007199254740992', true);
-    const huge = Long.fromString('18446744073709551615', true);
-    for (const revision of [above, huge]) {
+    const type = loadUnpatchedRoot().lookupType('rollcall.v1.DeleteResponse');
+    const aboveSafeInteger = Long.fromString('9007199254740992', true);
+    const maxUint64 = Long.fromString('18446744073709551615', true);
+    for (const revision of [aboveSafeInteger, maxUint64]) {
       const bytes = type.encode(type.create({ revision })).finish();
       expect(() => codec('DeleteResponse').decode(bytes)).toThrow(RangeError);
     }
@@ -71,7 +71,7 @@ describe('message codecs', () => {
 
   it('loading the schema does not change the behavior of protobufjs for other users', () => {
     schema();
-    const type = plainRoot().lookupType('rollcall.v1.DeleteResponse');
+    const type = loadUnpatchedRoot().lookupType('rollcall.v1.DeleteResponse');
     const decoded = type.decode(type.encode(type.create({ revision: 7 })).finish());
     const { revision } = decoded as unknown as { revision: unknown };
     expect(Long.isLong(revision)).toBe(true);

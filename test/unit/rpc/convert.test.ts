@@ -49,14 +49,14 @@ const node: TreeNode = { path: '/a/é', data: Buffer.from('xy'), stat, override 
 describe('conversion to and from protobuf messages', () => {
   it('every field of a node survives a protobuf round trip', () => {
     const bytes = codec('Node').encode(toNodeMessage(node));
-    const { override: _, ...plain } = node;
-    expect(fromNodeMessage(codec('Node').decode(bytes))).toEqual(plain);
+    const { override: _, ...nodeWithoutOverride } = node;
+    expect(fromNodeMessage(codec('Node').decode(bytes))).toEqual(nodeWithoutOverride);
   });
 
   it('every field of a snapshot node, including its override, survives a protobuf round trip', () => {
     const bytes = codec('Snapshot').encode({ nodes: [toSnapshotNodeMessage(node)] });
-    const [shown] = codec('Snapshot').decode(bytes).nodes;
-    expect(fromNodeMessage(shown!.node!, shown!.override)).toEqual(node);
+    const [decodedNode] = codec('Snapshot').decode(bytes).nodes;
+    expect(fromNodeMessage(decodedNode!.node!, decodedNode!.override)).toEqual(node);
   });
 
   it('every field of an event except its ACL survives a protobuf round trip', () => {
@@ -68,12 +68,27 @@ describe('conversion to and from protobuf messages', () => {
   });
 
   it('every field of an instance survives a protobuf round trip', () => {
-    const said = { ports: { metrics: 9100 }, protocol: 'https', basePath: '/api', zone: 'z' };
-    const rest = { weight: 0, tags: { role: 'x' }, state: 'DRAINING', registeredAt: 5 } as const;
-    const place = { sequence: 1, ordinal: 1, createRevision: asRevision(2), overridden: true };
-    const whole = instance({ address: '::1', ...said, ...rest, ...place });
-    const bytes = codec('Instance').encode(toInstanceMessage(whole));
-    expect(fromInstanceMessage(codec('Instance').decode(bytes))).toEqual(whole);
+    const specFields = { ports: { metrics: 9100 }, protocol: 'https', basePath: '/api', zone: 'z' };
+    const moreSpecFields = {
+      weight: 0,
+      tags: { role: 'x' },
+      state: 'DRAINING',
+      registeredAt: 5,
+    } as const;
+    const catalogFields = {
+      sequence: 1,
+      ordinal: 1,
+      createRevision: asRevision(2),
+      overridden: true,
+    };
+    const fullInstance = instance({
+      address: '::1',
+      ...specFields,
+      ...moreSpecFields,
+      ...catalogFields,
+    });
+    const bytes = codec('Instance').encode(toInstanceMessage(fullInstance));
+    expect(fromInstanceMessage(codec('Instance').decode(bytes))).toEqual(fullInstance);
   });
 
   it('the code, outcome, message and retry delay of every error survive a protobuf round trip', () => {
@@ -82,15 +97,15 @@ describe('conversion to and from protobuf messages', () => {
       const bytes = codec('ErrorDetail').encode(toErrorDetail(error, -2));
       const detail = codec('ErrorDetail').decode(bytes);
       expect(detail.position).toBe(-2);
-      const again = fromErrorDetail(detail, 'host:1');
-      expect(again).toMatchObject({ code, outcome: 'unknown', retryAfterMs: 250 });
-      expect(again.message).toBe(error.message);
-      expect(again.endpoint).toBe('host:1');
+      const decodedError = fromErrorDetail(detail, 'host:1');
+      expect(decodedError).toMatchObject({ code, outcome: 'unknown', retryAfterMs: 250 });
+      expect(decodedError.message).toBe(error.message);
+      expect(decodedError.endpoint).toBe('host:1');
     }
   });
 
   it('an unknown error code maps to UNAVAILABLE if it is retryable, and to INTERNAL otherwise', () => {
-    const plain = {
+    const unknownCodeDetail = {
       code: 'LATER',
       message: '',
       position: 0,
@@ -98,8 +113,12 @@ describe('conversion to and from protobuf messages', () => {
       outcome: 1,
       reason: '',
     };
-    expect(fromErrorDetail({ ...plain, retryable: true })).toMatchObject({ code: 'UNAVAILABLE' });
-    expect(fromErrorDetail({ ...plain, retryable: false })).toMatchObject({ code: 'INTERNAL' });
+    expect(fromErrorDetail({ ...unknownCodeDetail, retryable: true })).toMatchObject({
+      code: 'UNAVAILABLE',
+    });
+    expect(fromErrorDetail({ ...unknownCodeDetail, retryable: false })).toMatchObject({
+      code: 'INTERNAL',
+    });
   });
 
   it('an absent stat is read as all zeros', () => {
@@ -114,7 +133,7 @@ it('a decoded instance has default values for the fields that its message omitte
   const received = decode(encode({ service: 'web', id: 'a', address: '10.0.0.1', port: 80 }));
   const { weight, zone, basePath, sequence, ordinal, url, overridden } =
     fromInstanceMessage(received);
-  const left = { weight, zone, basePath, sequence, ordinal, url, overridden };
-  const none = { weight: 0, zone: '', basePath: '', sequence: 0, ordinal: 0, url: '' };
-  expect(left).toStrictEqual({ ...none, overridden: false });
+  const omittedFields = { weight, zone, basePath, sequence, ordinal, url, overridden };
+  const defaults = { weight: 0, zone: '', basePath: '', sequence: 0, ordinal: 0, url: '' };
+  expect(omittedFields).toStrictEqual({ ...defaults, overridden: false });
 });

@@ -5,11 +5,11 @@
 import { expect, test } from 'vitest';
 import { formatRejection } from '../../../src/rpc/failure.js';
 
-const notEmpty = (detail: string) =>
+const formatNotEmpty = (detail: string) =>
   formatRejection({ type: 'refused', code: 'NOT_EMPTY', position: 0, detail });
 
 test('a NOT_EMPTY rejection has different messages for a node with children and a namespace with sessions', () => {
-  expect(notEmpty('/a')).toMatchInlineSnapshot(`"/a has children: delete them first"`);
-  const inUse = 'namespace staging has 2 sessions: stop its clients first';
-  expect(notEmpty(inUse)).toBe(inUse);
+  expect(formatNotEmpty('/a')).toMatchInlineSnapshot(`"/a has children: delete them first"`);
+  const namespaceInUseDetail = 'namespace staging has 2 sessions: stop its clients first';
+  expect(formatNotEmpty(namespaceInUseDetail)).toBe(namespaceInUseDetail);
 });

@@ -5,18 +5,18 @@ import { codec, schema } from '../../../src/rpc/definitions.js';
 import { listMessageTypes } from '../../../src/rpc/schema.js';
 import { propertyRuns } from '../../support/property-runs.js';
 
-const NAMES = listMessageTypes(schema().root).map((type) => type.name as keyof Messages);
+const MESSAGE_NAMES = listMessageTypes(schema().root).map((type) => type.name as keyof Messages);
 
 describe('decoding malicious protobuf input', () => {
   it('decoding random bytes gives a message or an error, and never reads beyond the input', () => {
     fc.assert(
       fc.property(
-        fc.constantFrom(...NAMES),
+        fc.constantFrom(...MESSAGE_NAMES),
         fc.uint8Array({ maxLength: 200 }),
         fc.uint8Array({ maxLength: 20 }),
-        (name, bytes, behind) => {
-          const joined = Buffer.concat([bytes, behind]);
-          expect(outcome(name, joined.subarray(0, bytes.length))).toEqual(outcome(name, bytes));
+        (name, bytes, trailingBytes) => {
+          const joined = Buffer.concat([bytes, trailingBytes]);
+          expect(tryDecode(name, joined.subarray(0, bytes.length))).toEqual(tryDecode(name, bytes));
         },
       ),
       { numRuns: propertyRuns(3000) },
@@ -34,12 +34,12 @@ describe('decoding malicious protobuf input', () => {
   });
 
   it('rejects a protobuf string with invalid UTF-8, but accepts a real U+FFFD', () => {
-    const lone = Buffer.from([0x0a, 0x03, 0xed, 0xa0, 0x80]);
+    const loneSurrogate = Buffer.from([0x0a, 0x03, 0xed, 0xa0, 0x80]);
     const overlong = Buffer.from([0x0a, 0x02, 0xc0, 0xaf]);
-    expect(() => codec('GetRequest').decode(lone)).toThrow('UTF-8');
+    expect(() => codec('GetRequest').decode(loneSurrogate)).toThrow('UTF-8');
     expect(() => codec('GetRequest').decode(overlong)).toThrow('UTF-8');
-    const real = codec('GetRequest').encode({ path: '/�' });
-    expect(codec('GetRequest').decode(real).path).toBe('/�');
+    const replacementCharBytes = codec('GetRequest').encode({ path: '/�' });
+    expect(codec('GetRequest').decode(replacementCharBytes).path).toBe('/�');
   });
 
   it('rejects a protobuf string that extends past the end of its enclosing message', () => {
@@ -73,25 +73,27 @@ describe('decoding malicious protobuf input', () => {
   it('decodes packed doubles, and rejects a truncated one', () => {
     const bytes = codec('DiagnoseResponse').encode({ writesMs: [0.5, 12.25] });
     expect(codec('DiagnoseResponse').decode(bytes).writesMs).toEqual([0.5, 12.25]);
-    const half = Buffer.from(bytes.subarray(0, bytes.length - 4));
-    half[half.indexOf(16)] = 12;
-    expect(() => codec('DiagnoseResponse').decode(half)).toThrowErrorMatchingInlineSnapshot(
+    const truncated = Buffer.from(bytes.subarray(0, bytes.length - 4));
+    truncated[truncated.indexOf(16)] = 12;
+    expect(() => codec('DiagnoseResponse').decode(truncated)).toThrowErrorMatchingInlineSnapshot(
       `[RangeError: fixed-size number extends past the end of the message]`,
     );
   });
 
   it('rejects a value that overflows a 32-bit field instead of truncating it', () => {
-    const version = (...number: number[]) =>
-      codec('SetRequest').decode(Buffer.from([0x18, ...number]));
-    expect(version(0xff, 0xff, 0xff, 0xff, 0x0f).version).toBe(2 ** 32 - 1);
-    expect(() => version(0x80, 0x80, 0x80, 0x80, 0x10)).toThrow('2^32');
-    expect(() => version(...Array(9).fill(0xff), 0x01)).toThrow('2^32');
-    expect(() => version(...Array(20).fill(0x80), 0x01)).toThrow('2^32');
+    const decodeVersion = (...varintBytes: number[]) =>
+      codec('SetRequest').decode(Buffer.from([0x18, ...varintBytes]));
+    expect(decodeVersion(0xff, 0xff, 0xff, 0xff, 0x0f).version).toBe(2 ** 32 - 1);
+    expect(() => decodeVersion(0x80, 0x80, 0x80, 0x80, 0x10)).toThrow('2^32');
+    expect(() => decodeVersion(...Array(9).fill(0xff), 0x01)).toThrow('2^32');
+    expect(() => decodeVersion(...Array(20).fill(0x80), 0x01)).toThrow('2^32');
   });
 
   it('skips unknown protobuf fields from a later version', () => {
-    const later = Buffer.from([0x0a, 1, 0x2f, 0x78, 5, 0xfa, 6, 2, 1, 1, 0xfd, 6, 1, 2, 3, 4]);
-    expect(codec('GetRequest').decode(later).path).toBe('/');
+    const withUnknownFields = Buffer.from([
+      0x0a, 1, 0x2f, 0x78, 5, 0xfa, 6, 2, 1, 1, 0xfd, 6, 1, 2, 3, 4,
+    ]);
+    expect(codec('GetRequest').decode(withUnknownFields).path).toBe('/');
   });
 
   it('rejects unknown protobuf groups that are nested too deeply', () => {
@@ -100,7 +102,7 @@ describe('decoding malicious protobuf input', () => {
   });
 });
 
-function outcome(name: keyof Messages, bytes: Uint8Array): unknown {
+function tryDecode(name: keyof Messages, bytes: Uint8Array): unknown {
   try {
     return { message: JSON.stringify(codec(name).decode(bytes)) };
   } catch (error) {

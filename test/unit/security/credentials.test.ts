@@ -8,8 +8,8 @@ import { errorWith } from '../../support/errors.js';
 const { certDir, ca, memberKeyPair, files, read, getRejectionMessage } = await setUpCredentials();
 
 it('valid TLS files are read, with their identities and expiry time', async () => {
-  const { cert, key, ca: trusted, identities, expiresAt } = await read({});
-  expect({ cert, key: key.reveal(), trusted }).toEqual({
+  const { cert, key, ca: trustedCa, identities, expiresAt } = await read({});
+  expect({ cert, key: key.reveal(), trusted: trustedCa }).toEqual({
     cert: memberKeyPair.cert,
     key: memberKeyPair.key,
     trusted: ca.cert,
@@ -19,15 +19,15 @@ it('valid TLS files are read, with their identities and expiry time', async () =
 });
 
 it('CA certificates that are concatenated without a newline are accepted', async () => {
-  const old = await mintAuthority('demo', 10);
-  const glued = certDir.write('glued', old.cert.trimEnd() + ca.cert);
-  const found = await read({ ca: glued });
-  expect(found.ca.match(/^-----BEGIN/gm)).toHaveLength(2);
+  const oldCa = await mintAuthority('demo', 10);
+  const concatenatedFile = certDir.write('glued', oldCa.cert.trimEnd() + ca.cert);
+  const credentials = await read({ ca: concatenatedFile });
+  expect(credentials.ca.match(/^-----BEGIN/gm)).toHaveLength(2);
 });
 
 it('one PEM file may contain both the certificate and its key', async () => {
-  const both = certDir.write('both', memberKeyPair.key + memberKeyPair.cert);
-  await expect(read({ cert: both, key: both })).resolves.toMatchObject({
+  const combinedFile = certDir.write('both', memberKeyPair.key + memberKeyPair.cert);
+  await expect(read({ cert: combinedFile, key: combinedFile })).resolves.toMatchObject({
     cert: memberKeyPair.cert,
   });
 });
@@ -62,27 +62,29 @@ describe('invalid TLS files are rejected with a hint', () => {
   });
 
   it('rejects a corrupt certificate or key', async () => {
-    const cut = (text: string) => text.replace(/\n.{30}/, '\n');
+    const corruptPem = (text: string) => text.replace(/\n.{30}/, '\n');
     expect(
-      await getRejectionMessage(read({ cert: certDir.write('cut', cut(memberKeyPair.cert)) })),
+      await getRejectionMessage(
+        read({ cert: certDir.write('cut', corruptPem(memberKeyPair.cert)) }),
+      ),
     ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/cut: certificate 1 of 1 is damaged"`);
     expect(
-      await getRejectionMessage(read({ key: certDir.write('cut', cut(memberKeyPair.key)) })),
+      await getRejectionMessage(read({ key: certDir.write('cut', corruptPem(memberKeyPair.key)) })),
     ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/cut: the private key is corrupt"`);
   });
 
   it('rejects a key that does not match the certificate, as happens in the middle of a renewal', async () => {
-    const other = await issueMemberCertificate(ca, 'r1');
-    const key = certDir.write('other.key', other.key);
+    const otherPair = await issueMemberCertificate(ca, 'r1');
+    const key = certDir.write('other.key', otherPair.key);
     expect(await getRejectionMessage(read({ key }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/other.key is not the key of <dir>/own.crt: take both from the same renewal"`,
     );
   });
 
   it('rejects a CA file that did not sign the certificate, since it could lock out all members at once', async () => {
-    const other = await mintAuthority('demo', 10);
-    const trusted = certDir.write('other-ca.crt', other.cert);
-    expect(await getRejectionMessage(read({ ca: trusted }))).toMatchInlineSnapshot(
+    const otherCa = await mintAuthority('demo', 10);
+    const trustedCa = certDir.write('other-ca.crt', otherCa.cert);
+    expect(await getRejectionMessage(read({ ca: trustedCa }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/own.crt is not signed by any CA in <dir>/other-ca.crt: peers with the same CA file would reject this member. During CA rotation, the file must contain both the old and the new CA"`,
     );
   });
@@ -96,9 +98,13 @@ describe('invalid TLS files are rejected with a hint', () => {
 
   it('rejects a passphrase-protected key and suggests the openssl command to decrypt it', async () => {
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-    const locked = { cipher: 'aes-256-cbc', passphrase: 'secret', format: 'pem' } as const;
+    const encryptionOptions = {
+      cipher: 'aes-256-cbc',
+      passphrase: 'secret',
+      format: 'pem',
+    } as const;
     for (const type of ['pkcs8', 'sec1'] as const) {
-      const key = certDir.write(type, privateKey.export({ ...locked, type }).toString());
+      const key = certDir.write(type, privateKey.export({ ...encryptionOptions, type }).toString());
       await expect(read({ key })).rejects.toThrow(
         errorWith('INVALID_ARGUMENT', key, 'openssl pkey'),
       );
@@ -106,12 +112,12 @@ describe('invalid TLS files are rejected with a hint', () => {
   });
 
   it('rejects a certificate that has expired or is not yet valid', async () => {
-    const later = read({}, Date.now() + 2 * DAY_MS);
-    expect(await getRejectionMessage(later)).toMatchInlineSnapshot(
+    const readAfterExpiry = read({}, Date.now() + 2 * DAY_MS);
+    expect(await getRejectionMessage(readAfterExpiry)).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/own.crt: the certificate expired on <date>: create a new one"`,
     );
-    const earlier = read({}, Date.now() - 2 * DAY_MS);
-    expect(await getRejectionMessage(earlier)).toMatchInlineSnapshot(
+    const readBeforeValidity = read({}, Date.now() - 2 * DAY_MS);
+    expect(await getRejectionMessage(readBeforeValidity)).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/own.crt: the certificate is not valid until <date>: check this machine's clock"`,
     );
   });
@@ -121,19 +127,19 @@ describe('invalid TLS files are rejected with a hint', () => {
     expect(await getRejectionMessage(read({ ca: leaf }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/leaf: O=demo, CN=r1 is not a CA: this file must contain only CA certificates"`,
     );
-    const ended = await mintAuthority('demo', -0.01);
+    const expiredCa = await mintAuthority('demo', -0.01);
     expect(
-      await getRejectionMessage(read({ ca: certDir.write('ended', ended.cert) })),
+      await getRejectionMessage(read({ ca: certDir.write('ended', expiredCa.cert) })),
     ).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/ended: the certificate expired on <date>: create a new one"`,
     );
-    const both = certDir.write('both', ended.cert + ca.cert);
-    await expect(read({ ca: both })).resolves.toBeDefined();
+    const combinedFile = certDir.write('both', expiredCa.cert + ca.cert);
+    await expect(read({ ca: combinedFile })).resolves.toBeDefined();
   });
 
   it('rejects the certificate of another member or another cluster', async () => {
-    const other = read({}, Date.now(), { cluster: 'demo', member: 'r2' });
-    await expect(other).rejects.toThrow(
+    const readAsOtherMember = read({}, Date.now(), { cluster: 'demo', member: 'r2' });
+    await expect(readAsOtherMember).rejects.toThrow(
       errorWith(
         'INVALID_ARGUMENT',
         'own.crt',

@@ -10,7 +10,7 @@ import { distinguishedName } from '../../../src/security/tls/client-identity.js'
  * A certificate whose subject has every attribute name that Java knows, some that it does not, and
  * a multi-valued RDN.
  */
-const MANY = `-----BEGIN CERTIFICATE-----
+const CERT_WITH_MANY_ATTRIBUTES = `-----BEGIN CERTIFICATE-----
 MIIDOTCCAt8CFFsSG91ryNBqF7uLEqJ9889R2I2cMAoGCCqGSM49BAMCMIIBHDEL
 MAkGA1UEBhMCREUxEzARBgNVBAgMClNvbWUgU3RhdGUxIzAhBgNVBAoMGlNvbWUs
 IENvbXBhbnkgKyBTb25zIDx4Pjs9MRUwEwYDVQQLDAzDnG1sw6R1dCBfIEAxFjAU
@@ -31,7 +31,7 @@ o6YJHQgRAlNkI8ZJAuJn8neRmptzNTgwCgYIKoZIzj0EAwIDSAAwRQIhAJfivsoK
 Ec7v1EwxIc+NzTJeUw==
 -----END CERTIFICATE-----`;
 /** A certificate whose subject contains every character that must be escaped. */
-const ODD = `-----BEGIN CERTIFICATE-----
+const CERT_WITH_SPECIAL_CHARS = `-----BEGIN CERTIFICATE-----
 MIIBtjCCAV2gAwIBAgIUBUqpqEWSC2+0rurBGvBunT9axpAwCgYIKoZIzj0EAwIw
 MDEWMBQGA1UECgwNIHR3byAgc3BhY2VzIDEWMBQGA1UEAwwNI2EjYlxjOzwiPSss
 PjAgFw0yNjEyMjIxNzE4MzhaGA8yMTI2MTEyODE3MTgzOFowMDEWMBQGA1UECgwN
@@ -45,10 +45,10 @@ d+omTsJdqZqQ6A==
 -----END CERTIFICATE-----`;
 
 test('a certificate subject is formatted as the same distinguished name as in Java', () => {
-  expect(distinguishedName(new X509Certificate(MANY).raw)).toBe(
+  expect(distinguishedName(new X509Certificate(CERT_WITH_MANY_ATTRIBUTES).raw)).toBe(
     String.raw`CN=web+OU=second,2.5.4.17=#0c053132333435,2.5.4.12=#0c024472,2.5.4.5=#13023137,1.2.840.113549.1.9.1=#160b6140622e6578616d706c65,UID=u-1,DC=example,DC=org,STREET=Main Street 1,OU=Ümläut _ @,O=Some\, Company \+ Sons \<x\>\;\=,ST=Some State,C=DE`,
   );
-  expect(distinguishedName(new X509Certificate(ODD).raw)).toBe(
+  expect(distinguishedName(new X509Certificate(CERT_WITH_SPECIAL_CHARS).raw)).toBe(
     String.raw`CN=\#a\#b\\c\;\<\"\=\+\,\>,O=\ two  spaces\ `,
   );
 });

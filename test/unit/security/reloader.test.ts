@@ -21,10 +21,10 @@ const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
 let ca: CertKeyPair;
 let first: CertKeyPair;
 let second: CertKeyPair;
-let folder: CertificateDir;
+let certDir: CertificateDir;
 let files: CredentialFiles;
-let watched: CredentialReloader;
-let told: Credentials[];
+let reloader: CredentialReloader;
+let reloads: Credentials[];
 
 beforeAll(async () => {
   ca = await mintAuthority('demo', 10);
@@ -35,108 +35,108 @@ beforeAll(async () => {
 });
 beforeEach(async () => {
   vi.clearAllMocks();
-  folder = new CertificateDir();
-  files = folder.files(first, ca.cert);
-  await open();
+  certDir = new CertificateDir();
+  files = certDir.files(first, ca.cert);
+  await openReloader();
 });
 afterEach(() => {
   vi.useRealTimers();
-  watched.close();
-  folder[Symbol.dispose]();
+  reloader.close();
+  certDir[Symbol.dispose]();
 });
 
-async function open(): Promise<void> {
-  watched = await CredentialReloader.open(files, { member, log });
-  told = [];
-  watched.onChange((credentials) => told.push(credentials));
+async function openReloader(): Promise<void> {
+  reloader = await CredentialReloader.open(files, { member, log });
+  reloads = [];
+  reloader.onChange((credentials) => reloads.push(credentials));
 }
 
 it('new certificate files are reloaded automatically, with one notification', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-  watched.close();
-  await open();
-  folder.files(second, ca.cert);
-  const change = new Promise((resolve) => watched.onChange(resolve));
+  reloader.close();
+  await openReloader();
+  certDir.files(second, ca.cert);
+  const change = new Promise((resolve) => reloader.onChange(resolve));
   vi.advanceTimersByTime(CREDENTIALS_POLL_INTERVAL_MS);
   await change;
-  await watched.reload();
-  expect(told.map(({ cert }) => cert)).toEqual([second.cert]);
-  expect(watched.current.cert).toBe(second.cert);
+  await reloader.reload();
+  expect(reloads.map(({ cert }) => cert)).toEqual([second.cert]);
+  expect(reloader.current.cert).toBe(second.cert);
 });
 
 it('a half-finished renewal keeps the old credentials and logs one error until it completes', async () => {
   writeFileSync(files.cert, second.cert);
-  await watched.reload();
-  await watched.reload();
-  expect(watched.problem).toEqual(mentioning(files.key, files.cert));
-  expect(watched.current.cert).toBe(first.cert);
+  await reloader.reload();
+  await reloader.reload();
+  expect(reloader.problem).toEqual(mentioning(files.key, files.cert));
+  expect(reloader.current.cert).toBe(first.cert);
   expect(log.error).toHaveBeenCalledTimes(1);
   writeFileSync(files.key, second.key);
-  await watched.reload();
-  expect(watched.problem).toBeUndefined();
-  expect(told).toHaveLength(1);
+  await reloader.reload();
+  expect(reloader.problem).toBeUndefined();
+  expect(reloads).toHaveLength(1);
 });
 
 it('restoring the old certificate files clears the reload error', async () => {
   renameSync(files.ca, `${files.ca}.old`);
-  await watched.reload();
-  expect(watched.problem).toContain(files.ca);
+  await reloader.reload();
+  expect(reloader.problem).toContain(files.ca);
   renameSync(`${files.ca}.old`, files.ca);
-  await watched.reload();
-  expect(watched.problem).toBeUndefined();
-  expect(told).toEqual([]);
+  await reloader.reload();
+  expect(reloader.problem).toBeUndefined();
+  expect(reloads).toEqual([]);
 });
 
 it('the reloader rejects the certificate of another member', async () => {
-  folder.files(await issueMemberCertificate(ca, 'r2'), ca.cert);
-  await watched.reload();
-  expect(watched.problem).toContain('rollcall://demo/member/r1');
-  expect(watched.current.cert).toBe(first.cert);
+  certDir.files(await issueMemberCertificate(ca, 'r2'), ca.cert);
+  await reloader.reload();
+  expect(reloader.problem).toContain('rollcall://demo/member/r1');
+  expect(reloader.current.cert).toBe(first.cert);
 });
 
 it('the reloader follows symlinks that Kubernetes switches to a new directory', async () => {
-  const { path } = folder;
+  const { path } = certDir;
   for (const [name, pair] of Object.entries({ old: first, new: second })) {
     mkdirSync(join(path, name));
-    folder.write(`${name}/tls.crt`, pair.cert);
-    folder.write(`${name}/tls.key`, pair.key);
+    certDir.write(`${name}/tls.crt`, pair.cert);
+    certDir.write(`${name}/tls.key`, pair.key);
   }
   symlinkSync('old', join(path, '..data'));
   for (const name of ['tls.crt', 'tls.key']) symlinkSync(`..data/${name}`, join(path, name));
-  watched.close();
+  reloader.close();
   files = { cert: join(path, 'tls.crt'), key: join(path, 'tls.key'), ca: files.ca };
-  await open();
+  await openReloader();
   symlinkSync('new', join(path, '..tmp'));
   renameSync(join(path, '..tmp'), join(path, '..data'));
-  await watched.reload();
-  expect(watched.current.cert).toBe(second.cert);
+  await reloader.reload();
+  expect(reloader.current.cert).toBe(second.cert);
 });
 
 it('the reloader warns once a day about a certificate that is about to expire', async () => {
   vi.useFakeTimers({ toFake: ['Date'] });
-  const { expiresAt } = watched.current;
-  const lookAt = async (now: number) => {
+  const { expiresAt } = reloader.current;
+  const countWarningsAt = async (now: number) => {
     vi.setSystemTime(now);
-    await watched.reload();
+    await reloader.reload();
     return log.warn.mock.calls.length;
   };
-  expect(await lookAt(expiresAt - 4 * 3_600_000)).toBe(0);
-  expect(await lookAt(expiresAt - 2 * 3_600_000)).toBe(1);
-  expect(await lookAt(expiresAt + 3_600_000)).toBe(1);
-  expect(await lookAt(expiresAt + 23 * 3_600_000)).toBe(2);
-  expect(watched.problem).toBeUndefined();
+  expect(await countWarningsAt(expiresAt - 4 * 3_600_000)).toBe(0);
+  expect(await countWarningsAt(expiresAt - 2 * 3_600_000)).toBe(1);
+  expect(await countWarningsAt(expiresAt + 3_600_000)).toBe(1);
+  expect(await countWarningsAt(expiresAt + 23 * 3_600_000)).toBe(2);
+  expect(reloader.problem).toBeUndefined();
 });
 
 it('a closed reloader neither loads new files nor notifies listeners', async () => {
-  folder.files(second, ca.cert);
-  const looking = watched.reload();
-  watched.close();
-  await looking;
-  expect(told).toEqual([]);
-  expect(watched.current.cert).toBe(first.cert);
+  certDir.files(second, ca.cert);
+  const pendingCheck = reloader.reload();
+  reloader.close();
+  await pendingCheck;
+  expect(reloads).toEqual([]);
+  expect(reloader.current.cert).toBe(first.cert);
 });
 
 it('the reloader fails to open when the initial files are invalid', async () => {
-  folder.write('own.key', second.key);
+  certDir.write('own.key', second.key);
   await expect(CredentialReloader.open(files, { member, log })).rejects.toThrow('INVALID_ARGUMENT');
 });

@@ -38,12 +38,15 @@ describe('member URIs', () => {
     ['demo', 'r%31'],
     ['demo', ''],
     ['demo', 'r1\n'],
-  ])('cluster "%s" with member "%s" is rejected both when building and when parsing a URI', (cluster, member) => {
-    expect(() => memberUri({ cluster, member })).toThrow(
-      errorWith('INVALID_ARGUMENT', cluster === 'demo' ? member : cluster),
-    );
-    expect(parseMemberIdentities(`URI:rollcall://${cluster}/member/${member}`)).toEqual([]);
-  });
+  ])(
+    'cluster "%s" with member "%s" is rejected both when building and when parsing a URI',
+    (cluster, member) => {
+      expect(() => memberUri({ cluster, member })).toThrow(
+        errorWith('INVALID_ARGUMENT', cluster === 'demo' ? member : cluster),
+      );
+      expect(parseMemberIdentities(`URI:rollcall://${cluster}/member/${member}`)).toEqual([]);
+    },
+  );
 });
 
 describe('client URIs', () => {

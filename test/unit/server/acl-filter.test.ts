@@ -7,10 +7,18 @@ import { describe, expect, it } from 'vitest';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
 import type { WatchScope } from '../../../src/server/service.js';
 import { create, remove, set } from '../../support/state/driver.js';
-import { ANN, begin, everything, join, onlyAnn, SECRET, setAcl } from './closed-nodes.js';
+import {
+  ANN,
+  annOnlyAcl,
+  connectAs,
+  SECRET,
+  serializeDeliveries,
+  setAcl,
+  setUpAclFixture,
+} from './closed-nodes.js';
 import { rev, type TestClient } from './support.js';
 
-function watch(
+function startWatch(
   client: TestClient,
   path: string,
   scope: WatchScope,
@@ -24,293 +32,317 @@ function watch(
 describe('a watch', () => {
   const scopes = ['node', 'children', 'subtree'] as const;
 
-  it.each(scopes)('a watch on a node that the client may not read is rejected with DENIED (%s)', (scope) => {
-    const { solo } = begin();
-    const stranger = join(solo, []);
-    watch(stranger, '/a/closed', scope, 'snapshot');
-    solo.turn();
-    expect(stranger.take()).toEqual(['900 DENIED']);
-  });
+  it.each(scopes)(
+    'a watch on a node that the client may not read is rejected with DENIED (%s)',
+    (scope) => {
+      const { solo } = setUpAclFixture();
+      const anonymous = connectAs(solo, []);
+      startWatch(anonymous, '/a/closed', scope, 'snapshot');
+      solo.turn();
+      expect(anonymous.takeDeliveries()).toEqual(['900 DENIED']);
+    },
+  );
 
-  it.each(scopes)('a live watch delivers no events for nodes that the client may not read (%s)', (scope) => {
-    const { solo, admin } = begin();
-    const [stranger, ann] = [join(solo, []), join(solo, ANN)];
-    for (const client of [stranger, ann]) watch(client, '/a', scope, 'snapshot');
-    solo.turn();
-    admin.write(set('/a/closed', 'more secret'));
-    admin.write(set('/a/open', 'x'));
-    admin.write(remove('/a/closed'));
-    solo.turn();
-    expect(everything(stranger)).not.toContain('closed');
-    expect(everything(stranger)).not.toContain('secret');
-    if (scope === 'node') return;
-    expect(everything(ann)).toContain('more secret');
-    expect(stranger.take()).toContain('changed /a/open');
-    expect(ann.take()).toContain('deleted /a/closed');
-  });
+  it.each(scopes)(
+    'a live watch delivers no events for nodes that the client may not read (%s)',
+    (scope) => {
+      const { solo, admin } = setUpAclFixture();
+      const [anonymous, ann] = [connectAs(solo, []), connectAs(solo, ANN)];
+      for (const client of [anonymous, ann]) startWatch(client, '/a', scope, 'snapshot');
+      solo.turn();
+      admin.write(set('/a/closed', 'more secret'));
+      admin.write(set('/a/open', 'x'));
+      admin.write(remove('/a/closed'));
+      solo.turn();
+      expect(serializeDeliveries(anonymous)).not.toContain('closed');
+      expect(serializeDeliveries(anonymous)).not.toContain('secret');
+      if (scope === 'node') return;
+      expect(serializeDeliveries(ann)).toContain('more secret');
+      expect(anonymous.takeDeliveries()).toContain('changed /a/open');
+      expect(ann.takeDeliveries()).toContain('deleted /a/closed');
+    },
+  );
 
   it('a names watch needs only permission to list, and reports creates and deletes without data', () => {
-    const { solo, admin } = begin();
+    const { solo, admin } = setUpAclFixture();
     const start = solo.core.tree.revision;
-    const live = join(solo, []);
-    watch(live, '/a', 'names');
+    const liveWatcher = connectAs(solo, []);
+    startWatch(liveWatcher, '/a', 'names');
     solo.turn();
-    admin.write(create('/a/hidden', { data: SECRET, acl: onlyAnn }));
+    admin.write(create('/a/hidden', { data: SECRET, acl: annOnlyAcl }));
     admin.write(set('/a/hidden', 'more secret'));
     admin.write(remove('/a/hidden'));
     solo.turn();
-    const late = join(solo, []);
-    watch(late, '/a', 'names', start);
-    const shown = join(solo, []);
-    watch(shown, '/a', 'names', 'snapshot');
-    solo.pass(30);
-    for (const client of [live, late, shown]) expect(everything(client)).not.toContain('secret');
-    for (const client of [live, late])
-      expect(client.take()).toEqual(['900 done', 'created /a/hidden', 'deleted /a/hidden']);
-    expect(shown.take()).toEqual(['900 done', 'complete [/a/open /a/closed]']);
-    admin.write(setAcl('/a', onlyAnn));
+    const resumedWatcher = connectAs(solo, []);
+    startWatch(resumedWatcher, '/a', 'names', start);
+    const snapshotWatcher = connectAs(solo, []);
+    startWatch(snapshotWatcher, '/a', 'names', 'snapshot');
+    solo.advance(30);
+    for (const client of [liveWatcher, resumedWatcher, snapshotWatcher])
+      expect(serializeDeliveries(client)).not.toContain('secret');
+    for (const client of [liveWatcher, resumedWatcher])
+      expect(client.takeDeliveries()).toEqual([
+        '900 done',
+        'created /a/hidden',
+        'deleted /a/hidden',
+      ]);
+    expect(snapshotWatcher.takeDeliveries()).toEqual(['900 done', 'complete [/a/open /a/closed]']);
+    admin.write(setAcl('/a', annOnlyAcl));
     admin.write(create('/a/other'));
     solo.turn();
-    expect(live.take()).toEqual([]);
+    expect(liveWatcher.takeDeliveries()).toEqual([]);
   });
 
   it('a watch that catches up from the event history omits nodes that the client may not read', () => {
-    const { solo, admin } = begin();
+    const { solo, admin } = setUpAclFixture();
     const start = solo.core.tree.revision;
     admin.write(set('/a/closed', 'more secret'));
     admin.write(set('/a/open', 'x'));
     admin.write(remove('/a/closed'));
     solo.turn();
-    const [stranger, ann] = [join(solo, []), join(solo, ANN)];
-    for (const client of [stranger, ann]) watch(client, '/a', 'subtree', start);
-    solo.pass(30);
-    expect(everything(stranger)).not.toContain('closed');
-    expect(stranger.take()).toContain('changed /a/open');
-    expect(ann.take()).toContain('deleted /a/closed');
+    const [anonymous, ann] = [connectAs(solo, []), connectAs(solo, ANN)];
+    for (const client of [anonymous, ann]) startWatch(client, '/a', 'subtree', start);
+    solo.advance(30);
+    expect(serializeDeliveries(anonymous)).not.toContain('closed');
+    expect(anonymous.takeDeliveries()).toContain('changed /a/open');
+    expect(ann.takeDeliveries()).toContain('deleted /a/closed');
   });
 
   it('a watch that resumes after backpressure omits nodes that the client may not read', () => {
-    const { solo, admin } = begin();
-    const stranger = join(solo, []);
-    watch(stranger, '/a', 'children');
+    const { solo, admin } = setUpAclFixture();
+    const anonymous = connectAs(solo, []);
+    startWatch(anonymous, '/a', 'children');
     solo.turn();
-    stranger.unsent = ATTACHMENT_UNSENT_BYTES_MAX + 1;
+    anonymous.bufferedBytes = ATTACHMENT_UNSENT_BYTES_MAX + 1;
     for (let i = 0; i < 5; i++) {
       admin.write(set('/a/open', `${i}`));
       admin.write(set('/a/closed', `secret ${i}`));
       solo.turn();
     }
-    stranger.unsent = 0;
-    stranger.attachment.drained();
-    solo.pass(30);
-    expect(everything(stranger)).not.toContain('closed');
-    expect(stranger.take().filter((text) => text === 'changed /a/open')).toHaveLength(5);
+    anonymous.bufferedBytes = 0;
+    anonymous.attachment.drained();
+    solo.advance(30);
+    expect(serializeDeliveries(anonymous)).not.toContain('closed');
+    expect(anonymous.takeDeliveries().filter((text) => text === 'changed /a/open')).toHaveLength(5);
   });
 
   it('a watch applies ACL changes that are made while it is open', () => {
-    const { solo, admin } = begin();
-    const stranger = join(solo, []);
-    watch(stranger, '/a', 'children');
+    const { solo, admin } = setUpAclFixture();
+    const anonymous = connectAs(solo, []);
+    startWatch(anonymous, '/a', 'children');
     solo.turn();
-    admin.write(setAcl('/a/open', onlyAnn));
+    admin.write(setAcl('/a/open', annOnlyAcl));
     admin.write(set('/a/open', 'now secret'));
     solo.turn();
-    expect(everything(stranger)).not.toContain('secret');
+    expect(serializeDeliveries(anonymous)).not.toContain('secret');
     admin.write(setAcl('/a/open', []));
     admin.write(set('/a/open', 'plain again'));
     solo.turn();
-    expect(everything(stranger)).toContain('plain again');
+    expect(serializeDeliveries(anonymous)).toContain('plain again');
   });
 
   it('a watch reveals no new child names after the ACL of the parent is restricted', () => {
-    const { solo, admin } = begin();
-    const [children, subtree] = [join(solo, []), join(solo, [])];
-    watch(children, '/a', 'children');
-    watch(subtree, '/a', 'subtree');
+    const { solo, admin } = setUpAclFixture();
+    const [children, subtree] = [connectAs(solo, []), connectAs(solo, [])];
+    startWatch(children, '/a', 'children');
+    startWatch(subtree, '/a', 'subtree');
     solo.turn();
-    admin.write(setAcl('/a', onlyAnn));
+    admin.write(setAcl('/a', annOnlyAcl));
     admin.write(create('/a/later'));
     solo.turn();
-    expect(everything(children) + everything(subtree)).not.toContain('later');
+    expect(serializeDeliveries(children) + serializeDeliveries(subtree)).not.toContain('later');
   });
 
   it('a subtree watch reveals no names below a node that the client may not list', () => {
-    const { solo, admin } = begin();
+    const { solo, admin } = setUpAclFixture();
     const start = solo.core.tree.revision;
-    const [live, ann] = [join(solo, []), join(solo, ANN)];
-    for (const client of [live, ann]) watch(client, '/a', 'subtree', 'snapshot');
+    const [liveWatcher, ann] = [connectAs(solo, []), connectAs(solo, ANN)];
+    for (const client of [liveWatcher, ann]) startWatch(client, '/a', 'subtree', 'snapshot');
     solo.turn();
     admin.write(create('/a/closed/below'));
     admin.write(create('/a/closed/below/deep'));
     admin.write(create('/a/open/below'));
     solo.turn();
-    const [late, shown] = [join(solo, []), join(solo, [])];
-    watch(late, '/a', 'subtree', start);
-    watch(shown, '/a', 'subtree', 'snapshot');
-    solo.pass(30);
-    for (const client of [live, late, shown]) {
-      expect(everything(client)).toContain('/a/open/below');
-      expect(everything(client)).not.toContain('closed');
+    const [resumedWatcher, snapshotWatcher] = [connectAs(solo, []), connectAs(solo, [])];
+    startWatch(resumedWatcher, '/a', 'subtree', start);
+    startWatch(snapshotWatcher, '/a', 'subtree', 'snapshot');
+    solo.advance(30);
+    for (const client of [liveWatcher, resumedWatcher, snapshotWatcher]) {
+      expect(serializeDeliveries(client)).toContain('/a/open/below');
+      expect(serializeDeliveries(client)).not.toContain('closed');
     }
-    expect(everything(ann)).toContain('/a/closed/below/deep');
+    expect(serializeDeliveries(ann)).toContain('/a/closed/below/deep');
   });
 
-  it.each(['deleteTree', 'one by one'])('a subtree watch reveals no restricted names when the whole subtree is deleted (%s)', (way) => {
-    const { solo, admin } = begin();
-    const start = solo.core.tree.revision;
-    const [live, late] = [join(solo, []), join(solo, [])];
-    watch(live, '/a', 'subtree');
-    solo.turn();
-    admin.write(create('/a/closed/below'));
-    admin.write(create('/a/open/below'));
-    if (way === 'deleteTree') admin.write({ kind: 'deleteTree', path: '/a' });
-    else
-      for (const path of ['/a/closed/below', '/a/closed', '/a/open/below', '/a/open', '/a'])
-        admin.write(remove(path));
-    solo.turn();
-    watch(late, '/a', 'subtree', start);
-    solo.pass(30);
-    for (const client of [live, late]) {
-      expect(everything(client)).toContain('/a/open/below');
-      expect(everything(client)).not.toContain('closed');
-    }
-  });
+  it.each(['deleteTree', 'one by one'])(
+    'a subtree watch reveals no restricted names when the whole subtree is deleted (%s)',
+    (deleteMethod) => {
+      const { solo, admin } = setUpAclFixture();
+      const start = solo.core.tree.revision;
+      const [liveWatcher, resumedWatcher] = [connectAs(solo, []), connectAs(solo, [])];
+      startWatch(liveWatcher, '/a', 'subtree');
+      solo.turn();
+      admin.write(create('/a/closed/below'));
+      admin.write(create('/a/open/below'));
+      if (deleteMethod === 'deleteTree') admin.write({ kind: 'deleteTree', path: '/a' });
+      else
+        for (const path of ['/a/closed/below', '/a/closed', '/a/open/below', '/a/open', '/a'])
+          admin.write(remove(path));
+      solo.turn();
+      startWatch(resumedWatcher, '/a', 'subtree', start);
+      solo.advance(30);
+      for (const client of [liveWatcher, resumedWatcher]) {
+        expect(serializeDeliveries(client)).toContain('/a/open/below');
+        expect(serializeDeliveries(client)).not.toContain('closed');
+      }
+    },
+  );
 
   it('a watch reports the deletion of a readable node, even if an earlier node at that path was restricted', () => {
-    const { solo, admin } = begin();
+    const { solo, admin } = setUpAclFixture();
     const start = solo.core.tree.revision;
-    const [live, late] = [join(solo, []), join(solo, [])];
-    watch(live, '/a', 'children');
+    const [liveWatcher, resumedWatcher] = [connectAs(solo, []), connectAs(solo, [])];
+    startWatch(liveWatcher, '/a', 'children');
     solo.turn();
     for (const body of [remove('/a/closed'), create('/a/closed'), remove('/a/closed')])
       admin.write(body);
     solo.turn();
-    watch(late, '/a', 'children', start);
-    solo.pass(30);
-    for (const client of [live, late]) {
-      const told = client.take().filter((text) => text.includes('/a/closed'));
-      expect(told).toEqual(['created /a/closed', 'deleted /a/closed']);
+    startWatch(resumedWatcher, '/a', 'children', start);
+    solo.advance(30);
+    for (const client of [liveWatcher, resumedWatcher]) {
+      const events = client.takeDeliveries().filter((text) => text.includes('/a/closed'));
+      expect(events).toEqual(['created /a/closed', 'deleted /a/closed']);
     }
   });
 
   it('a resumed watch reports the deletion of a node it saw, but not a restricted node later created at that path', () => {
-    const { solo, admin } = begin();
+    const { solo, admin } = setUpAclFixture();
     const start = solo.core.tree.revision;
     admin.write(remove('/a/open'));
-    admin.write(create('/a/open', { acl: onlyAnn }));
+    admin.write(create('/a/open', { acl: annOnlyAcl }));
     admin.write(remove('/a/open'));
     solo.turn();
-    const late = join(solo, []);
-    watch(late, '/a', 'children', start);
-    solo.pass(30);
-    expect(late.take().filter((text) => text.includes('/a/open'))).toEqual(['deleted /a/open']);
+    const resumedWatcher = connectAs(solo, []);
+    startWatch(resumedWatcher, '/a', 'children', start);
+    solo.advance(30);
+    expect(resumedWatcher.takeDeliveries().filter((text) => text.includes('/a/open'))).toEqual([
+      'deleted /a/open',
+    ]);
   });
 
   it('a watch reports the deletion of nodes it saw when the same transaction recreates them as restricted', () => {
-    const { solo, admin } = begin();
+    const { solo, admin } = setUpAclFixture();
     admin.write(create('/a/open/below'));
     solo.turn();
     const start = solo.core.tree.revision;
-    const [live, late] = [join(solo, []), join(solo, [])];
-    watch(live, '/a', 'subtree');
+    const [liveWatcher, resumedWatcher] = [connectAs(solo, []), connectAs(solo, [])];
+    startWatch(liveWatcher, '/a', 'subtree');
     solo.turn();
-    const gone = ['/a/open/below', '/a/open'].map((path) => remove(path));
-    const again = [create('/a/open', { acl: onlyAnn }), create('/a/open/below', { data: SECRET })];
-    admin.write({ kind: 'transact', guards: [], operations: [...gone, ...again] });
+    const deletes = ['/a/open/below', '/a/open'].map((path) => remove(path));
+    const creates = [
+      create('/a/open', { acl: annOnlyAcl }),
+      create('/a/open/below', { data: SECRET }),
+    ];
+    admin.write({ kind: 'transact', guards: [], operations: [...deletes, ...creates] });
     solo.turn();
-    watch(late, '/a', 'subtree', start);
-    solo.pass(30);
-    for (const client of [live, late]) {
-      expect(everything(client)).not.toContain('secret');
-      const told = client.take().filter((text) => text.includes('/a/open'));
-      expect(told).toEqual(['deleted /a/open/below, deleted /a/open']);
+    startWatch(resumedWatcher, '/a', 'subtree', start);
+    solo.advance(30);
+    for (const client of [liveWatcher, resumedWatcher]) {
+      expect(serializeDeliveries(client)).not.toContain('secret');
+      const events = client.takeDeliveries().filter((text) => text.includes('/a/open'));
+      expect(events).toEqual(['deleted /a/open/below, deleted /a/open']);
     }
   });
 
   it('a resumed watch omits data written before a node was restricted, since the node may still hold it', () => {
-    const { solo, admin } = begin();
+    const { solo, admin } = setUpAclFixture();
     const start = solo.core.tree.revision;
     admin.write(set('/a/open', 'not for all'));
-    admin.write(setAcl('/a/open', onlyAnn));
+    admin.write(setAcl('/a/open', annOnlyAcl));
     solo.turn();
-    const stranger = join(solo, []);
-    watch(stranger, '/a', 'children', start);
-    solo.pass(30);
-    expect(everything(stranger)).not.toContain('not for all');
+    const anonymous = connectAs(solo, []);
+    startWatch(anonymous, '/a', 'children', start);
+    solo.advance(30);
+    expect(serializeDeliveries(anonymous)).not.toContain('not for all');
   });
 
   it('a resumed watch does not get a batch that another watch received before the ACL was restricted', () => {
-    const { solo, admin } = begin();
+    const { solo, admin } = setUpAclFixture();
     const start = solo.core.tree.revision;
     const operations = [set('/a/open', 'not for all'), set('/a/closed', 'x')];
     admin.write({ kind: 'transact', guards: [], operations });
     solo.turn();
-    const [early, late] = [join(solo, []), join(solo, [])];
-    watch(early, '/a', 'children', start);
-    solo.pass(30);
-    expect(everything(early)).toContain('not for all');
-    admin.write(setAcl('/a/open', onlyAnn));
+    const [earlyWatcher, resumedWatcher] = [connectAs(solo, []), connectAs(solo, [])];
+    startWatch(earlyWatcher, '/a', 'children', start);
+    solo.advance(30);
+    expect(serializeDeliveries(earlyWatcher)).toContain('not for all');
+    admin.write(setAcl('/a/open', annOnlyAcl));
     solo.turn();
-    watch(late, '/a', 'children', start);
-    solo.pass(30);
-    expect(everything(late)).not.toContain('not for all');
+    startWatch(resumedWatcher, '/a', 'children', start);
+    solo.advance(30);
+    expect(serializeDeliveries(resumedWatcher)).not.toContain('not for all');
   });
 
   it('a large watch snapshot omits every node that the client may not read', () => {
-    const { solo, admin } = begin();
+    const { solo, admin } = setUpAclFixture();
     for (let i = 0; i < 2_500; i++)
-      admin.write(create(`/a/${i}`, i % 2 === 0 ? { acl: onlyAnn } : {}));
+      admin.write(create(`/a/${i}`, i % 2 === 0 ? { acl: annOnlyAcl } : {}));
     solo.turn();
-    const stranger = join(solo, []);
-    watch(stranger, '/a', 'children', 'snapshot');
-    solo.pass(60);
-    const shown = stranger.deliveries.flatMap((one) => (one.type === 'snapshot' ? one.nodes : []));
-    expect(shown).toHaveLength(1_251);
-    expect(stranger.deliveries.at(-1)).toBeDefined();
-    const last = stranger.deliveries.findLast(({ type }) => type === 'snapshot');
-    expect(last).toMatchObject({ complete: true });
+    const anonymous = connectAs(solo, []);
+    startWatch(anonymous, '/a', 'children', 'snapshot');
+    solo.advance(60);
+    const snapshotNodes = anonymous.deliveries.flatMap((delivery) =>
+      delivery.type === 'snapshot' ? delivery.nodes : [],
+    );
+    expect(snapshotNodes).toHaveLength(1_251);
+    expect(anonymous.deliveries.at(-1)).toBeDefined();
+    const lastChunk = anonymous.deliveries.findLast(({ type }) => type === 'snapshot');
+    expect(lastChunk).toMatchObject({ complete: true });
   });
 });
 
 describe('sharing of filtered event batches', () => {
-  const batchOf = (client: TestClient) => {
-    const events = client.deliveries.find((one) => one.type === 'events');
+  const getEventBatch = (client: TestClient) => {
+    const events = client.deliveries.find((delivery) => delivery.type === 'events');
     return events?.type === 'events' ? events.batch : undefined;
   };
 
   it('an event batch without ACLs is shared by all watchers, whatever their identities', () => {
-    const { solo, admin } = begin();
-    const clients = [join(solo, []), join(solo, ANN), join(solo, ['user:bob'])];
-    for (const client of clients) watch(client, '/a', 'children');
+    const { solo, admin } = setUpAclFixture();
+    const clients = [connectAs(solo, []), connectAs(solo, ANN), connectAs(solo, ['user:bob'])];
+    for (const client of clients) startWatch(client, '/a', 'children');
     solo.turn();
     admin.write(set('/a/open', 'x'));
     solo.turn();
-    expect(new Set(clients.map(batchOf)).size).toBe(1);
+    expect(new Set(clients.map(getEventBatch)).size).toBe(1);
   });
 
   it('an event batch is not shared between identity lists that are equal only when joined into a string', () => {
-    const { solo, admin } = begin();
-    const both = ['user:bob', ...ANN];
-    const clients = [join(solo, both), join(solo, [both.join('\n')])];
-    for (const client of clients) watch(client, '/a', 'children');
+    const { solo, admin } = setUpAclFixture();
+    const identities = ['user:bob', ...ANN];
+    const clients = [connectAs(solo, identities), connectAs(solo, [identities.join('\n')])];
+    for (const client of clients) startWatch(client, '/a', 'children');
     solo.turn();
     admin.write(set('/a/closed', 'x'));
     solo.turn();
-    expect(clients.map((client) => client.take().slice(1))).toEqual([['changed /a/closed'], []]);
+    expect(clients.map((client) => client.takeDeliveries().slice(1))).toEqual([
+      ['changed /a/closed'],
+      [],
+    ]);
   });
 
   it('an event batch with ACLs is shared by all watchers that have the same identities', () => {
-    const { solo, admin } = begin();
-    const anns = [join(solo, ANN), join(solo, ANN)];
-    const strangers = [join(solo, []), join(solo, [])];
-    for (const client of [...anns, ...strangers]) watch(client, '/a', 'children');
+    const { solo, admin } = setUpAclFixture();
+    const annClients = [connectAs(solo, ANN), connectAs(solo, ANN)];
+    const anonymousClients = [connectAs(solo, []), connectAs(solo, [])];
+    for (const client of [...annClients, ...anonymousClients]) startWatch(client, '/a', 'children');
     solo.turn();
     const operations = [set('/a/open', 'x'), set('/a/closed', 'y')];
     admin.write({ kind: 'transact', guards: [], operations });
     solo.turn();
-    expect(batchOf(anns[0]!)?.events).toHaveLength(2);
-    expect(batchOf(anns[1]!)).toBe(batchOf(anns[0]!));
-    expect(batchOf(strangers[0]!)?.events).toHaveLength(1);
-    expect(batchOf(strangers[1]!)).toBe(batchOf(strangers[0]!));
+    expect(getEventBatch(annClients[0]!)?.events).toHaveLength(2);
+    expect(getEventBatch(annClients[1]!)).toBe(getEventBatch(annClients[0]!));
+    expect(getEventBatch(anonymousClients[0]!)?.events).toHaveLength(1);
+    expect(getEventBatch(anonymousClients[1]!)).toBe(getEventBatch(anonymousClients[0]!));
   });
 });

@@ -6,12 +6,12 @@ import { Tree } from '../../../src/state/state-machine.js';
 
 test('the applied time does not go backwards when the first batch after a fetched snapshot has no timestamp', () => {
   const tree = new Tree();
-  const ports = { state: { tree } } as ApplierDeps;
+  const deps = { state: { tree } } as ApplierDeps;
   const configuration = { voters: [], learners: [] };
-  const at = { term: asTerm(1), configuration, time: 1_790_000_000_000 };
-  const applier = new Applier(ports, at, 1);
-  const empty = { count: 1, offsets: new Uint32Array(2), bytes: new Uint8Array(0) };
-  applier.add([{ kind: 'noop', term: asTerm(2), first: asIndex(1), time: 0, ...empty }]);
+  const snapshotPosition = { term: asTerm(1), configuration, time: 1_790_000_000_000 };
+  const applier = new Applier(deps, snapshotPosition, 1);
+  const emptyEntry = { count: 1, offsets: new Uint32Array(2), bytes: new Uint8Array(0) };
+  applier.add([{ kind: 'noop', term: asTerm(2), first: asIndex(1), time: 0, ...emptyEntry }]);
   applier.step();
   expect(applier.meta).toMatchObject({ index: 1, term: 2 });
   expect(applier.time).toBe(1_790_000_000_000);

@@ -10,7 +10,7 @@ import { ClusterCallCounts } from '../../../src/server/clients/call-counts.js';
 const PEER = asMemberId('00000000000000bb');
 
 /** Creates the call counts of a member at which each of `services` has had 100 successful calls. */
-function countsWith(services: string[], callCounts: CallCount[], isReachable = true) {
+function createCounts(services: string[], callCounts: CallCount[], isReachable = true) {
   return new ClusterCallCounts({
     calls: {
       recentServices: () => services,
@@ -27,19 +27,19 @@ function countsWith(services: string[], callCounts: CallCount[], isReachable = t
 const FAILING = [{ service: 'web', requests: 50, failures: 20 }];
 
 test('the call counts of another member are added only while it is reachable', () => {
-  expect(countsWith(['web'], FAILING).getWindow('web')).toMatchObject({
+  expect(createCounts(['web'], FAILING).getWindow('web')).toMatchObject({
     requests: 150,
     failures: 20,
   });
-  expect(countsWith(['web'], FAILING, false).getWindow('web')).toMatchObject({
+  expect(createCounts(['web'], FAILING, false).getWindow('web')).toMatchObject({
     requests: 100,
     failures: 0,
   });
 });
 
 test('with too many services, a member still shares its own counts of one that fails elsewhere', () => {
-  const others = Array.from({ length: CALL_COUNTS_SHARED_MAX }, (_, i) => `s${i}`);
-  const counts = countsWith([...others, 'web'], FAILING);
+  const otherServices = Array.from({ length: CALL_COUNTS_SHARED_MAX }, (_, i) => `s${i}`);
+  const counts = createCounts([...otherServices, 'web'], FAILING);
   counts.refresh();
   expect(counts.shared).toHaveLength(CALL_COUNTS_SHARED_MAX);
   expect(counts.shared).toContainEqual({ service: 'web', requests: 100, failures: 0 });

@@ -15,7 +15,7 @@ import { Driver, register, set } from '../../support/state/driver.js';
 
 const MINUTE_MS = 60_000;
 
-function timesOf(...durations: readonly number[]): CallTimesRow {
+function histogramRow(...durations: readonly number[]): CallTimesRow {
   const times = new CallTimes();
   for (const ms of durations) times.add(ms, ms >= 1_000);
   return times.row;
@@ -23,19 +23,19 @@ function timesOf(...durations: readonly number[]): CallTimesRow {
 
 function report(name: string, ...durations: readonly number[]): ServiceReport {
   const [service, id] = name.split('/') as [string, string];
-  return { service, instances: [{ id, times: timesOf(...durations) }] };
+  return { service, instances: [{ id, times: histogramRow(...durations) }] };
 }
 
-class Setting {
+class Fixture {
   nowMs = 5_000;
   readonly driver = new Driver();
-  readonly hidden = new Set<string>();
+  readonly deniedPaths = new Set<string>();
   readonly calls = new CallStatsStore({
     state: this.driver,
     clock: { nowMs: () => this.nowMs, wallMs: () => 1_700_000_000_000 + this.nowMs },
     gate: {
       checkAccess: (identities, _, path) =>
-        this.hidden.has(`${identities[0]} ${path}`) ? 'no' : undefined,
+        this.deniedPaths.has(`${identities[0]} ${path}`) ? 'no' : undefined,
     },
   });
 
@@ -49,105 +49,114 @@ class Setting {
 
   caller(identity = 'ip:1') {
     const reporter = new ReportLimiter();
-    const speaker = new SessionBinding({ identities: [identity] });
+    const binding = new SessionBinding({ identities: [identity] });
     return (...services: readonly ServiceReport[]) =>
-      this.calls.recordReport(reporter, speaker, services);
+      this.calls.recordReport(reporter, binding, services);
   }
 
   rows(service = '', minutes = 15, identity = 'ip:1') {
     const page = this.calls.read({ service, minutes }, { identities: [identity] });
-    const told = ({ name, callers, times }: (typeof page.services)[number]) => {
+    const formatRow = ({ name, callers, times }: (typeof page.services)[number]) => {
       const sum = new CallTimes();
       sum.merge(times);
       return `${name} ${sum.count}/${times.failures} of ${callers}`;
     };
-    const { services, instances, minutes: by } = page;
-    return { services: services.map(told), instances: instances.map(told), by: by.map(told) };
+    const { services, instances, minutes: byMinute } = page;
+    return {
+      services: services.map(formatRow),
+      instances: instances.map(formatRow),
+      by: byMinute.map(formatRow),
+    };
   }
 }
 
 test('reported calls are aggregated by service, instance and minute, with the number of reporting callers', () => {
-  const setting = new Setting('web/a', 'web/b', 'api/x');
-  const [ann, bob] = [setting.caller(), setting.caller()];
+  const fixture = new Fixture('web/a', 'web/b', 'api/x');
+  const [ann, bob] = [fixture.caller(), fixture.caller()];
   ann(report('web/a', 1, 2, 3), report('api/x', 1));
   bob(report('web/b', 1, 2_000));
-  setting.nowMs += MINUTE_MS;
+  fixture.nowMs += MINUTE_MS;
   ann(report('web/a', 5_000));
-  expect(setting.rows().services).toEqual(['web 6/2 of 2', 'api 1/0 of 1']);
-  expect(setting.rows('web')).toEqual({
+  expect(fixture.rows().services).toEqual(['web 6/2 of 2', 'api 1/0 of 1']);
+  expect(fixture.rows('web')).toEqual({
     services: ['web 6/2 of 2'],
     instances: ['a 4/1 of 0', 'b 2/1 of 0'],
     by: [' 5/1 of 2', ' 1/1 of 1'],
   });
-  expect(setting.rows('web', 1).services).toEqual(['web 1/1 of 1']);
+  expect(fixture.rows('web', 1).services).toEqual(['web 1/1 of 1']);
 });
 
 test('for a service with a traffic split, a member keeps per-caller stats of both versions, for the current split weight only', () => {
-  const setting = new Setting('web/a', 'web/b');
+  const fixture = new Fixture('web/a', 'web/b');
   const setSplit = (weight: number) => {
     const fields = { 'split.tag': 'v=8', 'split.weight': `${weight}`, 'split.seed': 'x' };
     const data = Buffer.from(encodeSettings({ ...NO_SETTINGS, fields })).toString();
-    setting.driver.apply(set('/services/web', data));
+    fixture.driver.apply(set('/services/web', data));
   };
-  const told = (split: string, ...durations: readonly number[]): ServiceReport => {
-    const [old, fresh] = [timesOf(1, 1, 2_000), timesOf(...durations)];
+  const splitReport = (split: string, ...durations: readonly number[]): ServiceReport => {
+    const [oldVersionTimes, newVersionTimes] = [
+      histogramRow(1, 1, 2_000),
+      histogramRow(...durations),
+    ];
     return {
       service: 'web',
       split,
       instances: [
-        { id: 'a', times: old },
-        { id: 'b', times: fresh, isNew: true },
+        { id: 'a', times: oldVersionTimes },
+        { id: 'b', times: newVersionTimes, isNew: true },
       ],
     };
   };
   const read = () => {
-    const { split, reports } = setting.calls.read(
+    const { split, reports } = fixture.calls.read(
       { service: 'web', minutes: 1 },
       { identities: [] },
     );
     return [
       split,
-      ...reports.map((one) =>
-        [one.old, one.new].map((side) => `${side.failures}/${side.requests}`).join(' '),
+      ...reports.map((callerReport) =>
+        [callerReport.old, callerReport.new]
+          .map((side) => `${side.failures}/${side.requests}`)
+          .join(' '),
       ),
     ];
   };
-  const [ann, bob] = [setting.caller('ip:1'), setting.caller('ip:2')];
-  ann(told('x/5', 1));
+  const [ann, bob] = [fixture.caller('ip:1'), fixture.caller('ip:2')];
+  ann(splitReport('x/5', 1));
   expect(read()).toEqual(['']);
   setSplit(5);
-  ann(told('x/5', 1, 2_000));
-  ann(told('x/5', 1));
-  ann(told('x/1', 2_000));
-  bob(told('x/5', 2_000));
+  ann(splitReport('x/5', 1, 2_000));
+  ann(splitReport('x/5', 1));
+  ann(splitReport('x/1', 2_000));
+  bob(splitReport('x/5', 2_000));
   expect(read()).toEqual(['x/5', '2/6 1/3', '1/3 1/1']);
   setSplit(25);
   expect(read()).toEqual(['x/25']);
-  ann(told('x/5', 2_000));
-  bob(told('x/25', 1));
+  ann(splitReport('x/5', 2_000));
+  bob(splitReport('x/25', 1));
   expect(read()).toEqual(['x/25', '1/3 0/1']);
 });
 
 test('call stats are retained for an hour per service and for 15 minutes per instance, and totals keep accumulating', () => {
-  const setting = new Setting('web/a');
-  const ann = setting.caller();
+  const fixture = new Fixture('web/a');
+  const ann = fixture.caller();
   ann(report('web/a', 1));
-  setting.nowMs += 16 * MINUTE_MS;
+  fixture.nowMs += 16 * MINUTE_MS;
   ann(report('web/a', 1));
-  expect(setting.rows('web', 60)).toMatchObject({
+  expect(fixture.rows('web', 60)).toMatchObject({
     services: ['web 2/0 of 1'],
     instances: ['a 1/0 of 0'],
   });
-  setting.nowMs += 59 * MINUTE_MS;
+  fixture.nowMs += 59 * MINUTE_MS;
   ann(report('web/a', 1));
-  expect(setting.rows('web', 60).services).toEqual(['web 2/0 of 1']);
-  expect(setting.calls.totals.get('web')?.count).toBe(3);
-  setting.nowMs += 61 * MINUTE_MS;
-  expect(setting.rows('web', 60).services).toEqual([]);
+  expect(fixture.rows('web', 60).services).toEqual(['web 2/0 of 1']);
+  expect(fixture.calls.totals.get('web')?.count).toBe(3);
+  fixture.nowMs += 61 * MINUTE_MS;
+  expect(fixture.rows('web', 60).services).toEqual([]);
 });
 
 test('calls to a recently deregistered instance are listed under its ID, and calls to an unknown instance under an empty ID', () => {
-  const setting = new Setting('web/a');
+  const fixture = new Fixture('web/a');
   const deregister = {
     kind: 'deregister',
     service: 'web',
@@ -155,11 +164,11 @@ test('calls to a recently deregistered instance are listed under its ID, and cal
     actor: 'ann',
     reason: '',
   } as const;
-  setting.driver.apply({ ...deregister, incarnation: 0 as never });
-  const ann = setting.caller();
+  fixture.driver.apply({ ...deregister, incarnation: 0 as never });
+  const ann = fixture.caller();
   ann(report('web/a', 1_000));
   ann(report('web/invented', 1));
-  expect(setting.rows('web').instances).toEqual(['a 1/1 of 0', ' 1/0 of 0']);
+  expect(fixture.rows('web').instances).toEqual(['a 1/1 of 0', ' 1/0 of 0']);
 });
 
 test.each<[string, readonly ServiceReport[]]>([
@@ -170,63 +179,66 @@ test.each<[string, readonly ServiceReport[]]>([
     'more failures than calls in one of its rows',
     [
       report('web/a', 1),
-      { service: 'web', instances: [{ id: 'a', times: { ...timesOf(1), failures: 2 } }] },
+      { service: 'web', instances: [{ id: 'a', times: { ...histogramRow(1), failures: 2 } }] },
     ],
   ],
   ['too many rows', Array.from({ length: CALL_REPORT_ROWS_MAX + 1 }, () => report('web/a', 1))],
 ])('a call stats report with %s is rejected', (_, services) => {
-  const setting = new Setting('web/a');
-  setting.caller()(...services);
-  expect(setting.rows().services).toEqual([]);
-  expect(setting.calls.reportCounts).toEqual({ taken: 1, refused: 1 });
+  const fixture = new Fixture('web/a');
+  fixture.caller()(...services);
+  expect(fixture.rows().services).toEqual([]);
+  expect(fixture.calls.reportCounts).toEqual({ taken: 1, refused: 1 });
 });
 
 test('an identity without grants for a service can neither report on it nor read its calls', () => {
-  const setting = new Setting('web/a', 'pay/a');
-  setting.hidden.add('ip:2 /services/pay');
-  setting.caller('ip:2')(report('web/a', 1), report('pay/a', 1));
-  setting.caller('ip:1')(report('pay/a', 1, 1));
-  expect(setting.rows('').services).toEqual(['pay 2/0 of 1', 'web 1/0 of 1']);
-  expect(setting.rows('', 15, 'ip:2').services).toEqual(['web 1/0 of 1']);
-  expect(setting.rows('pay', 15, 'ip:2').services).toEqual([]);
+  const fixture = new Fixture('web/a', 'pay/a');
+  fixture.deniedPaths.add('ip:2 /services/pay');
+  fixture.caller('ip:2')(report('web/a', 1), report('pay/a', 1));
+  fixture.caller('ip:1')(report('pay/a', 1, 1));
+  expect(fixture.rows('').services).toEqual(['pay 2/0 of 1', 'web 1/0 of 1']);
+  expect(fixture.rows('', 15, 'ip:2').services).toEqual(['web 1/0 of 1']);
+  expect(fixture.rows('pay', 15, 'ip:2').services).toEqual([]);
 });
 
 test('a caller that reports call stats continuously is rate-limited to one report every five seconds', () => {
-  const setting = new Setting('web/a');
-  const ann = setting.caller();
+  const fixture = new Fixture('web/a');
+  const ann = fixture.caller();
   for (let i = 0; i < 1_000; i++) {
     ann(report('web/a', 1));
-    setting.nowMs += 10;
+    fixture.nowMs += 10;
   }
-  expect(setting.calls.totals.get('web')?.count).toBeLessThanOrEqual(6);
-  setting.nowMs += 20_000;
-  for (let i = 0; i < 10; i++, setting.nowMs += 10_000) ann(report('web/a', 1));
-  expect(setting.calls.totals.get('web')?.count).toBeGreaterThanOrEqual(14);
+  expect(fixture.calls.totals.get('web')?.count).toBeLessThanOrEqual(6);
+  fixture.nowMs += 20_000;
+  for (let i = 0; i < 10; i++, fixture.nowMs += 10_000) ann(report('web/a', 1));
+  expect(fixture.calls.totals.get('web')?.count).toBeGreaterThanOrEqual(14);
 });
 
 test('early reports of a failing new version get an extra burst of eight, then a 50 % higher rate limit', () => {
-  const setting = new Setting('web/a');
-  const ann = setting.caller();
-  const failed = { service: 'web', instances: [{ id: 'a', times: timesOf(1_000), isNew: true }] };
-  for (let second = 0; second < 10; second++, setting.nowMs += 1_000) ann(failed);
-  expect(setting.calls.totals.get('web')?.count).toBe(10);
-  for (let second = 0; second < 600; second++, setting.nowMs += 1_000) ann(failed);
-  expect(setting.calls.totals.get('web')?.count).toBeLessThanOrEqual(4 + 8 + (3 * 610) / 10);
+  const fixture = new Fixture('web/a');
+  const ann = fixture.caller();
+  const failureReport = {
+    service: 'web',
+    instances: [{ id: 'a', times: histogramRow(1_000), isNew: true }],
+  };
+  for (let second = 0; second < 10; second++, fixture.nowMs += 1_000) ann(failureReport);
+  expect(fixture.calls.totals.get('web')?.count).toBe(10);
+  for (let second = 0; second < 600; second++, fixture.nowMs += 1_000) ann(failureReport);
+  expect(fixture.calls.totals.get('web')?.count).toBeLessThanOrEqual(4 + 8 + (3 * 610) / 10);
 });
 
 test('one caller cannot exhaust the call stats memory limit, and other callers are still counted', () => {
   const names = Array.from({ length: 6_000 }, (_, i) => `instance-${i}`);
-  const setting = new Setting(...names.map((id) => `web/${id}`), 'api/x');
-  const times = timesOf(...Array.from({ length: 79 }, (_, i) => 0.099 * 2 ** (i / 4)));
+  const fixture = new Fixture(...names.map((id) => `web/${id}`), 'api/x');
+  const times = histogramRow(...Array.from({ length: 79 }, (_, i) => 0.099 * 2 ** (i / 4)));
   for (let minute = 0; minute < 3; minute++) {
     for (let i = 0; i < names.length; i += 100) {
       const instances = names.slice(i, i + 100).map((id) => ({ id, times }));
-      setting.caller('token:loud')({ service: 'web', instances });
+      fixture.caller('token:loud')({ service: 'web', instances });
     }
-    setting.caller('token:quiet')(report('api/x', 1));
-    setting.nowMs += MINUTE_MS;
+    fixture.caller('token:quiet')(report('api/x', 1));
+    fixture.nowMs += MINUTE_MS;
   }
-  expect(setting.calls.bytes).toBeLessThanOrEqual(CALLS_BYTES_MAX);
-  expect(setting.rows('api').instances).toEqual(['x 3/0 of 0']);
-  expect(setting.rows('web').services[0]).toMatch(`web ${3 * 79 * names.length}/`);
+  expect(fixture.calls.bytes).toBeLessThanOrEqual(CALLS_BYTES_MAX);
+  expect(fixture.rows('api').instances).toEqual(['x 3/0 of 0']);
+  expect(fixture.rows('web').services[0]).toMatch(`web ${3 * 79 * names.length}/`);
 });

@@ -13,12 +13,12 @@ import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
 import type { LogStore } from '../../../src/storage/wal.js';
 import type { CheckpointChunk } from '../../../src/transport/transport.js';
-import { Solo } from './support.js';
+import { SingleMemberCluster } from './support.js';
 
 const SLOW_MS = 40_000;
 
 test('checkpoints are taken every checkpointBytes written, regardless of how much of the log was trimmed', async () => {
-  const { write, consider, taken, log } = await setting({ checkpointBytes: 1_000 });
+  const { write, consider, taken, log } = await setUp({ checkpointBytes: 1_000 });
   for (let i = 0; i < 12; i++) {
     write(`/n${i}`);
     log.write(500);
@@ -28,7 +28,7 @@ test('checkpoints are taken every checkpointBytes written, regardless of how muc
 });
 
 test('a slow checkpoint transfer completes while newer checkpoints are taken', async () => {
-  const { write, checkpoint, fetch, pass } = await setting();
+  const { write, checkpoint, fetch, pass } = await setUp();
   for (const path of ['/a', '/b', '/c', '/d']) write(path);
   await checkpoint();
   const chunks = fetch();
@@ -45,7 +45,7 @@ test('a slow checkpoint transfer completes while newer checkpoints are taken', a
 });
 
 test('a checkpoint transfer that has been idle for too long fails and must restart', async () => {
-  const { write, checkpoint, fetch, pass } = await setting();
+  const { write, checkpoint, fetch, pass } = await setUp();
   for (const path of ['/a', '/b', '/c', '/d']) write(path);
   await checkpoint();
   const chunks = fetch();
@@ -56,12 +56,12 @@ test('a checkpoint transfer that has been idle for too long fails and must resta
   await expect(chunks.next()).rejects.toThrow();
 });
 
-function raise(error: unknown): void {
+function rethrow(error: unknown): void {
   throw error;
 }
 
 /** Minimal fake log that only counts bytes. Trimming drops everything before the checkpoint. */
-class CountedLog {
+class FakeLog {
   writtenBytes = 0;
   sizeBytes = 0;
 
@@ -75,12 +75,12 @@ class CountedLog {
   }
 }
 
-async function setting(tuning: Partial<Tuning> = { checkpointEntries: 1 }) {
-  const solo = Solo.led();
+async function setUp(tuning: Partial<Tuning> = { checkpointEntries: 1 }) {
+  const solo = SingleMemberCluster.elected();
   const client = solo.connect();
   const disk = new MemoryDisk();
   const { store } = await openCheckpointStore(disk, new MemoryStateDatabases(), undefined);
-  const log = new CountedLog();
+  const log = new FakeLog();
   const checkpointer = new Checkpointer({
     store,
     log: log as unknown as LogStore,
@@ -98,21 +98,21 @@ async function setting(tuning: Partial<Tuning> = { checkpointEntries: 1 }) {
     },
     /** Starts a checkpoint if one is due, and waits for it to finish. */
     consider: async (): Promise<void> => {
-      checkpointer.maybeCheckpoint(solo.core.parts, raise);
+      checkpointer.maybeCheckpoint(solo.core.parts, rethrow);
       for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve));
     },
     checkpoint: async (): Promise<void> => {
-      checkpointer.maybeCheckpoint(solo.core.parts, raise);
+      checkpointer.maybeCheckpoint(solo.core.parts, rethrow);
       await checkpointer.suspend();
       checkpointer.installed({ ...solo.core.parts.applier.meta });
     },
     fetch: (): AsyncIterator<CheckpointChunk> => {
       const { index, term } = solo.core.parts.applier.meta;
       const request = { index, term, afterKey: undefined };
-      const rotten = (reason: string) => {
+      const onCorruption = (reason: string) => {
         throw new Error(reason);
       };
-      return checkpointer.serve(request, rotten)[Symbol.asyncIterator]();
+      return checkpointer.serve(request, onCorruption)[Symbol.asyncIterator]();
     },
     pass: (ms: number): void => {
       solo.nowMs += ms;

@@ -9,42 +9,48 @@ import type { Delivery } from '../../../src/server/service.js';
 import { NodeEvent } from '../../../src/state/node-event.js';
 import { eventWith } from '../../support/event-with.js';
 import { bytes, create } from '../../support/state/driver.js';
-import { rev, Solo, TestClient } from './support.js';
+import { rev, SingleMemberCluster, TestClient } from './support.js';
 
-export const ALL = 31;
-export const onlyAnn: readonly AclEntry[] = [{ scheme: 'user', id: 'ann', permissions: ALL }];
+export const ALL_PERMISSIONS = 31;
+export const annOnlyAcl: readonly AclEntry[] = [
+  { scheme: 'user', id: 'ann', permissions: ALL_PERMISSIONS },
+];
 export const ANN = ['user:ann'];
 export const SECRET = bytes('top secret');
 
-export function begin() {
-  const solo = Solo.led();
-  const admin = join(solo, ANN);
+export function setUpAclFixture() {
+  const solo = SingleMemberCluster.elected();
+  const admin = connectAs(solo, ANN);
   admin.write(create('/a'));
   admin.write(create('/a/open', { data: bytes('plain') }));
-  admin.write(create('/a/closed', { data: SECRET, acl: onlyAnn }));
+  admin.write(create('/a/closed', { data: SECRET, acl: annOnlyAcl }));
   solo.turn();
-  admin.take();
+  admin.takeDeliveries();
   return { solo, admin };
 }
 
-export function join(solo: Solo, identities: readonly string[]): TestClient {
+export function connectAs(solo: SingleMemberCluster, identities: readonly string[]): TestClient {
   const client = new TestClient();
   client.attachment = solo.core.attach({ identities, ordered: true }, client.sink);
   return client;
 }
 
-export function ask(solo: Solo, client: TestClient, query: Query): Delivery | undefined {
+export function runQuery(
+  solo: SingleMemberCluster,
+  client: TestClient,
+  query: Query,
+): Delivery | undefined {
   const request = { type: 'read', id: 901, timeoutMs: 0, consistency: 'session' } as const;
   client.submit({ ...request, query, minRevision: rev(0) });
   solo.turn();
-  return client.deliveries.findLast((one) => 'id' in one && one.id === 901);
+  return client.deliveries.findLast((delivery) => 'id' in delivery && delivery.id === 901);
 }
 
 /**
  * Serializes everything that a client received, so that a test can assert that a secret does not
  * appear in it.
  */
-export function everything(client: TestClient): string {
+export function serializeDeliveries(client: TestClient): string {
   return JSON.stringify(client.deliveries, (_, value: unknown) => {
     if (value instanceof NodeEvent) return eventWith(value);
     return value instanceof Uint8Array ? new TextDecoder().decode(value) : value;

@@ -10,7 +10,7 @@ import { DigestComparison } from '../../../src/server/integrity/integrity.js';
 const [A, B, C, D, E] = ['a', 'b', 'c', 'd', 'e'].map((name) => asMemberId(name.repeat(16)));
 const rev = asRevision;
 
-class Setting {
+class Fixture {
   readonly comparison: DigestComparison;
   /** Members that are alive and may still report a digest. */
   awaited = new Set([A!, B!, C!, D!, E!]);
@@ -33,116 +33,116 @@ class Setting {
     return this;
   }
 
-  get oddity(): unknown {
+  get mismatch(): unknown {
     return this.comparison.findOwnMismatch(this.nowMs);
   }
 
   get isSplit(): boolean {
-    expect(this.oddity).toBe(undefined);
+    expect(this.mismatch).toBe(undefined);
     return this.comparison.findDivergence(this.nowMs) !== undefined;
   }
 }
 
 describe('digest comparison with three voters', () => {
   it('a member whose digest differs from the other two detects a mismatch, in any order of reports', () => {
-    const odd = { revision: 5, own: 'x', majority: 'y' };
-    expect(new Setting().at(5, 'a=x b=y c=y').oddity).toEqual(odd);
-    expect(new Setting().at(5, 'c=y b=y a=x').oddity).toEqual(odd);
+    const expectedMismatch = { revision: 5, own: 'x', majority: 'y' };
+    expect(new Fixture().at(5, 'a=x b=y c=y').mismatch).toEqual(expectedMismatch);
+    expect(new Fixture().at(5, 'c=y b=y a=x').mismatch).toEqual(expectedMismatch);
   });
 
   it('two matching digests out of three form a majority, whether the third is missing or different', () => {
-    const setting = new Setting().at(5, 'a=x b=x');
-    expect(setting.isSplit).toBe(false);
-    expect(setting.at(5, 'c=y').isSplit).toBe(false);
+    const fixture = new Fixture().at(5, 'a=x b=x');
+    expect(fixture.isSplit).toBe(false);
+    expect(fixture.at(5, 'c=y').isSplit).toBe(false);
   });
 
   it('digests are compared only at equal revisions', () => {
-    expect(new Setting().at(5, 'a=x').at(6, 'b=y c=y').oddity).toBe(undefined);
-    expect(new Setting().at(5, 'a=x b=x').at(4, 'b=y c=y').oddity).toBe(undefined);
+    expect(new Fixture().at(5, 'a=x').at(6, 'b=y c=y').mismatch).toBe(undefined);
+    expect(new Fixture().at(5, 'a=x b=x').at(4, 'b=y c=y').mismatch).toBe(undefined);
   });
 
   it('digests reported for an earlier marker are compared as long as that marker is retained', () => {
-    const setting = new Setting();
-    for (let i = 1; i <= DIGESTS_RETAINED + 1; i++) setting.at(i, `a=${i}`);
-    expect(setting.at(1, 'b=y c=y').oddity).toBe(undefined);
-    expect(setting.at(2, 'b=y c=y').oddity).toMatchObject({ revision: 2 });
+    const fixture = new Fixture();
+    for (let i = 1; i <= DIGESTS_RETAINED + 1; i++) fixture.at(i, `a=${i}`);
+    expect(fixture.at(1, 'b=y c=y').mismatch).toBe(undefined);
+    expect(fixture.at(2, 'b=y c=y').mismatch).toMatchObject({ revision: 2 });
   });
 
   it('two voters with different digests wait DIGEST_SPLIT_MS for a live third voter before reporting divergence', () => {
-    const setting = new Setting().at(5, 'a=x b=y');
-    expect(setting.isSplit).toBe(false);
-    setting.nowMs = DIGEST_MISMATCH_WAIT_MS - 1;
-    expect(setting.isSplit).toBe(false);
-    setting.nowMs = DIGEST_MISMATCH_WAIT_MS;
-    expect(setting.isSplit).toBe(true);
+    const fixture = new Fixture().at(5, 'a=x b=y');
+    expect(fixture.isSplit).toBe(false);
+    fixture.nowMs = DIGEST_MISMATCH_WAIT_MS - 1;
+    expect(fixture.isSplit).toBe(false);
+    fixture.nowMs = DIGEST_MISMATCH_WAIT_MS;
+    expect(fixture.isSplit).toBe(true);
   });
 
   it('two voters with different digests report divergence immediately when the third voter is down', () => {
-    const setting = new Setting().at(5, 'a=x b=y');
-    setting.awaited.delete(C!);
-    expect(setting.isSplit).toBe(true);
-    expect([...setting.comparison.findDivergence(0)!.digests.values()]).toEqual(['x', 'y']);
+    const fixture = new Fixture().at(5, 'a=x b=y');
+    fixture.awaited.delete(C!);
+    expect(fixture.isSplit).toBe(true);
+    expect([...fixture.comparison.findDivergence(0)!.digests.values()]).toEqual(['x', 'y']);
   });
 
   it('divergence persists across inconclusive digest markers and clears when a majority agrees', () => {
-    const setting = new Setting().at(5, 'a=x b=y');
-    setting.awaited.delete(C!);
-    expect(setting.isSplit).toBe(true);
-    expect(setting.at(6, 'a=x').isSplit).toBe(true);
-    expect(setting.at(6, 'b=y').isSplit).toBe(true);
-    expect(setting.at(7, 'a=x c=x').isSplit).toBe(false);
+    const fixture = new Fixture().at(5, 'a=x b=y');
+    fixture.awaited.delete(C!);
+    expect(fixture.isSplit).toBe(true);
+    expect(fixture.at(6, 'a=x').isSplit).toBe(true);
+    expect(fixture.at(6, 'b=y').isSplit).toBe(true);
+    expect(fixture.at(7, 'a=x c=x').isSplit).toBe(false);
   });
 
   it('three voters with three different digests report divergence immediately', () => {
-    expect(new Setting().at(5, 'a=x b=y c=z').isSplit).toBe(true);
+    expect(new Fixture().at(5, 'a=x b=y c=z').isSplit).toBe(true);
   });
 
   it("digests recorded before a member's state was replaced are discarded", () => {
-    const setting = new Setting().at(5, 'a=x');
-    setting.comparison.restart();
-    expect(setting.comparison.latest).toBe(undefined);
-    expect(setting.at(5, 'b=y c=y').oddity).toBe(undefined);
-    expect(setting.at(6, 'a=y b=y').oddity).toBe(undefined);
+    const fixture = new Fixture().at(5, 'a=x');
+    fixture.comparison.restart();
+    expect(fixture.comparison.latest).toBe(undefined);
+    expect(fixture.at(5, 'b=y c=y').mismatch).toBe(undefined);
+    expect(fixture.at(6, 'a=y b=y').mismatch).toBe(undefined);
   });
 
   it("a learner's digest does not count toward the majority, but a learner can detect its own mismatch", () => {
-    const learner = () => new Setting(D!);
-    expect(learner().at(5, 'd=x b=y c=y').oddity).toMatchObject({ own: 'x', majority: 'y' });
-    expect(learner().at(5, 'd=x b=y').oddity).toBe(undefined);
-    expect(new Setting().at(5, 'a=x b=y d=y e=y').oddity).toBe(undefined);
+    const learner = () => new Fixture(D!);
+    expect(learner().at(5, 'd=x b=y c=y').mismatch).toMatchObject({ own: 'x', majority: 'y' });
+    expect(learner().at(5, 'd=x b=y').mismatch).toBe(undefined);
+    expect(new Fixture().at(5, 'a=x b=y d=y e=y').mismatch).toBe(undefined);
   });
 
   it("latest returns the member's own digest at the newest marker", () => {
-    const setting = new Setting().at(5, 'a=x').at(6, 'a=y b=y');
-    expect(setting.comparison.latest).toEqual({ revision: 6, digest: 'y' });
+    const fixture = new Fixture().at(5, 'a=x').at(6, 'a=y b=y');
+    expect(fixture.comparison.latest).toEqual({ revision: 6, digest: 'y' });
   });
 });
 
 it('with five voters, three matching digests form a majority, and two against two do not', () => {
-  const five = () => new Setting(A!, [A!, B!, C!, D!, E!]);
-  expect(five().at(5, 'a=x b=y c=y d=y').oddity).toMatchObject({ majority: 'y' });
-  const split = five().at(5, 'a=x b=x c=y d=y');
+  const createFiveVoters = () => new Fixture(A!, [A!, B!, C!, D!, E!]);
+  expect(createFiveVoters().at(5, 'a=x b=y c=y d=y').mismatch).toMatchObject({ majority: 'y' });
+  const split = createFiveVoters().at(5, 'a=x b=x c=y d=y');
   expect(split.isSplit).toBe(false);
   split.awaited.delete(E!);
   expect(split.isSplit).toBe(true);
-  expect(split.at(5, 'e=y').oddity).toMatchObject({ own: 'x', majority: 'y' });
+  expect(split.at(5, 'e=y').mismatch).toMatchObject({ own: 'x', majority: 'y' });
 });
 
 it('a single voter never reports digest divergence', () => {
-  expect(new Setting(A!, [A!]).at(5, 'a=x').isSplit).toBe(false);
+  expect(new Fixture(A!, [A!]).at(5, 'a=x').isSplit).toBe(false);
 });
 
 describe('digest comparison counters', () => {
   it('a member in the majority counts digest agreements, and mismatches of peers even when reported late', () => {
-    const setting = new Setting().at(5, 'a=x b=x c=x');
-    expect(setting.oddity).toBe(undefined);
-    expect(setting.comparison).toMatchObject({ agreements: 1, mismatches: 0 });
-    setting.at(6, 'a=x b=x c=y');
-    expect(setting.oddity).toBe(undefined);
-    expect(setting.comparison).toMatchObject({ agreements: 2, mismatches: 1 });
-    setting.at(7, 'a=x b=x');
-    expect(setting.oddity).toBe(undefined);
-    setting.at(7, 'c=y');
-    expect(setting.comparison).toMatchObject({ agreements: 3, mismatches: 2 });
+    const fixture = new Fixture().at(5, 'a=x b=x c=x');
+    expect(fixture.mismatch).toBe(undefined);
+    expect(fixture.comparison).toMatchObject({ agreements: 1, mismatches: 0 });
+    fixture.at(6, 'a=x b=x c=y');
+    expect(fixture.mismatch).toBe(undefined);
+    expect(fixture.comparison).toMatchObject({ agreements: 2, mismatches: 1 });
+    fixture.at(7, 'a=x b=x');
+    expect(fixture.mismatch).toBe(undefined);
+    fixture.at(7, 'c=y');
+    expect(fixture.comparison).toMatchObject({ agreements: 3, mismatches: 2 });
   });
 });

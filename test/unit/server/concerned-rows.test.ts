@@ -13,8 +13,8 @@ import { create, type Driver } from '../../support/state/driver.js';
 
 const SLICE_ROWS = 3;
 
-function rowsOf(tree: Tree, known: readonly CheckpointRow[] = []): CheckpointRow[] {
-  const rows = new Map(known.map((row) => [Buffer.from(row[0]).toString('hex'), row]));
+function checkpointRows(tree: Tree, baseRows: readonly CheckpointRow[] = []): CheckpointRow[] {
+  const rows = new Map(baseRows.map((row) => [Buffer.from(row[0]).toString('hex'), row]));
   const { puts, deletes } = tree.takeDirty().next(100_000) ?? { puts: [], deletes: [] };
   for (const { key, value } of puts) rows.set(Buffer.from(key).toString('hex'), [key, value]);
   for (const key of deletes) rows.delete(Buffer.from(key).toString('hex'));
@@ -55,26 +55,26 @@ const STATES: Readonly<Record<string, () => Driver>> = {
 
 test.each(Object.entries(STATES))(
   'a partial restore of a state %s gives the same result as a full restore',
-  async (_, drive) => {
-    const { tree: original, time } = drive();
-    const rows = rowsOf(original);
+  async (_, buildState) => {
+    const { tree: original, time } = buildState();
+    const rows = checkpointRows(original);
     const context = { revision: asRevision(2 ** 40), term: asTerm(3), time: time + 1 };
-    const whole = load(original, rows);
-    whole.applyRestore(context);
+    const fullTree = load(original, rows);
+    fullTree.applyRestore(context);
 
-    const concerned = new RestoreAffectedRows();
-    const passed: CheckpointRow[] = [];
-    for await (const slice of concerned.collectFrom(inSlices(rows))) passed.push(...slice);
-    expect(passed).toEqual(rows);
-    const part = concerned.load(original.revision);
-    expect(part.nodeCount).toBeLessThan(whole.nodeCount);
-    const before = part.digest();
-    part.applyRestore(context);
+    const affectedRows = new RestoreAffectedRows();
+    const streamedRows: CheckpointRow[] = [];
+    for await (const slice of affectedRows.collectFrom(inSlices(rows))) streamedRows.push(...slice);
+    expect(streamedRows).toEqual(rows);
+    const partialTree = affectedRows.load(original.revision);
+    expect(partialTree.nodeCount).toBeLessThan(fullTree.nodeCount);
+    const before = partialTree.digest();
+    partialTree.applyRestore(context);
 
-    const digest = replaceDigestPart(original.digest(), { before, after: part.digest() });
-    expect(digest).toBe(whole.digest());
-    const restored = rowsOf(part, rows);
-    expect(restored).toEqual(rowsOf(whole, rows));
-    expect(load(part, restored).digest()).toBe(digest);
+    const digest = replaceDigestPart(original.digest(), { before, after: partialTree.digest() });
+    expect(digest).toBe(fullTree.digest());
+    const restored = checkpointRows(partialTree, rows);
+    expect(restored).toEqual(checkpointRows(fullTree, rows));
+    expect(load(partialTree, restored).digest()).toBe(digest);
   },
 );

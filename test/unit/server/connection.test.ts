@@ -10,7 +10,7 @@ import {
   type Slot,
 } from '../../../src/server/clients/connection.js';
 import type { Delivery, ReadRequest } from '../../../src/server/service.js';
-import { loneConnection, rev } from './support.js';
+import { createStandaloneConnection, rev } from './support.js';
 
 const FULL = ATTACHMENT_UNSENT_BYTES_MAX + 1;
 
@@ -27,55 +27,55 @@ const touched: Delivery = { type: 'touched', number: 1 };
 function read(connection: ClientConnection, id: number): Slot {
   const query = { type: 'get', path: '/a' } as const;
   const base = { type: 'read', id, timeoutMs: 0, query } as const;
-  const work: ReadRequest = { ...base, consistency: 'session', minRevision: rev(0) };
-  return connection.open(id, 0, work);
+  const request: ReadRequest = { ...base, consistency: 'session', minRevision: rev(0) };
+  return connection.open(id, 0, request);
 }
 
 describe('responses on an ordered connection', () => {
   it('an ordered connection sends responses in request order, regardless of completion order', () => {
-    const { connection, client } = loneConnection();
-    const [one, two, three] = [1, 2, 3].map((id) => connection.open(id, 0));
-    connection.complete(three!, done(3));
-    connection.complete(two!, done(2));
+    const { connection, client } = createStandaloneConnection();
+    const [first, second, third] = [1, 2, 3].map((id) => connection.open(id, 0));
+    connection.complete(third!, done(3));
+    connection.complete(second!, done(2));
     connection.flush(0);
-    expect(client.take()).toEqual([]);
-    connection.complete(one!, done(1));
+    expect(client.takeDeliveries()).toEqual([]);
+    connection.complete(first!, done(1));
     connection.flush(0);
-    expect(client.take()).toEqual(['1 done', '2 done', '3 done']);
+    expect(client.takeDeliveries()).toEqual(['1 done', '2 done', '3 done']);
   });
 
   it('an ordered connection keeps request order when a later request is rejected immediately', () => {
-    const { connection, client } = loneConnection();
-    const one = connection.open(1, 0);
+    const { connection, client } = createStandaloneConnection();
+    const first = connection.open(1, 0);
     connection.reject(2, notApplied('OVERLOADED', ''));
     connection.flush(0);
-    expect(client.take()).toEqual([]);
-    connection.complete(one, done(1));
+    expect(client.takeDeliveries()).toEqual([]);
+    connection.complete(first, done(1));
     connection.flush(0);
-    expect(client.take()).toEqual(['1 done', '2 OVERLOADED']);
+    expect(client.takeDeliveries()).toEqual(['1 done', '2 OVERLOADED']);
   });
 
   it('a request gets exactly one response: the first result wins', () => {
-    const { connection, client } = loneConnection();
-    const one = connection.open(1, 0);
-    connection.fail(one, notApplied('TIMEOUT', ''));
-    connection.complete(one, done(1));
+    const { connection, client } = createStandaloneConnection();
+    const first = connection.open(1, 0);
+    connection.fail(first, notApplied('TIMEOUT', ''));
+    connection.complete(first, done(1));
     connection.flush(0);
-    expect(client.take()).toEqual(['1 TIMEOUT']);
+    expect(client.takeDeliveries()).toEqual(['1 TIMEOUT']);
     expect(connection.openCount).toBe(0);
   });
 
   it('a response is sent after the events that were pushed before the same flush', () => {
-    const { connection, client } = loneConnection();
-    const one = connection.open(1, 0);
-    connection.complete(one, done(1));
+    const { connection, client } = createStandaloneConnection();
+    const first = connection.open(1, 0);
+    connection.complete(first, done(1));
     connection.push(bookmark);
     connection.flush(0);
-    expect(client.take()).toEqual(['bookmark', '1 done']);
+    expect(client.takeDeliveries()).toEqual(['bookmark', '1 done']);
   });
 
   it('an OVERLOADED rejection carries a retry delay, and an UNAVAILABLE rejection does not', () => {
-    const { connection, client } = loneConnection();
+    const { connection, client } = createStandaloneConnection();
     connection.reject(1, notApplied('OVERLOADED', ''));
     connection.reject(2, notApplied('UNAVAILABLE', ''));
     connection.flush(0);
@@ -85,20 +85,20 @@ describe('responses on an ordered connection', () => {
 
 describe('responses on an unordered connection', () => {
   it('an unordered connection sends responses in completion order', () => {
-    const { connection, client } = loneConnection(false);
-    const one = connection.open(1, 0);
-    const two = connection.open(2, 0);
-    connection.complete(two, done(2));
+    const { connection, client } = createStandaloneConnection(false);
+    const first = connection.open(1, 0);
+    const second = connection.open(2, 0);
+    connection.complete(second, done(2));
     connection.flush(0);
-    connection.complete(one, done(1));
+    connection.complete(first, done(1));
     connection.flush(0);
-    expect(client.take()).toEqual(['2 done', '1 done']);
+    expect(client.takeDeliveries()).toEqual(['2 done', '1 done']);
   });
 });
 
 describe('scheduling of reads', () => {
   it('a read runs once all earlier requests have completed and its read index is applied', () => {
-    const { connection } = loneConnection();
+    const { connection } = createStandaloneConnection();
     const write = connection.open(1, 0);
     const slot = read(connection, 2);
     slot.index = 5;
@@ -109,17 +109,17 @@ describe('scheduling of reads', () => {
   });
 
   it('a read does not run while the send buffer is full or a watch is lagging', () => {
-    const { connection, client } = loneConnection();
+    const { connection, client } = createStandaloneConnection();
     const slot = read(connection, 1);
     slot.index = 0;
     connection.onWatchLagging();
     expect(connection.nextWork(9)).toBeUndefined();
     connection.onWatchCaughtUp();
-    client.unsent = FULL;
+    client.bufferedBytes = FULL;
     connection.push(bookmark);
     connection.flush(0);
     expect(connection.nextWork(9)).toBeUndefined();
-    client.unsent = 0;
+    client.bufferedBytes = 0;
     connection.drained();
     expect(connection.nextWork(9)).toBe(slot);
   });
@@ -127,48 +127,48 @@ describe('scheduling of reads', () => {
 
 describe('a connection with a full send buffer', () => {
   it('a connection with a full send buffer sends only touch responses until it drains', () => {
-    const { connection, client } = loneConnection();
-    client.unsent = FULL;
-    const one = connection.open(1, 0);
-    connection.complete(one, done(1));
+    const { connection, client } = createStandaloneConnection();
+    client.bufferedBytes = FULL;
+    const first = connection.open(1, 0);
+    connection.complete(first, done(1));
     connection.push(moved);
     connection.pushUrgent(touched);
     connection.flush(0);
-    expect(client.take()).toEqual(['touched 1']);
-    client.unsent = 0;
+    expect(client.takeDeliveries()).toEqual(['touched 1']);
+    client.bufferedBytes = 0;
     connection.flush(0);
-    expect(client.take()).toEqual([]);
+    expect(client.takeDeliveries()).toEqual([]);
     connection.drained();
     connection.flush(0);
-    expect(client.take()).toEqual(['sessionEnded moved', '1 done']);
+    expect(client.takeDeliveries()).toEqual(['sessionEnded moved', '1 done']);
   });
 
   it('bookmarks and LIVE notices queued while the send buffer is full are dropped, not delivered late', () => {
-    const { connection, client } = loneConnection();
-    client.unsent = FULL;
+    const { connection, client } = createStandaloneConnection();
+    client.bufferedBytes = FULL;
     connection.push(bookmark);
     connection.push({ type: 'live', revision: rev(1) });
     connection.flush(0);
-    client.unsent = 0;
+    client.bufferedBytes = 0;
     connection.drained();
     connection.flush(0);
-    expect(client.take()).toEqual([]);
+    expect(client.takeDeliveries()).toEqual([]);
     expect(connection.isStale).toBe(true);
   });
 
   it('the send buffer counts as full only above its limit, not at it', () => {
-    const { connection, client } = loneConnection();
-    client.unsent = ATTACHMENT_UNSENT_BYTES_MAX;
+    const { connection, client } = createStandaloneConnection();
+    client.bufferedBytes = ATTACHMENT_UNSENT_BYTES_MAX;
     connection.push(bookmark);
     connection.flush(0);
-    expect(client.take()).toEqual(['bookmark']);
+    expect(client.takeDeliveries()).toEqual(['bookmark']);
   });
 
   it('a full connection is marked dirty again when its send buffer drains', () => {
-    const { connection, client, dirtyCount } = loneConnection();
+    const { connection, client, dirtyCount } = createStandaloneConnection();
     connection.drained();
     expect(dirtyCount()).toBe(0);
-    client.unsent = FULL;
+    client.bufferedBytes = FULL;
     connection.push(bookmark);
     connection.flush(0);
     const before = dirtyCount();
@@ -179,42 +179,42 @@ describe('a connection with a full send buffer', () => {
 
 describe('a lagging watch', () => {
   it('a lagging watch holds back responses, because they may be newer than its undelivered events', () => {
-    const { connection, client } = loneConnection();
+    const { connection, client } = createStandaloneConnection();
     connection.onWatchLagging();
-    const one = connection.open(1, 0);
-    connection.complete(one, done(1));
+    const first = connection.open(1, 0);
+    connection.complete(first, done(1));
     connection.pushUrgent(touched);
     connection.flush(0);
-    expect(client.take()).toEqual(['touched 1']);
+    expect(client.takeDeliveries()).toEqual(['touched 1']);
     connection.onWatchCaughtUp();
     connection.flush(0);
-    expect(client.take()).toEqual(['1 done']);
+    expect(client.takeDeliveries()).toEqual(['1 done']);
   });
 });
 
 describe('a closed connection', () => {
   it('a closed connection delivers nothing and accepts no requests', () => {
-    const { connection, client, handled } = loneConnection();
-    const one = connection.open(1, 0);
+    const { connection, client, handled } = createStandaloneConnection();
+    const first = connection.open(1, 0);
     connection.push(bookmark);
     connection.close('peerClosed');
-    connection.complete(one, done(1));
+    connection.complete(first, done(1));
     connection.push(bookmark);
     connection.pushUrgent(touched);
     connection.flush(0);
     connection.submit([{ type: 'touch', number: 1 }]);
-    expect([client.take(), handled]).toEqual([[], []]);
+    expect([client.takeDeliveries(), handled]).toEqual([[], []]);
   });
 
   it('a connection that is closed twice keeps the first close reason', () => {
-    const { connection } = loneConnection();
+    const { connection } = createStandaloneConnection();
     connection.close('local');
     connection.close('peerClosed');
     expect(connection.wasPeerClosed).toBe(false);
   });
 
   it('a connection ignores submitted requests after the member has closed it', () => {
-    const { connection, handled } = loneConnection();
+    const { connection, handled } = createStandaloneConnection();
     connection.close('local');
     connection.submit([{ type: 'unwatch', watch: 1 }]);
     expect(handled).toEqual([]);
@@ -222,7 +222,7 @@ describe('a closed connection', () => {
 });
 
 it('the acknowledged sequence number only increases, and non-integer values are ignored', () => {
-  const { connection } = loneConnection();
+  const { connection } = createStandaloneConnection();
   for (const acked of [5, 3, Number.NaN, 7.5, Number.POSITIVE_INFINITY])
     connection.acknowledge(acked);
   expect(connection.binding.ackedSeq).toBe(5);

@@ -10,26 +10,26 @@ import { WatchHub } from '../../../src/server/watches/watch-hub.js';
 import { create, Driver, set } from '../../support/state/driver.js';
 
 /** Simulated cost of delivering one event to one watch. */
-const EACH_MS = 0.001;
-const TURN_MS = 0.1;
+const PER_EVENT_MS = 0.001;
+const PER_BATCH_MS = 0.1;
 
 /**
  * A set of connections that each watch the same node a given number of times. The fake clock
  * advances as messages are delivered.
  */
-class Crowd {
+class WatcherGroup {
   readonly driver = new Driver();
   readonly hub = new WatchHub(this.driver.tree);
   /** The revisions delivered to each connection's watches, indexed by connection. */
-  readonly told: number[][] = [];
+  readonly deliveredRevisions: number[][] = [];
   readonly #flushing: ConnectionFlusher;
   #nowMs = 0;
   #isDue = false;
 
   /** `clockReadCostMs` is the time that elapses on every read of the clock. */
-  constructor(connections: number, watches: number, lookMs = 0) {
+  constructor(connections: number, watches: number, clockReadCostMs = 0) {
     const nowMs = () => {
-      this.#nowMs += lookMs;
+      this.#nowMs += clockReadCostMs;
       return this.#nowMs;
     };
     const clock = { nowMs, wallMs: () => 0 };
@@ -37,11 +37,11 @@ class Crowd {
       this.#isDue = true;
     };
     this.#flushing = new ConnectionFlusher({ clock, watches: this.hub, wake });
-    this.do(create('/seen'));
+    this.applyCommand(create('/seen'));
     for (let i = 0; i < connections; i++) this.connect(watches);
   }
 
-  do(body: Parameters<Driver['apply']>[0]): void {
+  applyCommand(body: Parameters<Driver['apply']>[0]): void {
     this.hub.publish(this.driver.apply(body).events);
   }
 
@@ -51,34 +51,35 @@ class Crowd {
   turn(): number | undefined {
     if (!this.#isDue) return undefined;
     this.#isDue = false;
-    const beganMs = this.#nowMs;
+    const startMs = this.#nowMs;
     this.#flushing.run();
-    return this.#nowMs - beganMs;
+    return this.#nowMs - startMs;
   }
 
   connect(watches: number, identities: readonly string[] = []): void {
     const revisions: number[] = [];
-    this.told.push(revisions);
+    this.deliveredRevisions.push(revisions);
     const sink = {
       deliver: (
         batch: Parameters<ConstructorParameters<typeof ClientConnection>[1]['deliver']>[0],
       ) => {
-        this.#nowMs += TURN_MS + batch.length * EACH_MS;
-        for (const one of batch) if (one.type === 'events') revisions.push(one.batch.revision);
+        this.#nowMs += PER_BATCH_MS + batch.length * PER_EVENT_MS;
+        for (const delivery of batch)
+          if (delivery.type === 'events') revisions.push(delivery.batch.revision);
       },
       unsentBytes: () => 0,
     };
-    const host = {
+    const deps = {
       handle: () => {},
       markDirty: (connection: ClientConnection) => this.#flushing.add(connection),
     };
     const connection = new ClientConnection({ identities, ordered: true, openedAtMs: 0 }, sink, {
-      ...host,
+      ...deps,
       closed: () => {},
     });
     for (let watch = 1; watch <= watches; watch++) {
-      const place = { path: '/seen', scope: 'node', start: 'now' } as const;
-      this.hub.start(connection, { type: 'watch', id: watch, timeoutMs: 0, watch, ...place });
+      const target = { path: '/seen', scope: 'node', start: 'now' } as const;
+      this.hub.start(connection, { type: 'watch', id: watch, timeoutMs: 0, watch, ...target });
     }
   }
 }
@@ -88,34 +89,35 @@ test.for([
   ['a few connections with many watches', 10, WATCHES_NOTIFIED_AT_ONCE_MAX / 2],
 ] as const)(
   'watch events for %s are delivered in order, in short event-loop iterations',
-  ([, connections, each]) => {
-    const crowd = new Crowd(connections, each);
-    const turnsMs: number[] = [];
+  ([, connections, watchesPerConnection]) => {
+    const watchers = new WatcherGroup(connections, watchesPerConnection);
+    const iterationDurationsMs: number[] = [];
     for (let i = 0; i < 3; i++) {
-      crowd.do(set('/seen', `${i}`));
-      turnsMs.push(crowd.turn()!);
+      watchers.applyCommand(set('/seen', `${i}`));
+      iterationDurationsMs.push(watchers.turn()!);
     }
-    for (let ms = crowd.turn(); ms !== undefined; ms = crowd.turn()) turnsMs.push(ms);
-    expect(Math.max(...turnsMs)).toBeLessThan(SLICE_MS_MAX);
-    for (const revisions of crowd.told) {
-      expect(revisions).toHaveLength(3 * each);
+    for (let ms = watchers.turn(); ms !== undefined; ms = watchers.turn())
+      iterationDurationsMs.push(ms);
+    expect(Math.max(...iterationDurationsMs)).toBeLessThan(SLICE_MS_MAX);
+    for (const revisions of watchers.deliveredRevisions) {
+      expect(revisions).toHaveLength(3 * watchesPerConnection);
       expect(revisions).toEqual([...revisions].sort((a, b) => a - b));
     }
   },
 );
 
 test('a client with one watch is notified in the first iteration, even if another identity has a thousand watches', () => {
-  const crowd = new Crowd(1_000, 1);
-  crowd.connect(1, ['token:ann']);
-  crowd.do(set('/seen', 'x'));
-  crowd.turn();
-  expect(crowd.told.at(-1)).toHaveLength(1);
-  expect(crowd.told.filter(({ length }) => length > 0).length).toBeLessThan(100);
+  const watchers = new WatcherGroup(1_000, 1);
+  watchers.connect(1, ['token:ann']);
+  watchers.applyCommand(set('/seen', 'x'));
+  watchers.turn();
+  expect(watchers.deliveredRevisions.at(-1)).toHaveLength(1);
+  expect(watchers.deliveredRevisions.filter(({ length }) => length > 0).length).toBeLessThan(100);
 });
 
 test('all watchers are notified even on a CPU-starved machine where every clock read exceeds the time slice', () => {
-  const crowd = new Crowd(3, 1, SLICE_MS_MAX);
-  crowd.do(set('/seen', 'x'));
-  for (let i = 0; i < 3; i++) crowd.turn();
-  expect(crowd.told.map(({ length }) => length)).toEqual([1, 1, 1]);
+  const watchers = new WatcherGroup(3, 1, SLICE_MS_MAX);
+  watchers.applyCommand(set('/seen', 'x'));
+  for (let i = 0; i < 3; i++) watchers.turn();
+  expect(watchers.deliveredRevisions.map(({ length }) => length)).toEqual([1, 1, 1]);
 });

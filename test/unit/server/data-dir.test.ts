@@ -10,16 +10,16 @@ import { CLUSTER } from '../../support/contract/transport.js';
 
 const MEMBERS = ['r1', 'r2'].map((name) => ({ name, peerAddress: `${name}:1` }));
 
-function ignored(changed: string): string | undefined {
+function warningAfterAddressChange(movedMember: string): string | undefined {
   const voters = MEMBERS.map((member) => ({ ...member, id: asMemberId(member.name) }));
   const initialMembers = MEMBERS.map((member) =>
-    member.name === changed ? { ...member, peerAddress: 'new:1' } : member,
+    member.name === movedMember ? { ...member, peerAddress: 'new:1' } : member,
   );
-  const founders = { voters, learners: [] };
+  const initialConfiguration = { voters, learners: [] };
   const identity = {
     memberId: asMemberId('r2'),
     history: initialEpoch(CLUSTER),
-    founders,
+    founders: initialConfiguration,
     boot: 1,
   };
   return describeIgnoredInitialMembers(identity, { initialMembers });
@@ -43,5 +43,6 @@ test('an extra entry in initial-members causes a warning, unless the member is c
 });
 
 test('a changed peer address in initial-members causes no warning, because members may have moved', () => {
-  for (const name of ['r2', 'nobody', 'r1']) expect(ignored(name)).toBeUndefined();
+  for (const name of ['r2', 'nobody', 'r1'])
+    expect(warningAfterAddressChange(name)).toBeUndefined();
 });

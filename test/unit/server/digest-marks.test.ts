@@ -15,14 +15,14 @@ import { SELF } from './support.js';
 
 let marks: DigestMarkerScheduler;
 let proposed: EntryBatch[];
-let isTaken: boolean;
+let acceptsProposals: boolean;
 
 beforeEach(() => {
   proposed = [];
-  isTaken = true;
+  acceptsProposals = true;
   const propose = (batch: EntryBatch) => {
-    if (isTaken) proposed.push(batch);
-    return isTaken;
+    if (acceptsProposals) proposed.push(batch);
+    return acceptsProposals;
   };
   const proposer = { self: SELF, boot: 3, name: 'r1' };
   marks = new DigestMarkerScheduler({ proposer, state: { tree: { version: 1 } }, propose });
@@ -32,56 +32,56 @@ beforeEach(() => {
 /**
  * Ticks at the given time and revision, and returns the total number of markers proposed so far.
  */
-function at(nowMs: number, revision: number, isDiverged = false): number {
+function tickAndCount(nowMs: number, revision: number, isDiverged = false): number {
   marks.tick({ nowMs, revision, isDiverged });
   return proposed.length;
 }
 
 it('a digest marker is proposed as a decodable markDigest command that originates from the leader', () => {
-  expect(at(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
+  expect(tickAndCount(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
   const { envelope, body } = decodeCommand(proposed[0]!.bytes)!;
   expect(body).toEqual({ kind: 'markDigest' });
   expect(envelope.origin).toEqual({ member: SELF, boot: 3, number: 0 });
 });
 
 it('a digest marker is proposed every DIGEST_MARK_REVISIONS revisions, with at most one in flight', () => {
-  expect(at(1, 99 + DIGEST_INTERVAL_REVISIONS)).toBe(0);
-  expect(at(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
-  expect(at(2, 100 + 3 * DIGEST_INTERVAL_REVISIONS)).toBe(1);
+  expect(tickAndCount(1, 99 + DIGEST_INTERVAL_REVISIONS)).toBe(0);
+  expect(tickAndCount(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
+  expect(tickAndCount(2, 100 + 3 * DIGEST_INTERVAL_REVISIONS)).toBe(1);
   marks.applied(101 + DIGEST_INTERVAL_REVISIONS, 3);
-  expect(at(4, 101 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
-  expect(at(4, 101 + 2 * DIGEST_INTERVAL_REVISIONS)).toBe(2);
+  expect(tickAndCount(4, 101 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
+  expect(tickAndCount(4, 101 + 2 * DIGEST_INTERVAL_REVISIONS)).toBe(2);
 });
 
 it('a digest marker is proposed after DIGEST_MARK_MS if anything changed, and never if nothing changed', () => {
-  expect(at(DIGEST_INTERVAL_MS * 10, 100)).toBe(0);
-  expect(at(DIGEST_INTERVAL_MS - 1, 101)).toBe(0);
-  expect(at(DIGEST_INTERVAL_MS, 101)).toBe(1);
+  expect(tickAndCount(DIGEST_INTERVAL_MS * 10, 100)).toBe(0);
+  expect(tickAndCount(DIGEST_INTERVAL_MS - 1, 101)).toBe(0);
+  expect(tickAndCount(DIGEST_INTERVAL_MS, 101)).toBe(1);
 });
 
 it('digest markers are proposed periodically while a comparison is undecided', () => {
-  expect(at(DIGEST_INTERVAL_MS, 100, true)).toBe(1);
+  expect(tickAndCount(DIGEST_INTERVAL_MS, 100, true)).toBe(1);
   marks.applied(101, DIGEST_INTERVAL_MS);
-  expect(at(2 * DIGEST_INTERVAL_MS, 101, true)).toBe(2);
+  expect(tickAndCount(2 * DIGEST_INTERVAL_MS, 101, true)).toBe(2);
 });
 
 it('a digest marker is proposed soon after a peer connects, rate-limited however often peers reconnect', () => {
   marks.requestSoon();
-  expect(at(DIGEST_MIN_INTERVAL_MS - 1, 100)).toBe(0);
-  expect(at(DIGEST_MIN_INTERVAL_MS, 100)).toBe(1);
+  expect(tickAndCount(DIGEST_MIN_INTERVAL_MS - 1, 100)).toBe(0);
+  expect(tickAndCount(DIGEST_MIN_INTERVAL_MS, 100)).toBe(1);
   marks.requestSoon();
   marks.applied(101, DIGEST_MIN_INTERVAL_MS);
-  expect(at(DIGEST_MIN_INTERVAL_MS + 1, 101)).toBe(1);
-  expect(at(2 * DIGEST_MIN_INTERVAL_MS, 101)).toBe(2);
+  expect(tickAndCount(DIGEST_MIN_INTERVAL_MS + 1, 101)).toBe(1);
+  expect(tickAndCount(2 * DIGEST_MIN_INTERVAL_MS, 101)).toBe(2);
   marks.applied(102, 2 * DIGEST_MIN_INTERVAL_MS);
-  expect(at(100 * DIGEST_MIN_INTERVAL_MS, 102)).toBe(2);
+  expect(tickAndCount(100 * DIGEST_MIN_INTERVAL_MS, 102)).toBe(2);
 });
 
 it('a digest marker is proposed again after the log rejected it or leadership was lost', () => {
-  isTaken = false;
-  expect(at(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(0);
-  isTaken = true;
-  expect(at(2, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
+  acceptsProposals = false;
+  expect(tickAndCount(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(0);
+  acceptsProposals = true;
+  expect(tickAndCount(2, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
   marks.restart();
-  expect(at(3, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(2);
+  expect(tickAndCount(3, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(2);
 });

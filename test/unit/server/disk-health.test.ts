@@ -8,7 +8,7 @@ import { DiskHealth } from '../../../src/server/disk/log-disk.js';
 const LIMIT_MS = 900;
 const TICK_MS = 15;
 
-class Disk {
+class FakeDisk {
   readonly health = new DiskHealth({ limitMs: LIMIT_MS, tickMs: TICK_MS });
   nowMs = 0;
   probes = 0;
@@ -33,8 +33,8 @@ class Disk {
   }
 
   /** Creates an unhealthy disk whose stalled write has just completed. */
-  static recovering(): Disk {
-    const disk = new Disk().pass(TICK_MS);
+  static recovering(): FakeDisk {
+    const disk = new FakeDisk().pass(TICK_MS);
     disk.probeMs = LIMIT_MS / 2;
     disk.health.onWriteStarted();
     disk.pass(LIMIT_MS + 100);
@@ -46,7 +46,7 @@ class Disk {
 }
 
 it('the disk stays healthy, with no probes, while all writes complete within the limit', () => {
-  const disk = new Disk();
+  const disk = new FakeDisk();
   for (let i = 0; i < 20; i++) {
     disk.health.onWriteStarted();
     disk.pass(LIMIT_MS - 50);
@@ -56,7 +56,7 @@ it('the disk stays healthy, with no probes, while all writes complete within the
 });
 
 it('the disk becomes unhealthy as soon as the oldest pending write exceeds the limit', () => {
-  const disk = new Disk().pass(TICK_MS);
+  const disk = new FakeDisk().pass(TICK_MS);
   disk.probeMs = undefined;
   disk.health.onWriteStarted();
   disk.pass(LIMIT_MS - TICK_MS);
@@ -68,7 +68,7 @@ it('the disk becomes unhealthy as soon as the oldest pending write exceeds the l
 });
 
 it('a process pause does not make the disk unhealthy', () => {
-  const disk = new Disk().pass(TICK_MS);
+  const disk = new FakeDisk().pass(TICK_MS);
   disk.health.onWriteStarted();
   disk.nowMs += 60_000;
   disk.health.tick(disk.nowMs);
@@ -77,19 +77,19 @@ it('a process pause does not make the disk unhealthy', () => {
 });
 
 it('the disk becomes healthy again after two seconds of fast probe writes, and probing stops', () => {
-  const disk = Disk.recovering();
+  const disk = FakeDisk.recovering();
   const probes = disk.probes;
   disk.pass(1_900);
   expect(disk.health.isStalled).toBe(true);
   disk.pass(700);
   expect(disk.health.isStalled).toBe(false);
   expect(disk.probes - probes).toBeGreaterThanOrEqual(4);
-  const { probes: last } = disk;
-  expect(disk.pass(5_000).probes).toBe(last);
+  const { probes: probesAtRecovery } = disk;
+  expect(disk.pass(5_000).probes).toBe(probesAtRecovery);
 });
 
 it('the disk stays unhealthy while client writes or probe writes are slow', () => {
-  const disk = Disk.recovering();
+  const disk = FakeDisk.recovering();
   for (let i = 0; i < 10; i++) {
     disk.pass(1_000);
     disk.health.onWriteStarted();
@@ -97,7 +97,7 @@ it('the disk stays unhealthy while client writes or probe writes are slow', () =
     disk.health.onWriteCompleted();
   }
   expect(disk.health.isStalled).toBe(true);
-  const slow = Disk.recovering();
-  slow.probeMs = LIMIT_MS / 2;
-  expect(slow.pass(20_000).health.isStalled).toBe(true);
+  const slowDisk = FakeDisk.recovering();
+  slowDisk.probeMs = LIMIT_MS / 2;
+  expect(slowDisk.pass(20_000).health.isStalled).toBe(true);
 });

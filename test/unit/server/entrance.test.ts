@@ -4,12 +4,12 @@
  */
 import { expect, it } from 'vitest';
 import { create, set } from '../../support/state/driver.js';
-import { Solo, type TestClient } from './support.js';
+import { SingleMemberCluster, type TestClient } from './support.js';
 
-const LARGE = 'x'.repeat(900_000);
+const LARGE_VALUE = 'x'.repeat(900_000);
 
-function begin(): Solo {
-  const solo = Solo.led();
+function setUp(): SingleMemberCluster {
+  const solo = SingleMemberCluster.elected();
   const client = solo.connect({ identities: [], ordered: false });
   for (const path of ['/a', '/b']) client.write(create(path));
   solo.turn();
@@ -17,58 +17,62 @@ function begin(): Solo {
 }
 
 /** Returns the revisions at which the client's writes were applied. */
-function revisionsOf({ deliveries }: TestClient): readonly number[] {
-  return deliveries.flatMap((each) => (each.type === 'outcome' ? [each.revision] : []));
+function appliedRevisions({ deliveries }: TestClient): readonly number[] {
+  return deliveries.flatMap((delivery) => (delivery.type === 'outcome' ? [delivery.revision] : []));
 }
 
 it('a write overtakes the queued writes of a client that has many pending', () => {
-  const solo = begin();
+  const solo = setUp();
   const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
   const ann = solo.connect({ identities: ['token:ann'], ordered: false });
-  for (let i = 0; i < 40; i++) greedy.write(set('/a', LARGE));
+  for (let i = 0; i < 40; i++) greedy.write(set('/a', LARGE_VALUE));
   ann.write(set('/b', 'y'));
-  solo.pass(1_000);
-  expect(revisionsOf(greedy)).toHaveLength(40);
-  const earlier = revisionsOf(greedy).filter((revision) => revision < revisionsOf(ann)[0]!);
-  expect(earlier.length).toBeLessThan(6);
+  solo.advance(1_000);
+  expect(appliedRevisions(greedy)).toHaveLength(40);
+  const appliedEarlier = appliedRevisions(greedy).filter(
+    (revision) => revision < appliedRevisions(ann)[0]!,
+  );
+  expect(appliedEarlier.length).toBeLessThan(6);
 });
 
 it("a write waits for only one large write of another client, not for that client's whole backlog", () => {
-  const solo = begin();
+  const solo = setUp();
   const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
   const ann = solo.connect({ identities: ['token:ann'], ordered: false });
-  for (let i = 0; i < 40; i++) greedy.write(set('/a', LARGE));
+  for (let i = 0; i < 40; i++) greedy.write(set('/a', LARGE_VALUE));
   ann.write(set('/b', 'y'));
-  solo.pass(1_000);
-  expect(revisionsOf(greedy)).toHaveLength(40);
-  const earlier = revisionsOf(greedy).filter((revision) => revision < revisionsOf(ann)[0]!);
-  expect(earlier).toHaveLength(1);
+  solo.advance(1_000);
+  expect(appliedRevisions(greedy)).toHaveLength(40);
+  const appliedEarlier = appliedRevisions(greedy).filter(
+    (revision) => revision < appliedRevisions(ann)[0]!,
+  );
+  expect(appliedEarlier).toHaveLength(1);
 });
 
 it('a client that fills the pending-write buffer gets OVERLOADED, while other clients are still served', () => {
-  const solo = begin();
+  const solo = setUp();
   const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
   const ann = solo.connect({ identities: ['token:ann'], ordered: false });
-  for (let i = 0; i < 100; i++) greedy.write(set('/a', LARGE));
-  const asked = ann.write(set('/b', 'y'));
-  solo.pass(1_000);
-  expect(greedy.take().some((each) => each.endsWith('OVERLOADED'))).toBe(true);
-  expect(ann.take()).toEqual([`${asked} set`]);
+  for (let i = 0; i < 100; i++) greedy.write(set('/a', LARGE_VALUE));
+  const writeId = ann.write(set('/b', 'y'));
+  solo.advance(1_000);
+  expect(greedy.takeDeliveries().some((text) => text.endsWith('OVERLOADED'))).toBe(true);
+  expect(ann.takeDeliveries()).toEqual([`${writeId} set`]);
 });
 
 it('writes on one connection keep their order even if the client authenticates in between', () => {
-  const solo = begin();
+  const solo = setUp();
   const greedy = solo.connect({ identities: ['token:greedy'], ordered: false });
   const client = solo.connect({ identities: ['ip:10.0.0.1'] });
   client.open(1);
   solo.turn();
-  client.take();
-  for (let i = 0; i < 10; i++) greedy.write(set('/a', LARGE));
-  const asked = [];
+  client.takeDeliveries();
+  for (let i = 0; i < 10; i++) greedy.write(set('/a', LARGE_VALUE));
+  const expectedResponses = [];
   for (let seq = 1; seq <= 20; seq++) {
     if (seq === 10) client.attachment.identify(['ip:10.0.0.1', 'digest:ann:x']);
-    asked.push(`${client.write(set('/b', 'z'.repeat(100_000)), seq)} set`);
+    expectedResponses.push(`${client.write(set('/b', 'z'.repeat(100_000)), seq)} set`);
   }
-  solo.pass(1_000);
-  expect(client.take().filter((each) => /^\d/.test(each))).toEqual(asked);
+  solo.advance(1_000);
+  expect(client.takeDeliveries().filter((text) => /^\d/.test(text))).toEqual(expectedResponses);
 });

@@ -19,20 +19,20 @@ import {
   set,
   setQuota,
 } from '../../support/state/driver.js';
-import { Solo, type TestClient } from './support.js';
+import { SingleMemberCluster, type TestClient } from './support.js';
 
-type Examples<Each, Key extends keyof Each> = {
-  readonly [Name in Each[Key] & string]: Extract<Each, { readonly [K in Key]: Name }>;
+type Examples<Variant, Key extends keyof Variant> = {
+  readonly [Name in Variant[Key] & string]: Extract<Variant, { readonly [K in Key]: Name }>;
 };
 
-const BY = { actor: 'ann', reason: '' };
-const OF = { service: 'web', id: 'a' };
+const AUDIT_INFO = { actor: 'ann', reason: '' };
+const INSTANCE_KEY = { service: 'web', id: 'a' };
 /**
  * Marker that appears in the names and values of the default namespace, and in no example. A
  * response that contains it is a leak.
  */
 const SECRET = 'hidden';
-const [NONE, FIRST, TERM] = [asSessionId(0), asRevision(1), asTerm(1)];
+const [NO_SESSION_ID, FIRST_REVISION, TERM] = [asSessionId(0), asRevision(1), asTerm(1)];
 const PAGE = { after: '', limit: 0 };
 
 const COMMANDS: Examples<CommandBody, 'kind'> = {
@@ -41,53 +41,76 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
   delete: remove('/config'),
   transact: { kind: 'transact', guards: [], operations: [set('/config', 'changed')] },
   deleteTree: { kind: 'deleteTree', path: '/config' },
-  forget: { kind: 'forget', path: '/config', value: asRevision(0), ...BY },
+  forget: { kind: 'forget', path: '/config', value: asRevision(0), ...AUDIT_INFO },
   setAcl: { kind: 'setAcl', path: '/config', acl: [], version: -1 },
   setQuota: setQuota('/config', { nodes: 1 }),
   reap: {
     kind: 'reap',
     path: '/config',
-    createRevision: FIRST,
-    modifyRevision: FIRST,
+    createRevision: FIRST_REVISION,
+    modifyRevision: FIRST_REVISION,
     createCount: 0,
   },
   openSession: openBody({ secret: 9 }),
-  attachSession: { kind: 'attachSession', session: NONE, secretHash: secretHash(9) },
+  attachSession: { kind: 'attachSession', session: NO_SESSION_ID, secretHash: secretHash(9) },
   closeSession: { kind: 'closeSession' },
-  detachSession: { kind: 'detachSession', session: NONE, epoch: 1, term: TERM },
+  detachSession: { kind: 'detachSession', session: NO_SESSION_ID, epoch: 1, term: TERM },
   expireSession: {
     kind: 'expireSession',
-    session: NONE,
+    session: NO_SESSION_ID,
     epoch: 1,
     term: TERM,
-    lastRevision: FIRST,
+    lastRevision: FIRST_REVISION,
     cause: 'expiry',
     suspects: 'listed',
   },
-  revokeSession: { kind: 'revokeSession', session: NONE, ...BY },
-  reviewSession: { kind: 'reviewSession', session: NONE },
-  updateSuspect: { kind: 'updateSuspect', path: '/services/web/a', revision: FIRST, action: 'end' },
-  reportTimeout: { kind: 'reportTimeout', ...OF, timeoutMs: 10_000 },
-  dropSuspects: { kind: 'dropSuspects', service: 'web', ...BY },
+  revokeSession: { kind: 'revokeSession', session: NO_SESSION_ID, ...AUDIT_INFO },
+  reviewSession: { kind: 'reviewSession', session: NO_SESSION_ID },
+  updateSuspect: {
+    kind: 'updateSuspect',
+    path: '/services/web/a',
+    revision: FIRST_REVISION,
+    action: 'end',
+  },
+  reportTimeout: { kind: 'reportTimeout', ...INSTANCE_KEY, timeoutMs: 10_000 },
+  dropSuspects: { kind: 'dropSuspects', service: 'web', ...AUDIT_INFO },
   skip: { kind: 'skip' },
   register: register('web', 'a', { isStatic: true }),
   updateInstance: {
     kind: 'updateInstance',
-    ...OF,
+    ...INSTANCE_KEY,
     data: register('web', 'a').data,
-    incarnation: FIRST,
+    incarnation: FIRST_REVISION,
   },
-  deregister: { kind: 'deregister', ...OF, incarnation: asRevision(0), ...BY },
-  setOverride: { kind: 'setOverride', ...OF, action: 'drain', actor: 'ann', reason: '', until: 0 },
-  expireOverride: { kind: 'expireOverride', ...OF, revision: FIRST },
-  setSettings: { kind: 'setSettings', service: 'web', data: bytes('{}'), version: -1, ...BY },
+  deregister: { kind: 'deregister', ...INSTANCE_KEY, incarnation: asRevision(0), ...AUDIT_INFO },
+  setOverride: {
+    kind: 'setOverride',
+    ...INSTANCE_KEY,
+    action: 'drain',
+    actor: 'ann',
+    reason: '',
+    until: 0,
+  },
+  expireOverride: { kind: 'expireOverride', ...INSTANCE_KEY, revision: FIRST_REVISION },
+  setSettings: {
+    kind: 'setSettings',
+    service: 'web',
+    data: bytes('{}'),
+    version: -1,
+    ...AUDIT_INFO,
+  },
   markDigest: { kind: 'markDigest' },
   raiseVersion: { kind: 'raiseVersion', version: 200 },
-  upgrade: { kind: 'upgrade', version: 200, isAuto: true, ...BY },
-  setRule: { kind: 'setRule', name: 'cert:eve', rule: { kind: 'holder', roles: ['admin'] }, ...BY },
-  removeRule: { kind: 'removeRule', what: 'holder', name: 'cert:root', ...BY },
-  createNamespace: { kind: 'createNamespace', name: 'made', ...BY },
-  removeNamespace: { kind: 'removeNamespace', name: 'other', recursive: true, ...BY },
+  upgrade: { kind: 'upgrade', version: 200, isAuto: true, ...AUDIT_INFO },
+  setRule: {
+    kind: 'setRule',
+    name: 'cert:eve',
+    rule: { kind: 'holder', roles: ['admin'] },
+    ...AUDIT_INFO,
+  },
+  removeRule: { kind: 'removeRule', what: 'holder', name: 'cert:root', ...AUDIT_INFO },
+  createNamespace: { kind: 'createNamespace', name: 'made', ...AUDIT_INFO },
+  removeNamespace: { kind: 'removeNamespace', name: 'other', recursive: true, ...AUDIT_INFO },
   refuse: {
     kind: 'refuse',
     bodyHash: 1,
@@ -96,7 +119,7 @@ const COMMANDS: Examples<CommandBody, 'kind'> = {
 };
 
 const QUERIES: Examples<Query, 'type'> = {
-  ttlClaim: { type: 'ttlClaim', ...OF },
+  ttlClaim: { type: 'ttlClaim', ...INSTANCE_KEY },
   previewRegister: { type: 'previewRegister', body: register('web', 'a'), time: 0 },
   get: { type: 'get', path: '/config' },
   stat: { type: 'stat', path: '/config' },
@@ -123,13 +146,13 @@ const QUERIES: Examples<Query, 'type'> = {
   suspects: { type: 'suspects', service: 'web', after: '', limit: 0 },
   departures: { type: 'departures', service: 'web', id: '' },
   left: { type: 'left', find: '' },
-  sessions: { type: 'sessions', after: NONE, limit: 0 },
+  sessions: { type: 'sessions', after: NO_SESSION_ID, limit: 0 },
   session: { type: 'session', session: asSessionId(1), ...PAGE },
   audit: { type: 'audit', before: asRevision(0), limit: 0, withValues: true },
   rules: { type: 'rules' },
   preview: {
     type: 'preview',
-    change: { kind: 'removeRule', what: 'holder', name: 'cert:root', ...BY },
+    change: { kind: 'removeRule', what: 'holder', name: 'cert:root', ...AUDIT_INFO },
   },
   explain: { type: 'explain', identities: ['cert:root'], verb: 'read', path: '/config' },
 };
@@ -137,8 +160,8 @@ const QUERIES: Examples<Query, 'type'> = {
 /**
  * Creates a member with data of every kind in the default namespace, plus several other namespaces.
  */
-function furnished(): Solo {
-  const solo = Solo.led();
+function createPopulatedMember(): SingleMemberCluster {
+  const solo = SingleMemberCluster.elected();
   const root = solo.connect({ identities: ['cert:root'] });
   for (const body of [
     create('/config', { data: bytes(SECRET) }),
@@ -169,71 +192,89 @@ function furnished(): Solo {
 }
 
 /** Returns the state of the default namespace and the cluster as text, as an admin sees it. */
-function allOf(solo: Solo): string {
+function dumpStateAsAdmin(solo: SingleMemberCluster): string {
   const admin = solo.connect({ identities: ['cert:root'] });
   // Skip the namespace list, because it legitimately shows the node count of each namespace.
-  const { namespaces: _, ...others } = QUERIES;
-  for (const query of Object.values(others)) admin.ask(query);
+  const { namespaces: _, ...otherQueries } = QUERIES;
+  for (const query of Object.values(otherQueries)) admin.sendQuery(query);
   solo.turn();
   // Ignore the revision, which shows the member's progress and not its data.
   return JSON.stringify(
-    admin.deliveries.map((one) => ({ ...one, revision: 0 })),
-    asText,
+    admin.deliveries.map((delivery) => ({ ...delivery, revision: 0 })),
+    bytesToText,
   );
 }
 
-function asText(_: string, value: unknown): unknown {
+function bytesToText(_: string, value: unknown): unknown {
   return value instanceof Uint8Array ? new TextDecoder().decode(value) : value;
 }
 
 /** Sends a request and returns everything that the client has received, as JSON. */
-function told(solo: Solo, client: TestClient, ask: (client: TestClient) => void): string {
-  ask(client);
+function captureDeliveries(
+  solo: SingleMemberCluster,
+  client: TestClient,
+  sendRequest: (client: TestClient) => void,
+): string {
+  sendRequest(client);
   solo.turn();
-  return JSON.stringify(client.deliveries, asText);
+  return JSON.stringify(client.deliveries, bytesToText);
 }
 
-function enforce(solo: Solo): void {
+function enableEnforcement(solo: SingleMemberCluster): void {
   const rule = { kind: 'mode', mode: 'enforce' } as const;
   solo.connect({ identities: ['cert:root'] }).write({ ...COMMANDS.setRule, name: '', rule });
   solo.turn();
 }
 
 describe('a client without a role', () => {
-  it.each(Object.values(COMMANDS))('a client without a role cannot change anything with the command $kind', (body) => {
-    const solo = furnished();
-    enforce(solo);
-    const before = allOf(solo);
-    const eve = solo.connect({ identities: ['cert:eve'] });
-    // Commands that act on the client's own session get a different error, because it has no
-    // session.
-    const answer = told(solo, eve, (client) => client.write(body));
-    if (!['closeSession', 'skip'].includes(body.kind)) expect(answer).toContain('DENIED');
-    expect(allOf(solo)).toBe(before);
-  });
+  it.each(Object.values(COMMANDS))(
+    'a client without a role cannot change anything with the command $kind',
+    (body) => {
+      const solo = createPopulatedMember();
+      enableEnforcement(solo);
+      const stateBefore = dumpStateAsAdmin(solo);
+      const eve = solo.connect({ identities: ['cert:eve'] });
+      // Commands that act on the client's own session get a different error, because it has no
+      // session.
+      const response = captureDeliveries(solo, eve, (client) => client.write(body));
+      if (!['closeSession', 'skip'].includes(body.kind)) expect(response).toContain('DENIED');
+      expect(dumpStateAsAdmin(solo)).toBe(stateBefore);
+    },
+  );
 
-  it.each(Object.values(QUERIES))('a client without a role learns nothing from the query $type', (query) => {
-    const solo = furnished();
-    enforce(solo);
-    const eve = solo.connect({ identities: ['cert:eve'] });
-    const answer = told(solo, eve, (client) => client.ask(query));
-    // A client may always ask about its own session, even if it has none.
-    if (query.type !== 'owned') expect(answer).toMatch(/DENIED|denied/);
-    expect(answer).not.toContain(SECRET);
-  });
+  it.each(Object.values(QUERIES))(
+    'a client without a role learns nothing from the query $type',
+    (query) => {
+      const solo = createPopulatedMember();
+      enableEnforcement(solo);
+      const eve = solo.connect({ identities: ['cert:eve'] });
+      const response = captureDeliveries(solo, eve, (client) => client.sendQuery(query));
+      // A client may always ask about its own session, even if it has none.
+      if (query.type !== 'owned') expect(response).toMatch(/DENIED|denied/);
+      expect(response).not.toContain(SECRET);
+    },
+  );
 });
 
 describe('a client in a namespace', () => {
-  it.each(Object.values(COMMANDS))('a client in a namespace changes nothing outside of it with the command $kind', (body) => {
-    const solo = furnished();
-    const before = allOf(solo);
-    told(solo, solo.connect({ namespace: 'mine' }), (client) => client.write(body));
-    expect(allOf(solo)).toBe(before);
-  });
+  it.each(Object.values(COMMANDS))(
+    'a client in a namespace changes nothing outside of it with the command $kind',
+    (body) => {
+      const solo = createPopulatedMember();
+      const stateBefore = dumpStateAsAdmin(solo);
+      captureDeliveries(solo, solo.connect({ namespace: 'mine' }), (client) => client.write(body));
+      expect(dumpStateAsAdmin(solo)).toBe(stateBefore);
+    },
+  );
 
-  it.each(Object.values(QUERIES))('a client in a namespace learns nothing about other namespaces from the query $type', (query) => {
-    const solo = furnished();
-    const answer = told(solo, solo.connect({ namespace: 'mine' }), (client) => client.ask(query));
-    expect(answer).not.toContain(SECRET);
-  });
+  it.each(Object.values(QUERIES))(
+    'a client in a namespace learns nothing about other namespaces from the query $type',
+    (query) => {
+      const solo = createPopulatedMember();
+      const response = captureDeliveries(solo, solo.connect({ namespace: 'mine' }), (client) =>
+        client.sendQuery(query),
+      );
+      expect(response).not.toContain(SECRET);
+    },
+  );
 });

@@ -21,11 +21,11 @@ const follower = (id: typeof B, matchIndex: number) => {
   return { id: id!, matchIndex: asIndex(matchIndex), mode: 'replicate' as const };
 };
 
-function statusOf(id: typeof B, of: Partial<MemberStatus>): MemberStatus {
-  const numbers = { term: asTerm(1), commitIndex: asIndex(1), appliedIndex: asIndex(1), pid: 1 };
+function makeStatus(id: typeof B, overrides: Partial<MemberStatus>): MemberStatus {
+  const counters = { term: asTerm(1), commitIndex: asIndex(1), appliedIndex: asIndex(1), pid: 1 };
   const address = 'r:1';
   const addresses = { peerAddress: address, clientAddress: address, httpAddress: address };
-  const rest = {
+  const otherFields = {
     name: 'r',
     role: 'follower',
     disk: 'ok',
@@ -36,22 +36,22 @@ function statusOf(id: typeof B, of: Partial<MemberStatus>): MemberStatus {
     slowReaders: [],
     callCounts: [],
   } as const;
-  return { type: 'status', id: id!, ...numbers, ...addresses, ...rest, ...of };
+  return { type: 'status', id: id!, ...counters, ...addresses, ...otherFields, ...overrides };
 }
 
-function peersOf(...followers: readonly ReturnType<typeof follower>[]): Peers {
+function createPeers(...followers: readonly ReturnType<typeof follower>[]): Peers {
   const voters = followers.map(({ id }) => ({ id, name: 'r', peerAddress: 'r:1' }));
   const configuration = { voters, learners: [] };
-  const known = { configuration, committedConfiguration: configuration, leader: undefined };
+  const raftState = { configuration, committedConfiguration: configuration, leader: undefined };
   return new Peers(
     A!,
-    { ...known, term: asTerm(1), commitIndex: asIndex(1), followers },
+    { ...raftState, term: asTerm(1), commitIndex: asIndex(1), followers },
     () => 'a:1',
   );
 }
 
 it('leadership transfer prefers a recently active follower to one with a longer log', () => {
-  const peers = peersOf(follower(B, 20), follower(C, 18), follower(D, 19));
+  const peers = createPeers(follower(B, 20), follower(C, 18), follower(D, 19));
   peers.recordContact(B!, 100);
   peers.recordContact(C!, 900);
   peers.recordContact(D!, 950);
@@ -59,16 +59,16 @@ it('leadership transfer prefers a recently active follower to one with a longer 
 });
 
 it('leadership is never transferred to a quarantined member or one with a stalled disk', () => {
-  const peers = peersOf(follower(B, 9), follower(C, 9), follower(D, 1));
-  peers.recordStatus(B!, statusOf(B, { role: 'quarantined' }), 1);
-  peers.recordStatus(C!, statusOf(C, { disk: 'stalled' }), 1);
-  peers.recordStatus(D!, statusOf(D, {}), 1);
+  const peers = createPeers(follower(B, 9), follower(C, 9), follower(D, 1));
+  peers.recordStatus(B!, makeStatus(B, { role: 'quarantined' }), 1);
+  peers.recordStatus(C!, makeStatus(C, { disk: 'stalled' }), 1);
+  peers.recordStatus(D!, makeStatus(D, {}), 1);
   expect(peers.transferCandidates(0)).toEqual([D]);
 });
 
 it('a status message that claims the ID of another member is ignored', () => {
-  const peers = peersOf();
-  peers.recordStatus(B!, statusOf(C, {}), 1);
+  const peers = createPeers();
+  peers.recordStatus(B!, makeStatus(C, {}), 1);
   expect(peers.statuses.size).toBe(0);
   expect(peers.isReachable(C!, 1)).toBe(false);
 });

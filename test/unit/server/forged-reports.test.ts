@@ -16,7 +16,7 @@ import { calls, INITIAL_ROLLOUT, STEP_INTERVAL_MS } from '../../support/rollouts
 import { register, set } from '../../support/state/driver.js';
 import { createEnforcingDriver, ROOT_USER, roleBinding } from '../../support/state/guarded.js';
 
-const HONEST = [0, 1, 3];
+const HONEST_COUNTS = [0, 1, 3];
 
 const ROWS = readFileSync(new URL('../../../docs/guides/rollouts.md', import.meta.url), 'utf8')
   .split('\n')
@@ -32,7 +32,11 @@ const ROWS = readFileSync(new URL('../../../docs/guides/rollouts.md', import.met
  * Returns the outcome of a rollout step in which the honest callers report the opposite of the
  * forged result.
  */
-function outcome(isFailureForged: boolean, mayReport: boolean, honest: number): string {
+function simulateRollout(
+  isFailureForged: boolean,
+  mayReport: boolean,
+  honestCount: number,
+): string {
   const state = createEnforcingDriver({
     'cert:forger': roleBinding(mayReport ? 'service' : 'caller'),
     'cert:honest-*': roleBinding('service'),
@@ -40,28 +44,35 @@ function outcome(isFailureForged: boolean, mayReport: boolean, honest: number): 
   const settings = encodeSettings({ ...NO_SETTINGS, fields: toRolloutFields(INITIAL_ROLLOUT) });
   state.execute(register('web', 'a', { isStatic: true }));
   state.execute(set('/services/web', Buffer.from(settings).toString()));
-  const gate = new ReadAuthorizer(state, { onDenial: () => {}, whenRulesCurrent: (run) => run() });
-  const member = new CallStatsStore({ state, gate, clock: { nowMs: () => 0, wallMs: () => 0 } });
-  const report = (identity: string, old: CallResults, fresh: CallResults) => {
+  const authorizer = new ReadAuthorizer(state, {
+    onDenial: () => {},
+    whenRulesCurrent: (run) => run(),
+  });
+  const callStats = new CallStatsStore({
+    state,
+    gate: authorizer,
+    clock: { nowMs: () => 0, wallMs: () => 0 },
+  });
+  const report = (identity: string, oldVersionCalls: CallResults, newVersionCalls: CallResults) => {
     const instances = [
-      { id: '', times: old.times },
-      { id: 'a', isNew: true, times: fresh.times },
+      { id: '', times: oldVersionCalls.times },
+      { id: 'a', isNew: true, times: newVersionCalls.times },
     ];
-    const speaker = new SessionBinding({ identities: [identity] });
-    member.recordReport(new ReportLimiter(), speaker, [
+    const sessionBinding = new SessionBinding({ identities: [identity] });
+    callStats.recordReport(new ReportLimiter(), sessionBinding, [
       { service: 'web', split: getStageKey(INITIAL_ROLLOUT.split), instances },
     ]);
   };
   const [good, bad] = [calls(1e6), calls(1e6, { failures: 1e6 })];
   report('cert:forger', isFailureForged ? good : bad, isFailureForged ? bad : good);
-  for (let i = 0; i < honest; i++)
+  for (let i = 0; i < honestCount; i++)
     report(
       `cert:honest-${i}`,
       calls(60_000, { failures: 60 }),
       calls(600, { failures: isFailureForged ? 1 : 30 }),
     );
-  const { reports } = member.read({ service: 'web', minutes: 1 }, { identities: [ROOT_USER] });
-  expect(reports).toHaveLength(honest + Number(mayReport));
+  const { reports } = callStats.read({ service: 'web', minutes: 1 }, { identities: [ROOT_USER] });
+  expect(reports).toHaveLength(honestCount + Number(mayReport));
   const next = computeNextState(INITIAL_ROLLOUT, { reports, elapsedMs: STEP_INTERVAL_MS, now: 0 });
   if (next === undefined) return 'stays';
   return next.state === 'returned' ? 'rolled back' : 'promoted';
@@ -78,9 +89,9 @@ test('the rollout guide has a row for forged failures and successes, with and wi
 
 test.each(ROWS)(
   'a forged %s (`report` permission: %s) alongside 0, 1 and 3 honest identities gives: %s, %s, %s',
-  (forged, mayReport, ...expected) => {
-    const outcomes = HONEST.map((honest) =>
-      outcome(forged === 'failure', mayReport === 'yes', honest),
+  (forgedResult, mayReport, ...expected) => {
+    const outcomes = HONEST_COUNTS.map((honestCount) =>
+      simulateRollout(forgedResult === 'failure', mayReport === 'yes', honestCount),
     );
     expect(outcomes).toEqual(expected);
   },

@@ -18,19 +18,19 @@ test('the index queue matches a sorted-list model under random operations', () =
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const queue = new ReadIndexHeap();
-      let list: number[] = [];
+      let model: number[] = [];
       for (const { type, index } of steps) {
         if (type === 'push') {
           queue.push(slot(index));
-          list = [...list, index].sort((a, b) => a - b);
+          model = [...model, index].sort((a, b) => a - b);
         } else if (type === 'take') {
-          const expected = list[0] !== undefined && list[0] <= index ? list.shift() : undefined;
+          const expected = model[0] !== undefined && model[0] <= index ? model.shift() : undefined;
           expect(queue.take(index)?.index).toBe(expected);
         } else {
-          queue.retain((one) => one.index % 3 !== index % 3);
-          list = list.filter((each) => each % 3 !== index % 3);
+          queue.retain((queuedSlot) => queuedSlot.index % 3 !== index % 3);
+          model = model.filter((modelIndex) => modelIndex % 3 !== index % 3);
         }
-        expect(queue.length).toBe(list.length);
+        expect(queue.length).toBe(model.length);
       }
     }),
     { numRuns: 300 },

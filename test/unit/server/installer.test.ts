@@ -20,12 +20,12 @@ const META = { snapshot: SNAPSHOT, digest: '', time: 0, formatVersion: 1 };
 
 test('the snapshot installer reports how many bytes it has received so far', async () => {
   const rows = encodeRows([[Uint8Array.of(1), new Uint8Array(1_000)]]);
-  const seen: number[] = [];
+  const progress: number[] = [];
   async function* fetchCheckpoint(): AsyncGenerator<CheckpointChunk> {
     yield { meta: encodeCheckpointMeta(META), rows, done: false };
-    seen.push(installer.receivedBytes);
+    progress.push(installer.receivedBytes);
     yield { rows, done: false };
-    seen.push(installer.receivedBytes);
+    progress.push(installer.receivedBytes);
     throw new RollcallError('CORRUPT', 'enough seen');
   }
   const install = { add: async () => {}, abort: async () => {} };
@@ -36,7 +36,7 @@ test('the snapshot installer reports how many bytes it has received so far', asy
     clock: { every: () => () => {} },
   } as unknown as InstallerOptions);
   expect(installer.receivedBytes).toBe(0);
-  const order = { from: memberId('b'), snapshot: SNAPSHOT };
-  await expect(installer.install(order)).rejects.toThrow('enough seen');
-  expect(seen).toEqual([rows.length, 2 * rows.length]);
+  const installRequest = { from: memberId('b'), snapshot: SNAPSHOT };
+  await expect(installer.install(installRequest)).rejects.toThrow('enough seen');
+  expect(progress).toEqual([rows.length, 2 * rows.length]);
 });

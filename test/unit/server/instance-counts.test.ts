@@ -7,19 +7,21 @@ import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../src/model/limits.js';
 import { countInstances } from '../../../src/server/metrics/scrape-snapshot.js';
 import { bytes, Driver, register } from '../../support/state/driver.js';
 
-const OTHERS = 20;
-const MANY = 2 * INSTANCES_COUNTED_AT_ONCE_MAX + 7;
+const OTHER_SERVICE_COUNT = 20;
+const LARGE_INSTANCE_COUNT = 2 * INSTANCES_COUNTED_AT_ONCE_MAX + 7;
 
 test('instances are counted by service and state in chunks, with pauses in between', async () => {
   const driver = new Driver();
   driver.checksInvariants = false;
-  for (let i = 0; i < MANY; i++) driver.apply(register('web', `${i}`, { isStatic: true }));
-  for (let i = 0; i < OTHERS; i++) driver.apply(register(`s${i}`, 'a', { isStatic: true }));
+  for (let i = 0; i < LARGE_INSTANCE_COUNT; i++)
+    driver.apply(register('web', `${i}`, { isStatic: true }));
+  for (let i = 0; i < OTHER_SERVICE_COUNT; i++)
+    driver.apply(register(`s${i}`, 'a', { isStatic: true }));
   let pauses = 0;
   const pause = async () => void pauses++;
   const { instances } = await countInstances(() => driver.tree, pause);
-  expect(instances).toHaveLength(1 + OTHERS);
-  expect(instances).toContainEqual({ service: 'web', state: 'UP', count: MANY });
+  expect(instances).toHaveLength(1 + OTHER_SERVICE_COUNT);
+  expect(instances).toContainEqual({ service: 'web', state: 'UP', count: LARGE_INSTANCE_COUNT });
   expect(pauses).toBeGreaterThanOrEqual(2);
 });
 

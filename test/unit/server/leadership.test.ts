@@ -3,20 +3,20 @@
  */
 import { expect, test } from 'vitest';
 import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
-import { Trio } from './trio.js';
+import { ThreeMemberCluster } from './trio.js';
 
-const OFFER_MS = DEFAULT_TUNING.electionTicksMin * DEFAULT_TUNING.raftTickMs;
+const TRANSFER_TIMEOUT_MS = DEFAULT_TUNING.electionTicksMin * DEFAULT_TUNING.raftTickMs;
 
 test('a leader with a stalled disk tries one leadership transfer and then steps down, even if the disk briefly recovers', () => {
-  const trio = new Trio();
+  const trio = new ThreeMemberCluster();
   const { leader, followers } = trio;
-  for (const follower of followers) trio.deaf.add(trio.idOf(follower));
+  for (const follower of followers) trio.inboundBlocked.add(trio.idOf(follower));
   leader.parts.leadership.setDiskHealth('sick');
-  trio.pass(100);
+  trio.advance(100);
   expect(leader.raft.isTransferring).toBe(true);
   leader.parts.leadership.setDiskHealth('ok');
   leader.parts.leadership.setDiskHealth('sick');
-  trio.pass(OFFER_MS);
+  trio.advance(TRANSFER_TIMEOUT_MS);
   expect(leader.raft.isTransferring).toBe(false);
   expect(leader.raft.role).not.toBe('leader');
 });

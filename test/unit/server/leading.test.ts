@@ -13,11 +13,11 @@ import { LeaderDuties } from '../../../src/server/leader/leading.js';
 import { create, Driver } from '../../support/state/driver.js';
 import { OTHER, SELF } from './support.js';
 
-class Setting {
+class LeaderFixture {
   nowMs = 0;
   stampMs = 1_000_000;
   hasQuorum = true;
-  isTaking = true;
+  acceptsProposals = true;
   readonly driver = new Driver();
   readonly sent: (readonly [MemberId, PeerMessage])[] = [];
   readonly proposed: CommandBody[] = [];
@@ -30,39 +30,44 @@ class Setting {
       this.#round = id;
     }, 150);
     const send = (to: MemberId, message: PeerMessage) => void this.sent.push([to, message]);
-    const ports = {
+    const deps = {
       proposer: { self: SELF, boot: 1, name: 'r1' },
       state: this.driver,
       clock: { nowMs: () => this.nowMs, wallMs: () => 0 },
       log: {
         term: asTerm(1),
         stampMs: () => this.stampMs,
-        propose: (batch: EntryBatch) => this.isTaking && this.#propose(batch),
+        propose: (batch: EntryBatch) => this.acceptsProposals && this.#propose(batch),
       },
       rounds: this.rounds,
       outgoing: { send },
     };
-    this.leading = new LeaderDuties(ports, { sessionTickMs: 100, containerIdleMs: 1_000 });
+    this.leading = new LeaderDuties(deps, { sessionTickMs: 100, containerIdleMs: 1_000 });
   }
 
-  turn(): void {
+  runIteration(): void {
     this.rounds.startNext(this.nowMs);
     if (this.hasQuorum) this.rounds.onResponse(this.#round, asIndex(0));
     this.leading.flushProposals();
   }
 
-  pass(ms: number): void {
+  advance(ms: number): void {
     for (const end = this.nowMs + ms; this.nowMs < end; ) {
       this.nowMs += 100;
       this.leading.tick();
-      this.turn();
+      this.runIteration();
     }
   }
 
   report(number: number, touched: readonly SessionId[], closed: readonly SessionId[] = []): void {
-    const all = (sessions: readonly SessionId[]) =>
+    const toAttachments = (sessions: readonly SessionId[]) =>
       sessions.map((session) => ({ session, epoch: 1 }));
-    const report = { type: 'sessionReport', number, touched: all(touched), closed: all(closed) };
+    const report = {
+      type: 'sessionReport',
+      number,
+      touched: toAttachments(touched),
+      closed: toAttachments(closed),
+    };
     this.leading.report(OTHER, report as PeerMessage & { type: 'sessionReport' });
   }
 
@@ -73,144 +78,154 @@ class Setting {
   }
 }
 
-const open = (setting: Setting, graceMs = 0) => setting.driver.open({ timeoutMs: 2_000, graceMs });
+const openSession = (fixture: LeaderFixture, graceMs = 0) =>
+  fixture.driver.open({ timeoutMs: 2_000, graceMs });
 
 describe('session expiry', () => {
   it('the leader proposes a session expiry once, with the epoch and revision that the session had at the decision', () => {
-    const setting = new Setting();
-    const session = open(setting);
-    setting.leading.open();
-    setting.pass(1_900);
-    expect(setting.proposed).toEqual([]);
-    setting.pass(5_000);
-    const decided = { epoch: 1, lastRevision: 1, term: 1, cause: 'expiry', suspects: 'unlisted' };
-    expect(setting.proposed).toEqual([{ kind: 'expireSession', session, ...decided }]);
+    const fixture = new LeaderFixture();
+    const session = openSession(fixture);
+    fixture.leading.open();
+    fixture.advance(1_900);
+    expect(fixture.proposed).toEqual([]);
+    fixture.advance(5_000);
+    const expectedFields = {
+      epoch: 1,
+      lastRevision: 1,
+      term: 1,
+      cause: 'expiry',
+      suspects: 'unlisted',
+    };
+    expect(fixture.proposed).toEqual([{ kind: 'expireSession', session, ...expectedFields }]);
   });
 
   it('the leader never proposes a session expiry without a quorum', () => {
-    const setting = new Setting();
-    open(setting);
-    setting.leading.open();
-    setting.hasQuorum = false;
-    setting.pass(60_000);
-    expect(setting.proposed).toEqual([]);
+    const fixture = new LeaderFixture();
+    openSession(fixture);
+    fixture.leading.open();
+    fixture.hasQuorum = false;
+    fixture.advance(60_000);
+    expect(fixture.proposed).toEqual([]);
   });
 
   it('the leader retries a session expiry that the log did not accept', () => {
-    const setting = new Setting();
-    open(setting);
-    setting.leading.open();
-    setting.isTaking = false;
-    setting.pass(4_000);
-    expect(setting.proposed).toEqual([]);
-    setting.isTaking = true;
-    setting.turn();
-    setting.turn();
-    expect(setting.proposed).toHaveLength(1);
+    const fixture = new LeaderFixture();
+    openSession(fixture);
+    fixture.leading.open();
+    fixture.acceptsProposals = false;
+    fixture.advance(4_000);
+    expect(fixture.proposed).toEqual([]);
+    fixture.acceptsProposals = true;
+    fixture.runIteration();
+    fixture.runIteration();
+    expect(fixture.proposed).toHaveLength(1);
   });
 
   it('a pending session expiry is dropped when the leadership ends', () => {
-    const setting = new Setting();
-    open(setting);
-    setting.leading.open();
-    setting.isTaking = false;
-    setting.pass(4_000);
-    setting.leading.close();
-    setting.leading.open();
-    setting.isTaking = true;
-    setting.pass(1_900);
-    expect(setting.proposed).toEqual([]);
+    const fixture = new LeaderFixture();
+    openSession(fixture);
+    fixture.leading.open();
+    fixture.acceptsProposals = false;
+    fixture.advance(4_000);
+    fixture.leading.close();
+    fixture.leading.open();
+    fixture.acceptsProposals = true;
+    fixture.advance(1_900);
+    expect(fixture.proposed).toEqual([]);
   });
 
   it('a session whose expiry had no effect gets a full timeout again', () => {
-    const setting = new Setting();
-    const session = open(setting);
-    setting.leading.open();
-    setting.pass(2_000);
-    setting.leading.sessionStarted(session);
-    setting.pass(1_900);
-    expect(setting.proposed).toHaveLength(1);
-    setting.pass(200);
-    expect(setting.proposed).toHaveLength(2);
+    const fixture = new LeaderFixture();
+    const session = openSession(fixture);
+    fixture.leading.open();
+    fixture.advance(2_000);
+    fixture.leading.sessionStarted(session);
+    fixture.advance(1_900);
+    expect(fixture.proposed).toHaveLength(1);
+    fixture.advance(200);
+    expect(fixture.proposed).toHaveLength(2);
   });
 });
 
 describe('reaping a TTL node', () => {
   it('only the leader proposes reaping a TTL node, and its timer restarts with each leadership', () => {
-    const setting = new Setting();
-    setting.driver.apply(create('/t', { nodeKind: 'ttl', ttlMs: 3_000 }));
-    setting.pass(10_000);
-    expect(setting.proposed).toEqual([]);
-    setting.leading.open();
-    setting.pass(2_900);
-    setting.leading.close();
-    setting.pass(10_000);
-    setting.leading.open();
-    setting.pass(2_900);
-    expect(setting.proposed).toEqual([]);
-    setting.pass(2_000);
-    expect(setting.proposed).toMatchObject([{ kind: 'reap', path: '/t', createRevision: 1 }]);
+    const fixture = new LeaderFixture();
+    fixture.driver.apply(create('/t', { nodeKind: 'ttl', ttlMs: 3_000 }));
+    fixture.advance(10_000);
+    expect(fixture.proposed).toEqual([]);
+    fixture.leading.open();
+    fixture.advance(2_900);
+    fixture.leading.close();
+    fixture.advance(10_000);
+    fixture.leading.open();
+    fixture.advance(2_900);
+    expect(fixture.proposed).toEqual([]);
+    fixture.advance(2_000);
+    expect(fixture.proposed).toMatchObject([{ kind: 'reap', path: '/t', createRevision: 1 }]);
   });
 });
 
 describe('session reports', () => {
   it('the leader answers a session report after a quorum round, and lists the touches that came too late', () => {
-    const setting = new Setting();
-    const [late, alive] = [open(setting), open(setting)];
-    setting.leading.open();
-    setting.pass(1_900);
-    setting.report(1, [alive]);
-    expect(setting.sent).toEqual([]);
-    setting.pass(100);
-    const said = { number: 1, term: 1, committed: expect.any(Number), refused: [] };
-    const reply = { type: 'sessionReportReply', ...said };
-    expect(setting.sent).toEqual([[OTHER, reply]]);
-    setting.pass(100);
-    expect(setting.proposed).toHaveLength(1);
-    setting.report(2, [late, alive]);
-    setting.pass(100);
-    expect(setting.sent.at(-1)).toEqual([OTHER, { ...reply, number: 2, refused: [late] }]);
+    const fixture = new LeaderFixture();
+    const [expiredSession, liveSession] = [openSession(fixture), openSession(fixture)];
+    fixture.leading.open();
+    fixture.advance(1_900);
+    fixture.report(1, [liveSession]);
+    expect(fixture.sent).toEqual([]);
+    fixture.advance(100);
+    const replyFields = { number: 1, term: 1, committed: expect.any(Number), refused: [] };
+    const reply = { type: 'sessionReportReply', ...replyFields };
+    expect(fixture.sent).toEqual([[OTHER, reply]]);
+    fixture.advance(100);
+    expect(fixture.proposed).toHaveLength(1);
+    fixture.report(2, [expiredSession, liveSession]);
+    fixture.advance(100);
+    expect(fixture.sent.at(-1)).toEqual([
+      OTHER,
+      { ...reply, number: 2, refused: [expiredSession] },
+    ]);
   });
 
   it('a session report is not answered if the leadership ends during the quorum round', () => {
-    const setting = new Setting();
-    open(setting);
-    setting.leading.open();
-    setting.report(1, []);
-    setting.leading.tick();
-    setting.leading.close();
-    setting.leading.open();
-    setting.turn();
-    setting.pass(100);
-    expect(setting.sent).toEqual([]);
+    const fixture = new LeaderFixture();
+    openSession(fixture);
+    fixture.leading.open();
+    fixture.report(1, []);
+    fixture.leading.tick();
+    fixture.leading.close();
+    fixture.leading.open();
+    fixture.runIteration();
+    fixture.advance(100);
+    expect(fixture.sent).toEqual([]);
   });
 
   it('all session reports of one tick share one quorum round', () => {
-    const setting = new Setting();
-    setting.leading.open();
-    const before = setting.rounds.startedCount;
+    const fixture = new LeaderFixture();
+    fixture.leading.open();
+    const roundsBefore = fixture.rounds.startedCount;
     for (const number of [1, 2, 3]) {
-      setting.report(number, []);
-      setting.turn();
+      fixture.report(number, []);
+      fixture.runIteration();
     }
-    setting.pass(100);
-    expect(setting.sent).toHaveLength(3);
-    expect(setting.rounds.startedCount).toBe(before + 1);
+    fixture.advance(100);
+    expect(fixture.sent).toHaveLength(3);
+    expect(fixture.rounds.startedCount).toBe(roundsBefore + 1);
   });
 
   it('a closed connection that is reported repeatedly causes only one detach proposal', () => {
-    const setting = new Setting();
-    const session = open(setting, 500);
-    setting.leading.open();
-    for (let number = 1; number <= 5; number++) setting.report(number, [], [session]);
-    setting.turn();
-    expect(setting.proposed).toEqual([{ kind: 'detachSession', session, epoch: 1, term: 1 }]);
+    const fixture = new LeaderFixture();
+    const session = openSession(fixture, 500);
+    fixture.leading.open();
+    for (let number = 1; number <= 5; number++) fixture.report(number, [], [session]);
+    fixture.runIteration();
+    expect(fixture.proposed).toEqual([{ kind: 'detachSession', session, epoch: 1, term: 1 }]);
   });
 
   it('a member that is not the leader ignores session reports', () => {
-    const setting = new Setting();
-    setting.report(1, []);
-    setting.turn();
-    expect(setting.sent).toEqual([]);
+    const fixture = new LeaderFixture();
+    fixture.report(1, []);
+    fixture.runIteration();
+    expect(fixture.sent).toEqual([]);
   });
 });

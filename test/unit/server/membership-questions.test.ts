@@ -15,41 +15,50 @@ import {
 } from '../../../src/server/membership/changes.js';
 import { Peers } from '../../../src/server/peers.js';
 
-const long = 'x'.repeat(600);
+const overlongText = 'x'.repeat(600);
 const self = { self: asMemberId('r2'), boot: 1 };
-const by = { actor: 'ada', reason: '' };
-const join = (changed: object): MembershipRequest => ({
+const actor = { actor: 'ada', reason: '' };
+const joinRequest = (overrides: object): MembershipRequest => ({
   action: 'join',
-  by,
-  member: { id: asMemberId('r4'), name: 'r4', peerAddress: 'r4:1', ...changed },
+  by: actor,
+  member: { id: asMemberId('r4'), name: 'r4', peerAddress: 'r4:1', ...overrides },
 });
 
 test.each<[string, MembershipRequest, boolean]>([
-  ['a valid join', join({}), true],
-  ['a join with an overlong name', join({ name: long }), false],
-  ['a join with an overlong ID', join({ id: long }), false],
-  ['a join with an overlong address', join({ peerAddress: `${long}:1` }), false],
-  ['a valid removal', { action: 'remove', name: 'r4', isDryRun: false, by }, true],
-  ['a removal with an overlong name', { action: 'remove', name: long, isDryRun: false, by }, false],
-])('%s is forwarded to the leader only if the leader can decode it', (_what, request, isSent) => {
-  const sent: unknown[] = [];
-  const codes: (string | undefined)[] = [];
-  const ports = {
-    raft: { leader: asMemberId('r1') },
-    peers: { maxSupportedVersion: () => 99, statuses: new Map([['r1', {}]]) },
-    clock: { nowMs: () => 0 },
-    outgoing: { send: (_to: string, message: unknown) => void sent.push(message) },
-  } as unknown as MembershipRequestsDeps;
-  new MembershipRequestForwarder(self, ports).submit(request, 0, ({ code }) => codes.push(code));
-  expect([sent.length, codes]).toEqual(isSent ? [1, []] : [0, ['INVALID_ARGUMENT']]);
-});
+  ['a valid join', joinRequest({}), true],
+  ['a join with an overlong name', joinRequest({ name: overlongText }), false],
+  ['a join with an overlong ID', joinRequest({ id: overlongText }), false],
+  ['a join with an overlong address', joinRequest({ peerAddress: `${overlongText}:1` }), false],
+  ['a valid removal', { action: 'remove', name: 'r4', isDryRun: false, by: actor }, true],
+  [
+    'a removal with an overlong name',
+    { action: 'remove', name: overlongText, isDryRun: false, by: actor },
+    false,
+  ],
+])(
+  '%s is forwarded to the leader only if the leader can decode it',
+  (_description, request, isSent) => {
+    const sent: unknown[] = [];
+    const codes: (string | undefined)[] = [];
+    const deps = {
+      raft: { leader: asMemberId('r1') },
+      peers: { maxSupportedVersion: () => 99, statuses: new Map([['r1', {}]]) },
+      clock: { nowMs: () => 0 },
+      outgoing: { send: (_to: string, message: unknown) => void sent.push(message) },
+    } as unknown as MembershipRequestsDeps;
+    new MembershipRequestForwarder(self, deps).submit(request, 0, ({ code }) => codes.push(code));
+    expect([sent.length, codes]).toEqual(isSent ? [1, []] : [0, ['INVALID_ARGUMENT']]);
+  },
+);
 
 test('a request to a leader whose status is not yet known fails with BEHIND, not as if it ran an older build', () => {
   const raft = { leader: asMemberId('r1'), configuration: { voters: [], learners: [] } };
   const peers = new Peers(asMemberId('r2'), raft as never, () => 'r2:1');
-  const ports = { raft, peers, clock: { nowMs: () => 0 } } as unknown as MembershipRequestsDeps;
+  const deps = { raft, peers, clock: { nowMs: () => 0 } } as unknown as MembershipRequestsDeps;
   const codes: (string | undefined)[] = [];
-  new MembershipRequestForwarder(self, ports).submit(join({}), 0, ({ code }) => codes.push(code));
+  new MembershipRequestForwarder(self, deps).submit(joinRequest({}), 0, ({ code }) =>
+    codes.push(code),
+  );
   expect(codes).toEqual(['BEHIND']);
 });
 
@@ -59,27 +68,27 @@ test('a request to a leader whose status is not yet known fails with BEHIND, not
  */
 test('a response to a request from an earlier boot is not matched to a request of the current boot', () => {
   const numbers: number[] = [];
-  const ports = {
+  const deps = {
     raft: { leader: asMemberId('r1') },
     peers: { statuses: new Map([['r1', {}]]) },
     clock: { nowMs: () => 0 },
     outgoing: { send: (_to: string, { number }: { number: number }) => void numbers.push(number) },
   } as unknown as MembershipRequestsDeps;
-  const told: MembershipResponse[] = [];
-  new MembershipRequestForwarder(self, ports).submit(join({}), 0, () => {});
-  const questions = new MembershipRequestForwarder({ ...self, boot: self.boot + 1 }, ports);
-  questions.submit(join({}), 0, (answer) => told.push(answer));
-  const [former, own] = numbers as [number, number];
-  questions.handleReply({
+  const responses: MembershipResponse[] = [];
+  new MembershipRequestForwarder(self, deps).submit(joinRequest({}), 0, () => {});
+  const requester = new MembershipRequestForwarder({ ...self, boot: self.boot + 1 }, deps);
+  requester.submit(joinRequest({}), 0, (response) => responses.push(response));
+  const [previousBootNumber, currentBootNumber] = numbers as [number, number];
+  requester.handleReply({
     type: 'membershipAnswer',
-    number: former,
+    number: previousBootNumber,
     answer: successResponse('r3 leads'),
   });
-  expect(told).toEqual([]);
-  questions.handleReply({
+  expect(responses).toEqual([]);
+  requester.handleReply({
     type: 'membershipAnswer',
-    number: own,
+    number: currentBootNumber,
     answer: successResponse('r4 learns'),
   });
-  expect(told).toEqual([successResponse('r4 learns')]);
+  expect(responses).toEqual([successResponse('r4 learns')]);
 });

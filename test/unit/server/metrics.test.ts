@@ -10,15 +10,15 @@ test('a metrics scrape reflects the current state of the member', async () => {
   const metrics = createMetrics('0.1.0');
   let term = 7;
   metrics.setSource(() => ({ ...SAMPLE_SCRAPE, term }));
-  const before = await metrics.registry.metrics();
-  expect(before).toContain('rollcall_raft_term 7\n');
-  expect(before).toContain('rollcall_raft_follower_lag_entries{member="r2"} 5\n');
-  expect(before).toContain('rollcall_instances{service="web",state="UP"} 2\n');
-  expect(before).toContain('rollcall_cluster_info{cluster_id="c1",generation="1"} 1\n');
-  expect(before).toContain('rollcall_raft_role{role="leader"} 1\n');
-  expect(before).toContain('rollcall_raft_role{role="follower"} 0\n');
-  expect(before).toContain('rollcall_raft_last_contact_seconds 0.25\n');
-  expect(before).toContain('rollcall_build_info{version="0.1.0"} 1\n');
+  const scrape = await metrics.registry.metrics();
+  expect(scrape).toContain('rollcall_raft_term 7\n');
+  expect(scrape).toContain('rollcall_raft_follower_lag_entries{member="r2"} 5\n');
+  expect(scrape).toContain('rollcall_instances{service="web",state="UP"} 2\n');
+  expect(scrape).toContain('rollcall_cluster_info{cluster_id="c1",generation="1"} 1\n');
+  expect(scrape).toContain('rollcall_raft_role{role="leader"} 1\n');
+  expect(scrape).toContain('rollcall_raft_role{role="follower"} 0\n');
+  expect(scrape).toContain('rollcall_raft_last_contact_seconds 0.25\n');
+  expect(scrape).toContain('rollcall_build_info{version="0.1.0"} 1\n');
   term = 8;
   expect(await metrics.registry.metrics()).toContain('rollcall_raft_term 8\n');
 });
@@ -57,13 +57,13 @@ test('a scrape reports the recent maximum request, fsync and push latencies alon
 
 test('a scrape reads the metrics source only once', async () => {
   const metrics = createMetrics();
-  let asked = 0;
+  let sourceCalls = 0;
   metrics.setSource(() => {
-    asked++;
+    sourceCalls++;
     return SAMPLE_SCRAPE;
   });
   await metrics.registry.metrics();
-  expect(asked).toBe(1);
+  expect(sourceCalls).toBe(1);
 });
 
 test('the lag series of a follower disappears when the follower is removed', async () => {
@@ -139,27 +139,27 @@ test('the session expiry counters are exported as 0 before the first expiry', as
 test('a scrape reports when the current certificate expires and whether a newer one was rejected', async () => {
   useVirtualTimers();
   const metrics = createMetrics();
-  const values = async () => {
+  const scrapeLines = async () => {
     const text = await metrics.registry.metrics();
     return text.match(/^rollcall_certificate_.*$/gm) ?? [];
   };
-  expect(await values()).toEqual([]);
+  expect(await scrapeLines()).toEqual([]);
   metrics.certificate({
     current: { expiresAt: Date.now() + 3_600_500 },
     problem: 'a key that does not fit',
   });
-  const [valid, refused] = await values();
-  expect(valid).toMatch(/_expiry_seconds 3600(\.\d+)?$/);
-  expect(refused).toMatch(/_refused 1$/);
+  const [expiryLine, rejectedLine] = await scrapeLines();
+  expect(expiryLine).toMatch(/_expiry_seconds 3600(\.\d+)?$/);
+  expect(rejectedLine).toMatch(/_refused 1$/);
 });
 
 test('a scrape reports the age and interval of scheduled backups', async () => {
   const metrics = createMetrics();
-  const values = async () =>
+  const scrapeLines = async () =>
     (await metrics.registry.metrics()).match(/^rollcall_backup_\w+ .*$/gm) ?? [];
-  expect(await values()).toEqual([]);
+  expect(await scrapeLines()).toEqual([]);
   metrics.backups({ ageMs: 90_000, everyMs: 3_600_000 });
-  expect(await values()).toEqual([
+  expect(await scrapeLines()).toEqual([
     'rollcall_backup_age_seconds 90',
     'rollcall_backup_interval_seconds 3600',
   ]);
@@ -169,17 +169,19 @@ test('a scrape reports the age and interval of scheduled backups', async () => {
  * Returns one Markdown table row (name, type, labels, help) per Rollcall metric, excluding process
  * and Node.js metrics.
  */
-async function listed(): Promise<string[]> {
+async function listMetricRows(): Promise<string[]> {
   const metrics = createMetrics();
   metrics.setSource(() => SAMPLE_SCRAPE);
   metrics.request('Tree.Get', 'OK', 0.001);
   metrics.registerListener('zookeeper', () => ({ connections: 1, watches: 1 }));
   metrics.plaintext('client', new EventEmitter());
   metrics.certificate({ current: { expiresAt: 0 }, problem: undefined });
-  const all = await metrics.registry.getMetricsAsJSON();
-  const own = all.filter(({ name }) => !/^rollcall_(process|nodejs)_/.test(name));
-  return own.map(({ name, type, help, values }) => {
-    const labels = new Set(values.flatMap((value) => Object.keys(value.labels)));
+  const allMetrics = await metrics.registry.getMetricsAsJSON();
+  const rollcallMetrics = allMetrics.filter(
+    ({ name }) => !/^rollcall_(process|nodejs)_/.test(name),
+  );
+  return rollcallMetrics.map(({ name, type, help, values: scrapeLines }) => {
+    const labels = new Set(scrapeLines.flatMap((value) => Object.keys(value.labels)));
     labels.delete('le');
     return `| \`${name}\` | ${type} | ${[...labels].join(', ')} | ${help} |`;
   });
@@ -188,5 +190,5 @@ async function listed(): Promise<string[]> {
 test('docs/reference/metrics.md lists exactly the exported metrics, with their help texts', async () => {
   const text = readFileSync(new URL('../../../docs/reference/metrics.md', import.meta.url), 'utf8');
   const rows = text.split('\n').filter((line) => line.startsWith('| `rollcall_'));
-  expect(rows.sort()).toEqual((await listed()).sort());
+  expect(rows.sort()).toEqual((await listMetricRows()).sort());
 });

@@ -11,7 +11,7 @@ import type { WatchScope } from '../../../src/server/service.js';
 import { bytes, create, register, remove, set, setQuota } from '../../support/state/driver.js';
 import type { TestClient } from './support.js';
 
-export type Act =
+export type ClientAction =
   | { readonly write: CommandBody }
   | { readonly ask: Query }
   | { readonly watch: string; readonly scope: WatchScope; readonly start: 'now' | 'snapshot' };
@@ -20,42 +20,56 @@ const PATHS = ['/', '/a', '/a/b', '/a/b/c', '/b', '/services', '/services/web', 
 const path = fc.constantFrom(...PATHS);
 const service = fc.constantFrom('web', 'mail');
 const id = fc.constantFrom('1', '2');
-const BY = { actor: 'ann', reason: 'a test' };
-const SETTINGS = { data: bytes('{}'), ...BY };
+const AUDIT_INFO = { actor: 'ann', reason: 'a test' };
+const SETTINGS = { data: bytes('{}'), ...AUDIT_INFO };
 
 const operation: fc.Arbitrary<TreeOperation> = fc.oneof(
   fc
-    .record({ path, sequential: fc.boolean(), isOwned: fc.boolean() })
-    .map(({ path: at, sequential, isOwned }) =>
-      create(sequential && at === '/' ? at : `${at === '/' ? '' : at}/${sequential ? '' : 'n'}`, {
-        sequential,
-        nodeKind: isOwned ? 'ephemeral' : 'persistent',
-      }),
+    .record({ path, sequential: fc.boolean(), isEphemeral: fc.boolean() })
+    .map(({ path: nodePath, sequential, isEphemeral }) =>
+      create(
+        sequential && nodePath === '/'
+          ? nodePath
+          : `${nodePath === '/' ? '' : nodePath}/${sequential ? '' : 'n'}`,
+        {
+          sequential,
+          nodeKind: isEphemeral ? 'ephemeral' : 'persistent',
+        },
+      ),
     ),
-  path.map((at) => create(at)),
-  path.map((at) => set(at, `text of ${at}`)),
-  path.map((at) => remove(at)),
+  path.map((nodePath) => create(nodePath)),
+  path.map((nodePath) => set(nodePath, `text of ${nodePath}`)),
+  path.map((nodePath) => remove(nodePath)),
 );
 
 const change: fc.Arbitrary<CommandBody> = fc.oneof(
   { weight: 8, arbitrary: operation },
-  fc.record({ service, id }).map((of) => register(of.service, of.id)),
-  fc.record({ service, id }).map((of) => register(of.service, of.id, { isStatic: true })),
+  fc.record({ service, id }).map((target) => register(target.service, target.id)),
   fc
     .record({ service, id })
-    .map((of) => ({ kind: 'deregister', ...of, incarnation: 0, ...BY }) as never),
+    .map((target) => register(target.service, target.id, { isStatic: true })),
+  fc
+    .record({ service, id })
+    .map((target) => ({ kind: 'deregister', ...target, incarnation: 0, ...AUDIT_INFO }) as never),
   fc
     .record({ service, id, action: fc.constantFrom('drain', 'deregister', 'lift') })
-    .map((of) => ({ kind: 'setOverride', ...of, actor: 'ann', reason: '', until: 0 }) as never),
-  service.map((of) => ({ kind: 'setSettings', service: of, version: -1, ...SETTINGS }) as const),
-  fc.record({ path, nodes: fc.nat(6) }).map((of) => setQuota(of.path, { nodes: of.nodes })),
-  path.map((at) => ({ kind: 'deleteTree', path: at }) as const),
-  path.map((at) => ({ kind: 'forget', path: at, value: 0, ...BY }) as never),
+    .map(
+      (target) => ({ kind: 'setOverride', ...target, actor: 'ann', reason: '', until: 0 }) as never,
+    ),
+  service.map(
+    (serviceName) =>
+      ({ kind: 'setSettings', service: serviceName, version: -1, ...SETTINGS }) as const,
+  ),
+  fc
+    .record({ path, nodes: fc.nat(6) })
+    .map((target) => setQuota(target.path, { nodes: target.nodes })),
+  path.map((nodePath) => ({ kind: 'deleteTree', path: nodePath }) as const),
+  path.map((nodePath) => ({ kind: 'forget', path: nodePath, value: 0, ...AUDIT_INFO }) as never),
   path.map(
-    (at) =>
+    (nodePath) =>
       ({
         kind: 'setAcl',
-        path: at,
+        path: nodePath,
         version: -1,
         acl: [{ scheme: 'world', id: 'anyone', permissions: 31 }],
       }) as never,
@@ -70,35 +84,52 @@ const change: fc.Arbitrary<CommandBody> = fc.oneof(
       return { kind: 'transact', guards: [{ path: guard, exists }], operations } as const;
     }),
   fc.constantFrom('cert:bob', 'anonymous').map((name) => {
-    return { kind: 'setRule', name, rule: { kind: 'holder', roles: ['caller'] }, ...BY } as const;
+    return {
+      kind: 'setRule',
+      name,
+      rule: { kind: 'holder', roles: ['caller'] },
+      ...AUDIT_INFO,
+    } as const;
   }),
-  fc.constant({ kind: 'removeRule', what: 'holder', name: 'cert:bob', ...BY } as const),
+  fc.constant({ kind: 'removeRule', what: 'holder', name: 'cert:bob', ...AUDIT_INFO } as const),
 );
 
-const ALL = { after: '', limit: 0, withData: true };
+const FULL_PAGE = { after: '', limit: 0, withData: true };
 const query: fc.Arbitrary<Query> = fc.oneof(
-  path.map((at) => ({ type: 'get', path: at }) as const),
-  path.map((at) => ({ type: 'stat', path: at }) as const),
-  path.map((at) => ({ type: 'names', path: at }) as const),
-  path.map((at) => ({ type: 'count', path: at }) as const),
-  path.map((at) => ({ type: 'acl', path: at }) as const),
-  path.map((at) => ({ type: 'history', path: at }) as const),
-  path.map((at) => ({ type: 'list', path: at, ...ALL }) as const),
+  path.map((nodePath) => ({ type: 'get', path: nodePath }) as const),
+  path.map((nodePath) => ({ type: 'stat', path: nodePath }) as const),
+  path.map((nodePath) => ({ type: 'names', path: nodePath }) as const),
+  path.map((nodePath) => ({ type: 'count', path: nodePath }) as const),
+  path.map((nodePath) => ({ type: 'acl', path: nodePath }) as const),
+  path.map((nodePath) => ({ type: 'history', path: nodePath }) as const),
+  path.map((nodePath) => ({ type: 'list', path: nodePath, ...FULL_PAGE }) as const),
   fc
-    .record({ at: path, after: fc.constantFrom('', ...PATHS) })
-    .map(({ at, after }) => ({ type: 'subtree', path: at, ...ALL, after }) as const),
-  path.map((at) => {
-    const queries = [{ type: 'get', path: at } as const, { type: 'names', path: '/' } as const];
+    .record({ nodePath: path, after: fc.constantFrom('', ...PATHS) })
+    .map(
+      ({ nodePath, after }) => ({ type: 'subtree', path: nodePath, ...FULL_PAGE, after }) as const,
+    ),
+  path.map((nodePath) => {
+    const queries = [
+      { type: 'get', path: nodePath } as const,
+      { type: 'names', path: '/' } as const,
+    ];
     return { type: 'several', queries } as const;
   }),
   fc.constantFrom('', '/', '/a').map((prefix) => ({ type: 'owned', prefix }) as const),
-  service.map((of) => ({ type: 'instances', service: of, after: undefined, limit: 0 }) as const),
-  service.map((of) => ({ type: 'service', service: of }) as const),
-  service.map((of) => ({ type: 'suspects', service: of, after: '', limit: 0 }) as const),
-  service.map((of) => ({ type: 'departures', service: of, id: '' }) as const),
+  service.map(
+    (serviceName) =>
+      ({ type: 'instances', service: serviceName, after: undefined, limit: 0 }) as const,
+  ),
+  service.map((serviceName) => ({ type: 'service', service: serviceName }) as const),
+  service.map(
+    (serviceName) => ({ type: 'suspects', service: serviceName, after: '', limit: 0 }) as const,
+  ),
+  service.map((serviceName) => ({ type: 'departures', service: serviceName, id: '' }) as const),
   fc
     .constantFrom('', 'web')
-    .map((of) => ({ type: 'overrides', service: of, after: '', limit: 0 }) as const),
+    .map(
+      (serviceName) => ({ type: 'overrides', service: serviceName, after: '', limit: 0 }) as const,
+    ),
   fc.constantFrom<Query>(
     { type: 'services', after: '', limit: 0 },
     { type: 'quotas' },
@@ -111,7 +142,7 @@ const query: fc.Arbitrary<Query> = fc.oneof(
 /**
  * Generates one client action: a write, a query or a watch. It can run with or without a session.
  */
-export const act: fc.Arbitrary<Act> = fc.oneof(
+export const clientActionArbitrary: fc.Arbitrary<ClientAction> = fc.oneof(
   { weight: 6, arbitrary: change.map((write) => ({ write })) },
   { weight: 4, arbitrary: query.map((ask) => ({ ask })) },
   {
@@ -124,17 +155,17 @@ export const act: fc.Arbitrary<Act> = fc.oneof(
   },
 );
 
-export function perform(client: TestClient, wanted: Act, seq: number): void {
-  if ('write' in wanted) client.write(wanted.write, seq);
-  else if ('ask' in wanted) client.ask(wanted.ask);
-  else client.watch(wanted.watch, wanted.start, 1 + (seq % 3), wanted.scope);
+export function performAction(client: TestClient, action: ClientAction, seq: number): void {
+  if ('write' in action) client.write(action.write, seq);
+  else if ('ask' in action) client.sendQuery(action.ask);
+  else client.watch(action.watch, action.start, 1 + (seq % 3), action.scope);
 }
 
 /**
  * Fields that hold revisions. All namespaces share one revision counter, so these values need
  * normalizing.
  */
-const REVISIONS = new Set([
+const REVISION_FIELDS = new Set([
   'revision',
   'createRevision',
   'modifyRevision',
@@ -151,36 +182,38 @@ const REVISIONS = new Set([
  * revisions that the client saw. Revisions up to `since` predate the namespace and become 0. The
  * member's revision in a response is zeroed too, because other clients advance it.
  */
-export function seenBy({ deliveries }: TestClient, since: number): unknown {
-  const told = deliveries.flatMap((delivery): object[] => {
+export function normalizeDeliveries({ deliveries }: TestClient, since: number): unknown {
+  const relevantDeliveries = deliveries.flatMap((delivery): object[] => {
     if (delivery.type === 'answer') return [{ ...delivery, revision: 0 }];
-    const isBegun = delivery.type === 'outcome' && delivery.outcome.type === 'done';
-    if (isBegun || delivery.type === 'snapshot') return [{ ...delivery, revision: 0 }];
+    const isDoneOutcome = delivery.type === 'outcome' && delivery.outcome.type === 'done';
+    if (isDoneOutcome || delivery.type === 'snapshot') return [{ ...delivery, revision: 0 }];
     return ['outcome', 'failure', 'events', 'sessionEnded'].includes(delivery.type)
       ? [delivery]
       : [];
   });
-  const known = new Set<number>();
-  const plain = JSON.parse(JSON.stringify(told, withEvents), (key, value) => {
-    if (isRevision(key, value) && value > since) known.add(value);
+  const seenRevisions = new Set<number>();
+  const plain = JSON.parse(JSON.stringify(relevantDeliveries, toPlainJson), (key, value) => {
+    if (isRevision(key, value) && value > since) seenRevisions.add(value);
     return value;
   });
-  const places = new Map([...known].sort((a, b) => a - b).map((revision, i) => [revision, i + 1]));
+  const rankByRevision = new Map(
+    [...seenRevisions].sort((a, b) => a - b).map((revision, i) => [revision, i + 1]),
+  );
   return JSON.parse(JSON.stringify(plain), (key, value) =>
-    isRevision(key, value) ? (places.get(value) ?? 0) : value,
+    isRevision(key, value) ? (rankByRevision.get(value) ?? 0) : value,
   );
 }
 
 function isRevision(key: string, value: unknown): value is number {
-  return REVISIONS.has(key) && typeof value === 'number';
+  return REVISION_FIELDS.has(key) && typeof value === 'number';
 }
 
 /**
  * JSON replacer that resolves the lazy fields of events, flattens chunked name lists, and renames
  * session IDs so that they are treated as revisions.
  */
-function withEvents(key: string, value: unknown): unknown {
-  if (key === 'events') return (value as readonly object[]).map(shownEvent);
+function toPlainJson(key: string, value: unknown): unknown {
+  if (key === 'events') return (value as readonly object[]).map(toPlainEvent);
   if (value instanceof Uint8Array) return Buffer.from(value).toString();
   if (key === 'sessions')
     return (value as readonly SessionInfo[]).map(({ id: session, ...rest }) => ({
@@ -193,7 +226,7 @@ function withEvents(key: string, value: unknown): unknown {
   });
 }
 
-function shownEvent(event: object): object {
+function toPlainEvent(event: object): object {
   const { stat, data } = event as { readonly stat: object; readonly data: Uint8Array };
   return { ...event, stat, data: Buffer.from(data).toString(), aclId: 0 };
 }

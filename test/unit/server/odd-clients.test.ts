@@ -4,7 +4,7 @@
  * one event-loop iteration at a time.
  */
 import { expect, test } from 'vitest';
-import { Solo } from './support.js';
+import { SingleMemberCluster } from './support.js';
 
 const create = (path: string) =>
   ({
@@ -18,37 +18,37 @@ const create = (path: string) =>
   }) as const;
 
 test('a connection that opened a second session is unaffected when its first session moves to another connection', () => {
-  const solo = Solo.led();
+  const solo = SingleMemberCluster.elected();
   const client = solo.connectSession(1);
   const first = client.session;
   client.open(2);
   solo.turn();
-  expect(client.take()).toEqual(['2 attached']);
+  expect(client.takeDeliveries()).toEqual(['2 attached']);
   const other = solo.connect();
   other.attachSession(first, 1);
   solo.turn();
   const id = client.write(create('/a'), 1);
   solo.turn();
-  expect(client.take()).toEqual([`${id} created`]);
+  expect(client.takeDeliveries()).toEqual([`${id} created`]);
 });
 
 test('a watch that is cancelled before it starts is aborted and never delivers events', () => {
-  const solo = Solo.led();
+  const solo = SingleMemberCluster.elected();
   const client = solo.connect();
   const id = client.watch('/', solo.core.tree.revision + 2, 7);
   client.submit({ type: 'unwatch', watch: 7 });
   solo.turn();
-  expect(client.take()).toEqual([`${id} ABORTED`]);
+  expect(client.takeDeliveries()).toEqual([`${id} ABORTED`]);
   for (const path of ['/a', '/b', '/c']) client.write(create(path));
   solo.turn();
-  expect(client.take()).toEqual(['2 created', '3 created', '4 created']);
+  expect(client.takeDeliveries()).toEqual(['2 created', '3 created', '4 created']);
   expect(solo.core.parts.clients.watches.count).toBe(0);
 });
 
 test('only the last of many touches between two reports to the leader is acknowledged', () => {
-  const solo = Solo.led();
+  const solo = SingleMemberCluster.elected();
   const client = solo.connectSession(1);
   for (let number = 1; number <= 1000; number++) client.submit({ type: 'touch', number });
-  solo.pass(300);
-  expect(client.take()).toEqual(['touched 1000']);
+  solo.advance(300);
+  expect(client.takeDeliveries()).toEqual(['touched 1000']);
 });

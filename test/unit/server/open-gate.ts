@@ -2,9 +2,9 @@
 import { ReadAuthorizer } from '../../../src/server/clients/read-authorizer.js';
 import { Tree } from '../../../src/state/state-machine.js';
 
-export function openGate(): ReadAuthorizer {
+export function createAllowAllAuthorizer(): ReadAuthorizer {
   return new ReadAuthorizer(
     { tree: new Tree() },
-    { onDenial: () => {}, whenRulesCurrent: (judge) => judge() },
+    { onDenial: () => {}, whenRulesCurrent: (authorize) => authorize() },
   );
 }

@@ -2,32 +2,32 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { PendingSlotList } from '../../../src/server/clients/reads.js';
-import { loneConnection } from './support.js';
+import { createStandaloneConnection } from './support.js';
 
 it('the open request list keeps added slots in order, even when slots are deleted during iteration', () => {
-  const acts = fc.array(
+  const stepsArbitrary = fc.array(
     fc.record({ act: fc.constantFrom('add', 'add', 'delete', 'sweep'), at: fc.nat() }),
   );
   fc.assert(
-    fc.property(acts, (steps) => {
-      const { connection } = loneConnection();
+    fc.property(stepsArbitrary, (steps) => {
+      const { connection } = createStandaloneConnection();
       const list = new PendingSlotList();
       const slots = Array.from({ length: steps.length }, (_, i) => connection.open(i, 0));
-      let twin: typeof slots = [];
+      let model: typeof slots = [];
       for (const { act, at } of steps) {
-        const one = slots[at % slots.length]!;
-        if (act === 'add' && !twin.includes(one)) {
-          list.add(one);
-          twin.push(one);
+        const chosenSlot = slots[at % slots.length]!;
+        if (act === 'add' && !model.includes(chosenSlot)) {
+          list.add(chosenSlot);
+          model.push(chosenSlot);
         } else if (act === 'delete') {
-          list.delete(one);
-          twin = twin.filter((other) => other !== one);
+          list.delete(chosenSlot);
+          model = model.filter((other) => other !== chosenSlot);
         } else if (act === 'sweep') {
           for (const slot of list) if (slot.id % 2 === at % 2) list.delete(slot);
-          twin = twin.filter((slot) => slot.id % 2 !== at % 2);
+          model = model.filter((slot) => slot.id % 2 !== at % 2);
         }
-        expect([...list]).toEqual(twin);
-        expect(list.size).toBe(twin.length);
+        expect([...list]).toEqual(model);
+        expect(list.size).toBe(model.length);
       }
     }),
   );

@@ -9,31 +9,37 @@ import { FIRST_VERSION } from '../../../src/model/cluster-version.js';
 import { NO_SESSION } from '../../../src/model/ids.js';
 import { type NumberedBatch, OriginQueue } from '../../../src/server/writes/forwarding.js';
 import { create } from '../../support/state/driver.js';
-import { loneConnection, SELF } from './support.js';
+import { createStandaloneConnection, SELF } from './support.js';
 
-const ALL = Number.POSITIVE_INFINITY;
+const UNLIMITED_WINDOW = Number.POSITIVE_INFINITY;
 
-class Setting {
+class Fixture {
   readonly queue = new OriginQueue(SELF, 3, () => FIRST_VERSION);
-  readonly #connection = loneConnection().connection;
+  readonly #connection = createStandaloneConnection().connection;
 
   add(count: number, dataBytes = 0): void {
-    const nobody = { session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0, identities: [] };
+    const anonymousEnvelope = {
+      session: NO_SESSION,
+      epoch: 0,
+      seq: 0,
+      ackedSeq: 0,
+      identities: [],
+    };
     const body = encodeBody(create('/a', { data: new Uint8Array(dataBytes) }));
     for (let i = 0; i < count; i++)
-      this.queue.add({ ...nobody, kind: 'create' }, body, this.#connection.open(i, 0));
+      this.queue.add({ ...anonymousEnvelope, kind: 'create' }, body, this.#connection.open(i, 0));
   }
 
   settle(through: number): void {
     while (this.queue.applied < through) this.queue.markApplied(this.queue.applied + 1);
   }
 
-  take(windowBytes = ALL): number[] {
-    return this.queue.takeUnsent(windowBytes).flatMap(numbersOf);
+  take(windowBytes = UNLIMITED_WINDOW): number[] {
+    return this.queue.takeUnsent(windowBytes).flatMap(requestNumbers);
   }
 }
 
-function numbersOf({ first, batch }: NumberedBatch): number[] {
+function requestNumbers({ first, batch }: NumberedBatch): number[] {
   const numbers: number[] = [];
   for (let i = 0; i < batch.count; i++) {
     const entry = batch.bytes.subarray(batch.offsets[i], batch.offsets[i + 1]);
@@ -46,90 +52,90 @@ function numbersOf({ first, batch }: NumberedBatch): number[] {
 
 describe('OriginQueue', () => {
   it('the origin queue hands out each queued write once, in order', () => {
-    const setting = new Setting();
-    setting.add(2);
-    expect(setting.take()).toEqual([1, 2]);
-    expect(setting.take()).toEqual([]);
-    setting.add(1);
-    expect(setting.queue.hasUnsent).toBe(true);
-    expect(setting.take()).toEqual([3]);
-    expect(setting.queue.hasUnsent).toBe(false);
+    const fixture = new Fixture();
+    fixture.add(2);
+    expect(fixture.take()).toEqual([1, 2]);
+    expect(fixture.take()).toEqual([]);
+    fixture.add(1);
+    expect(fixture.queue.hasUnsent).toBe(true);
+    expect(fixture.take()).toEqual([3]);
+    expect(fixture.queue.hasUnsent).toBe(false);
   });
 
   it('the origin queue resends writes from the number that the leader requests', () => {
-    const setting = new Setting();
-    setting.add(3);
-    setting.take();
-    setting.add(2);
-    setting.take();
-    setting.queue.rewind(2);
-    expect(setting.take()).toEqual([2, 3, 4, 5]);
+    const fixture = new Fixture();
+    fixture.add(3);
+    fixture.take();
+    fixture.add(2);
+    fixture.take();
+    fixture.queue.rewind(2);
+    expect(fixture.take()).toEqual([2, 3, 4, 5]);
   });
 
   it('a rewind of the origin queue resends every write that is not yet applied', () => {
-    const setting = new Setting();
-    setting.add(3);
-    setting.take();
-    setting.settle(2);
-    setting.queue.rewind();
-    expect(setting.take()).toEqual([3]);
-    setting.queue.rewind(1);
-    expect(setting.take()).toEqual([3]);
+    const fixture = new Fixture();
+    fixture.add(3);
+    fixture.take();
+    fixture.settle(2);
+    fixture.queue.rewind();
+    expect(fixture.take()).toEqual([3]);
+    fixture.queue.rewind(1);
+    expect(fixture.take()).toEqual([3]);
   });
 
   it('a rewind past the end of the origin queue does not mark unsent writes as sent', () => {
-    const setting = new Setting();
-    setting.add(2);
-    setting.queue.rewind(99);
-    expect(setting.take()).toEqual([1, 2]);
+    const fixture = new Fixture();
+    fixture.add(2);
+    fixture.queue.rewind(99);
+    expect(fixture.take()).toEqual([1, 2]);
   });
 
   it('the origin queue keeps the bytes that are sent but not applied within the window', () => {
-    const setting = new Setting();
+    const fixture = new Fixture();
     for (let i = 0; i < 3; i++) {
-      setting.add(1, 1_000);
-      if (i < 2) expect(setting.take(1_500)).toEqual(i === 0 ? [1] : []);
+      fixture.add(1, 1_000);
+      if (i < 2) expect(fixture.take(1_500)).toEqual(i === 0 ? [1] : []);
     }
-    setting.settle(1);
-    expect(setting.take(1_500)).toEqual([2]);
-    setting.settle(2);
-    expect(setting.take(1_500)).toEqual([3]);
+    fixture.settle(1);
+    expect(fixture.take(1_500)).toEqual([2]);
+    fixture.settle(2);
+    expect(fixture.take(1_500)).toEqual([3]);
   });
 
   it('writes that accumulate while the send window is full go out as one batch', () => {
-    const setting = new Setting();
+    const fixture = new Fixture();
     for (let turn = 1; turn <= 9; turn++) {
-      setting.add(1, 1_000);
-      expect(setting.take(1_500)).toEqual(turn === 1 ? [1] : []);
+      fixture.add(1, 1_000);
+      expect(fixture.take(1_500)).toEqual(turn === 1 ? [1] : []);
     }
-    setting.settle(1);
-    expect(setting.take(1_500)).toEqual([2]);
-    setting.settle(2);
-    expect(setting.take(1_500)).toEqual([3, 4, 5, 6, 7, 8, 9]);
+    fixture.settle(1);
+    expect(fixture.take(1_500)).toEqual([2]);
+    fixture.settle(2);
+    expect(fixture.take(1_500)).toEqual([3, 4, 5, 6, 7, 8, 9]);
   });
 
   it('the origin queue sends a single batch that is larger than the whole window', () => {
-    const setting = new Setting();
-    setting.add(1, 5_000);
-    expect(setting.take(10)).toEqual([1]);
+    const fixture = new Fixture();
+    fixture.add(1, 5_000);
+    expect(fixture.take(10)).toEqual([1]);
   });
 
   it('the origin queue counts a write and its bytes until the write is applied', () => {
-    const setting = new Setting();
-    setting.add(2, 100);
-    expect(setting.queue.count).toBe(2);
-    expect(setting.queue.bytes).toBeGreaterThan(200);
-    setting.take();
-    expect(setting.queue.bytes).toBeGreaterThan(200);
-    setting.settle(2);
-    expect([setting.queue.count, setting.queue.bytes]).toEqual([0, 0]);
+    const fixture = new Fixture();
+    fixture.add(2, 100);
+    expect(fixture.queue.count).toBe(2);
+    expect(fixture.queue.bytes).toBeGreaterThan(200);
+    fixture.take();
+    expect(fixture.queue.bytes).toBeGreaterThan(200);
+    fixture.settle(2);
+    expect([fixture.queue.count, fixture.queue.bytes]).toEqual([0, 0]);
   });
 
   it('the origin queue throws when writes are applied out of order', () => {
-    const setting = new Setting();
-    setting.add(2);
-    setting.take();
-    expect(() => setting.queue.markApplied(2)).toThrowErrorMatchingInlineSnapshot(
+    const fixture = new Fixture();
+    fixture.add(2);
+    fixture.take();
+    expect(() => fixture.queue.markApplied(2)).toThrowErrorMatchingInlineSnapshot(
       `[AssertionError: this member's requests must be applied in order]`,
     );
   });
@@ -138,7 +144,7 @@ describe('OriginQueue', () => {
 describe('OriginQueue under random sequences of add, send, apply and rewind', () => {
   const step = fc.oneof(
     fc.record({ type: fc.constant('add' as const), n: fc.integer({ min: 1, max: 4 }) }),
-    fc.record({ type: fc.constant('take' as const), n: fc.constantFrom(1, 300, ALL) }),
+    fc.record({ type: fc.constant('take' as const), n: fc.constantFrom(1, 300, UNLIMITED_WINDOW) }),
     fc.record({ type: fc.constant('apply' as const), n: fc.integer({ min: 1, max: 3 }) }),
     fc.record({ type: fc.constant('rewind' as const), n: fc.integer({ min: 0, max: 12 }) }),
   );
@@ -146,24 +152,24 @@ describe('OriginQueue under random sequences of add, send, apply and rewind', ()
   it('a leader that accepts only the next request number eventually receives every write', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-        const setting = new Setting();
+        const fixture = new Fixture();
         let next = 1;
         let last = 0;
         const receive = (windowBytes: number) => {
-          for (const number of setting.take(windowBytes)) {
+          for (const number of fixture.take(windowBytes)) {
             if (number === next) next++;
-            else if (number > next) return setting.queue.rewind(next);
+            else if (number > next) return fixture.queue.rewind(next);
           }
         };
         for (const { type, n } of steps) {
-          if (type === 'add') setting.add(n);
+          if (type === 'add') fixture.add(n);
           if (type === 'add') last += n;
           if (type === 'take') receive(n);
-          if (type === 'apply') setting.settle(Math.min(next - 1, setting.queue.applied + n));
-          if (type === 'rewind') setting.queue.rewind(n);
+          if (type === 'apply') fixture.settle(Math.min(next - 1, fixture.queue.applied + n));
+          if (type === 'rewind') fixture.queue.rewind(n);
         }
-        setting.queue.rewind();
-        receive(ALL);
+        fixture.queue.rewind();
+        receive(UNLIMITED_WINDOW);
         expect(next).toBe(last + 1);
       }),
       { numRuns: 300 },

@@ -4,21 +4,26 @@
  */
 import { expect, test } from 'vitest';
 import type { MembershipResponse } from '../../../src/model/membership.js';
-import { Trio } from './trio.js';
+import { ThreeMemberCluster } from './trio.js';
 
-test.each([0, 1])('follower %i receives a success response to its request to remove the leader', (i) => {
-  const trio = new Trio();
-  const { leader } = trio;
-  const { name } = leader.status();
-  const answers: MembershipResponse[] = [];
-  const request = {
-    action: 'remove',
-    name,
-    isDryRun: false,
-    by: { actor: '', reason: '' },
-  } as const;
-  trio.followers[i]!.parts.memberQuestions.submit(request, 0, (answer) => answers.push(answer));
-  trio.pass(1_000);
-  expect(answers).toEqual([expect.objectContaining({ code: undefined })]);
-  expect(trio.leader).not.toBe(leader);
-});
+test.each([0, 1])(
+  'follower %i receives a success response to its request to remove the leader',
+  (i) => {
+    const trio = new ThreeMemberCluster();
+    const { leader } = trio;
+    const { name } = leader.status();
+    const responses: MembershipResponse[] = [];
+    const request = {
+      action: 'remove',
+      name,
+      isDryRun: false,
+      by: { actor: '', reason: '' },
+    } as const;
+    trio.followers[i]!.parts.memberQuestions.submit(request, 0, (response) =>
+      responses.push(response),
+    );
+    trio.advance(1_000);
+    expect(responses).toEqual([expect.objectContaining({ code: undefined })]);
+    expect(trio.leader).not.toBe(leader);
+  },
+);

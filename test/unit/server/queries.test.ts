@@ -30,11 +30,11 @@ import {
   setQuota,
 } from '../../support/state/driver.js';
 import { makeServiceHealth } from '../../support/summary.js';
-import { openGate } from './open-gate.js';
-import { rev, Solo, sid } from './support.js';
-import { Setting } from './watch-setting.js';
+import { createAllowAllAuthorizer } from './open-gate.js';
+import { rev, SingleMemberCluster, sid } from './support.js';
+import { WatchFixture } from './watch-setting.js';
 
-const nobody = {
+const anonymousContext = {
   identities: [],
   session: sid(0),
   root: '/',
@@ -44,36 +44,39 @@ const nobody = {
   },
   routing: { weights: () => undefined },
   healthOf: () => makeServiceHealth(),
-  gate: openGate(),
+  gate: createAllowAllAuthorizer(),
 };
 
-function begin() {
+function setUp() {
   const driver = new Driver();
   driver.checksInvariants = false;
-  const ask = <T extends QueryResult['type']>(query: Query) =>
-    executeQuery(driver.tree, query, nobody) as QueryResult & { readonly type: T };
-  return { driver, ask };
+  const runQuery = <T extends QueryResult['type']>(query: Query) =>
+    executeQuery(driver.tree, query, anonymousContext) as QueryResult & { readonly type: T };
+  return { driver, runQuery };
 }
 
 describe('node listing queries', () => {
   it('listing a missing node returns undefined, and listing a childless node returns an empty list', () => {
-    const { driver, ask } = begin();
+    const { driver, runQuery } = setUp();
     driver.apply(create('/a'));
     const page = { after: '', limit: 0, withData: false } as const;
     for (const type of ['list', 'subtree'] as const)
-      expect(ask({ type, path: '/none', ...page })).toMatchObject({ nodes: undefined });
-    expect(ask({ type: 'list', path: '/a', ...page })).toMatchObject({ nodes: [], more: false });
-    expect(ask({ type: 'acl', path: '/none' })).toEqual({ type: 'acl', found: undefined });
+      expect(runQuery({ type, path: '/none', ...page })).toMatchObject({ nodes: undefined });
+    expect(runQuery({ type: 'list', path: '/a', ...page })).toMatchObject({
+      nodes: [],
+      more: false,
+    });
+    expect(runQuery({ type: 'acl', path: '/none' })).toEqual({ type: 'acl', found: undefined });
   });
 
   it('a subtree listing is paginated, returns parents first, and omits data unless requested', () => {
-    const { driver, ask } = begin();
+    const { driver, runQuery } = setUp();
     for (const path of ['/a', '/a/b', '/a/b/c', '/a/d'])
       driver.apply(create(path, { data: new Uint8Array(3) }));
     const seen: string[] = [];
     for (let after = ''; ; ) {
       const query = { type: 'subtree', path: '/a', after, limit: 2, withData: false } as const;
-      const { nodes, more } = ask<'nodes'>(query);
+      const { nodes, more } = runQuery<'nodes'>(query);
       for (const { path, data } of nodes!) {
         seen.push(path);
         expect(data).toHaveLength(0);
@@ -85,28 +88,28 @@ describe('node listing queries', () => {
   });
 
   it('an instance listing is paginated in join order', () => {
-    const { driver, ask } = begin();
-    const ids = ['c', 'a', 'b', 'e', 'd'];
-    for (const id of ids) driver.apply(register('web', id, { isStatic: true }));
+    const { driver, runQuery } = setUp();
+    const instanceIds = ['c', 'a', 'b', 'e', 'd'];
+    for (const id of instanceIds) driver.apply(register('web', id, { isStatic: true }));
     const query = { type: 'instances', service: 'web', limit: 2 } as const;
     const seen: string[] = [];
     for (let after: { createRevision: never; ordinal: number } | undefined; ; ) {
-      const { nodes, more } = ask<'nodes'>({ ...query, after });
+      const { nodes, more } = runQuery<'nodes'>({ ...query, after });
       seen.push(...nodes!.map(({ path }) => path.slice('/services/web/'.length)));
       if (!more) break;
       const { createRevision, ordinal } = nodes!.at(-1)!.stat;
       after = { createRevision: createRevision as never, ordinal };
     }
-    expect(seen).toEqual(ids);
-    expect(ask({ ...query, service: 'none', after: undefined })).toMatchObject({ nodes: [] });
+    expect(seen).toEqual(instanceIds);
+    expect(runQuery({ ...query, service: 'none', after: undefined })).toMatchObject({ nodes: [] });
   });
 
   it('a listing never exceeds the maximum page size, whatever limit is requested', () => {
-    const { driver, ask } = begin();
+    const { driver, runQuery } = setUp();
     for (let i = 0; i <= PAGE_NODES_MAX; i++) driver.apply(create(`/${i}`));
     for (const limit of [0, -1, 1e9]) {
       const query = { type: 'list', path: '/', after: '', limit, withData: true } as const;
-      const { nodes, more } = ask<'nodes'>(query);
+      const { nodes, more } = runQuery<'nodes'>(query);
       expect([nodes!.length, more]).toEqual([PAGE_NODES_MAX, true]);
     }
   });
@@ -114,18 +117,18 @@ describe('node listing queries', () => {
 
 describe('batched reads', () => {
   it('a batched read returns the same results as the individual queries, at one revision', () => {
-    const { driver, ask } = begin();
+    const { driver, runQuery } = setUp();
     driver.apply(create('/a', { data: new Uint8Array(3) }));
     driver.apply(create('/a/y'));
     driver.apply(create('/a/x'));
-    const all = [
+    const queries = [
       { type: 'get', path: '/a' },
       { type: 'names', path: '/a' },
       { type: 'stat', path: '/none' },
       { type: 'names', path: '/none' },
     ] as const;
-    const { answers, isTooLarge } = ask<'several'>({ type: 'several', queries: all });
-    expect(answers).toEqual(all.map((query) => ask(query)));
+    const { answers, isTooLarge } = runQuery<'several'>({ type: 'several', queries });
+    expect(answers).toEqual(queries.map((query) => runQuery(query)));
     const stat = { childCount: 2, dataLength: 3 };
     const [, names, , absent] = answers as readonly Extract<QueryResult, { type: 'names' }>[];
     expect(answers).toMatchObject([{ node: { stat } }, { stat }, {}, { stat: undefined }]);
@@ -137,19 +140,22 @@ describe('batched reads', () => {
   });
 
   it('a batched read whose results exceed the response size limit returns no results and isTooLarge', () => {
-    const { driver, ask } = begin();
+    const { driver, runQuery } = setUp();
     driver.apply(create('/a', { data: new Uint8Array(NODE_DATA_BYTES_MAX / 2) }));
     const get = { type: 'get', path: '/a' } as const;
-    expect(ask({ type: 'several', queries: [get] })).toMatchObject({ answers: [{}] });
+    expect(runQuery({ type: 'several', queries: [get] })).toMatchObject({ answers: [{}] });
     const count = UNPAGED_RESPONSE_BYTES_MAX / (NODE_DATA_BYTES_MAX / 2) + 1;
-    const often = ask({ type: 'several', queries: Array.from({ length: count }, () => get) });
-    expect(often).toEqual({ type: 'several', answers: [], isTooLarge: true });
+    const oversized = runQuery({
+      type: 'several',
+      queries: Array.from({ length: count }, () => get),
+    });
+    expect(oversized).toEqual({ type: 'several', answers: [], isTooLarge: true });
     const stats = Array.from({ length: 100 }, () => ({ type: 'stat', path: '/a' }) as const);
-    expect(ask<'several'>({ type: 'several', queries: stats }).answers).toHaveLength(100);
+    expect(runQuery<'several'>({ type: 'several', queries: stats }).answers).toHaveLength(100);
   });
 
   it('a batched read with too many queries is rejected with TOO_LARGE', () => {
-    const solo = Solo.led();
+    const solo = SingleMemberCluster.elected();
     const client = solo.connect();
     const request = {
       type: 'read',
@@ -168,38 +174,42 @@ describe('batched reads', () => {
       query: { type: 'several', queries: [...queries, queries[0]!] },
     });
     solo.turn();
-    expect(client.take()).toEqual(['1 absent', '2 TOO_LARGE']);
+    expect(client.takeDeliveries()).toEqual(['1 absent', '2 TOO_LARGE']);
   });
 });
 
 describe("the query for a session's ephemeral nodes", () => {
   it("the owned query returns only the session's own nodes whose paths start with the prefix", () => {
-    const { driver } = begin();
-    const [own, other] = [driver.open(), driver.open()];
+    const { driver } = setUp();
+    const [ownSession, otherSession] = [driver.open(), driver.open()];
     driver.apply(create('/a'));
     for (const [session, path] of [
-      [own, '/a/x'],
-      [own, '/ab'],
-      [own, '/b'],
-      [other, '/a/y'],
+      [ownSession, '/a/x'],
+      [ownSession, '/ab'],
+      [ownSession, '/b'],
+      [otherSession, '/a/y'],
     ] as const)
       driver.apply(create(path, { nodeKind: 'ephemeral' }), { session, epoch: 1 });
-    const ask = (prefix: string, session = own) => {
-      const answer = executeQuery(driver.tree, { type: 'owned', prefix }, { ...nobody, session });
-      if (answer.type !== 'owned') throw new Error(answer.type);
-      return [...answer.paths].sort();
+    const runQuery = (prefix: string, session = ownSession) => {
+      const result = executeQuery(
+        driver.tree,
+        { type: 'owned', prefix },
+        { ...anonymousContext, session },
+      );
+      if (result.type !== 'owned') throw new Error(result.type);
+      return [...result.paths].sort();
     };
-    expect(ask('')).toEqual(['/a/x', '/ab', '/b']);
-    expect(ask('/a')).toEqual(['/a/x', '/ab']);
-    expect(ask('/a/')).toEqual(['/a/x']);
-    expect(ask('/', other)).toEqual(['/a/y']);
-    expect(ask('/', sid(0))).toEqual([]);
+    expect(runQuery('')).toEqual(['/a/x', '/ab', '/b']);
+    expect(runQuery('/a')).toEqual(['/a/x', '/ab']);
+    expect(runQuery('/a/')).toEqual(['/a/x']);
+    expect(runQuery('/', otherSession)).toEqual(['/a/y']);
+    expect(runQuery('/', sid(0))).toEqual([]);
   });
 });
 
 describe('the service query', () => {
   it('the service query returns the settings, the instance count and the subscriber count', () => {
-    const { driver } = begin();
+    const { driver } = setUp();
     driver.apply(register('web', 'a', { isStatic: true }));
     const data = new TextEncoder().encode('{"policy":"p2c","minimumHealthy":50}');
     const set = {
@@ -210,9 +220,9 @@ describe('the service query', () => {
       reason: '',
     } as const;
     const { revision } = driver.apply({ ...set, data }).applied!;
-    const asker = { ...nobody, watches: { subscribersOf: () => 7 } };
+    const context = { ...anonymousContext, watches: { subscribersOf: () => 7 } };
     const query = { type: 'service', service: 'web' } as const;
-    expect(executeQuery(driver.tree, query, asker)).toMatchObject({
+    expect(executeQuery(driver.tree, query, context)).toMatchObject({
       service: {
         exists: true,
         settings: { policy: 'p2c', minimumHealthy: 50 },
@@ -225,25 +235,25 @@ describe('the service query', () => {
   });
 
   it('the service query for an unknown service returns no settings, instances or subscribers', () => {
-    expect(begin().ask({ type: 'service', service: 'none' })).toMatchObject({
+    expect(setUp().runQuery({ type: 'service', service: 'none' })).toMatchObject({
       service: { exists: false, version: 0, settingsRevision: 0, instances: 0, subscribers: 0 },
     });
   });
 
   it('the subscriber count of a service includes exactly the watches that cover its instances', () => {
-    const setting = new Setting();
-    const { hub } = setting;
+    const fixture = new WatchFixture();
+    const { hub } = fixture;
     const readers = [
-      setting.reader('/services/web', 'children'),
-      setting.reader('/services/web', 'subtree'),
-      setting.reader('/services', 'subtree'),
-      setting.reader('/', 'subtree'),
+      fixture.addWatcher('/services/web', 'children'),
+      fixture.addWatcher('/services/web', 'subtree'),
+      fixture.addWatcher('/services', 'subtree'),
+      fixture.addWatcher('/', 'subtree'),
       // A watch on a single node is not a subscriber. Every registration has one on its own node.
-      setting.reader('/services/web/a', 'node'),
-      setting.reader('/services/web', 'node'),
-      setting.reader('/services/other', 'children'),
-      setting.reader('/services', 'children'),
-      setting.reader('/elsewhere', 'subtree'),
+      fixture.addWatcher('/services/web/a', 'node'),
+      fixture.addWatcher('/services/web', 'node'),
+      fixture.addWatcher('/services/other', 'children'),
+      fixture.addWatcher('/services', 'children'),
+      fixture.addWatcher('/elsewhere', 'subtree'),
     ];
     expect(hub.subscribersOf('web')).toBe(4);
     expect(hub.subscribersOf('other')).toBe(3);
@@ -254,30 +264,30 @@ describe('the service query', () => {
 
 describe('admin queries', () => {
   it('the session list is paginated in the order in which the sessions were opened', () => {
-    const { driver, ask } = begin();
-    const opened = [1, 2, 3].map((n) => driver.open({ label: `l${n}` }));
-    const first = ask<'sessions'>({ type: 'sessions', after: sid(0), limit: 2 });
+    const { driver, runQuery } = setUp();
+    const sessionIds = [1, 2, 3].map((n) => driver.open({ label: `l${n}` }));
+    const first = runQuery<'sessions'>({ type: 'sessions', after: sid(0), limit: 2 });
     expect([first.sessions.map(({ label }) => label), first.more]).toEqual([['l1', 'l2'], true]);
-    const next = ask<'sessions'>({ type: 'sessions', after: opened[1]!, limit: 2 });
-    expect([next.sessions.map(({ id }) => id), next.more]).toEqual([[opened[2]], false]);
+    const next = runQuery<'sessions'>({ type: 'sessions', after: sessionIds[1]!, limit: 2 });
+    expect([next.sessions.map(({ id }) => id), next.more]).toEqual([[sessionIds[2]], false]);
   });
 
   it("the session query paginates a session's node paths, and returns nothing for an unknown session", () => {
-    const { driver, ask } = begin();
+    const { driver, runQuery } = setUp();
     const session = driver.open();
-    const asking = { session, epoch: 1 };
+    const envelope = { session, epoch: 1 };
     ['/c', '/a', '/b'].forEach((path, i) => {
-      driver.apply(create(path, { nodeKind: 'ephemeral' }), { ...asking, seq: i + 1 });
+      driver.apply(create(path, { nodeKind: 'ephemeral' }), { ...envelope, seq: i + 1 });
     });
     const query = { type: 'session', session, limit: 2 } as const;
-    expect(ask({ ...query, after: '' })).toMatchObject({ paths: ['/a', '/b'], more: true });
-    expect(ask({ ...query, after: '/b' })).toMatchObject({ paths: ['/c'], more: false });
+    expect(runQuery({ ...query, after: '' })).toMatchObject({ paths: ['/a', '/b'], more: true });
+    expect(runQuery({ ...query, after: '/b' })).toMatchObject({ paths: ['/c'], more: false });
     const none = { ...query, session: sid(99), after: '' };
-    expect(ask(none)).toMatchObject({ session: undefined, paths: [], more: false });
+    expect(runQuery(none)).toMatchObject({ session: undefined, paths: [], more: false });
   });
 
   it('the audit, overrides, departures and quotas queries reflect what operators did', () => {
-    const { driver, ask } = begin();
+    const { driver, runQuery } = setUp();
     driver.apply(register('web', 'a', { isStatic: true }));
     const drain = { kind: 'setOverride', service: 'web', id: 'a', action: 'drain' } as const;
     driver.apply({ ...drain, actor: 'ann', reason: 'deploy', until: 0 });
@@ -291,23 +301,25 @@ describe('admin queries', () => {
       actor: 'ann',
       reason: 'gone',
     });
-    const { entries } = ask<'audit'>({
+    const { entries } = runQuery<'audit'>({
       type: 'audit',
       before: rev(0),
       limit: 0,
       withValues: false,
     });
     expect(entries.map(({ action }) => action)).toEqual(['deregister', 'quota', 'drain']);
-    const all = { type: 'overrides', service: '', after: '', limit: 0 } as const;
-    expect(ask<'overrides'>(all).overrides.map(({ id }) => id)).toEqual(['a']);
+    const allOverridesQuery = { type: 'overrides', service: '', after: '', limit: 0 } as const;
+    expect(runQuery<'overrides'>(allOverridesQuery).overrides.map(({ id }) => id)).toEqual(['a']);
     const departures = { type: 'departures', service: 'web' } as const;
     for (const id of ['', 'a'])
-      expect(ask<'departures'>({ ...departures, id }).departures).toHaveLength(1);
-    expect(ask<'departures'>({ ...departures, id: 'b' }).departures).toEqual([]);
-    expect(ask<'quotas'>({ type: 'quotas' }).quotas.map(({ path }) => path)).toEqual(['/services']);
+      expect(runQuery<'departures'>({ ...departures, id }).departures).toHaveLength(1);
+    expect(runQuery<'departures'>({ ...departures, id: 'b' }).departures).toEqual([]);
+    expect(runQuery<'quotas'>({ type: 'quotas' }).quotas.map(({ path }) => path)).toEqual([
+      '/services',
+    ]);
   });
   it('the audit query interleaves value changes with operator actions, for any page size', () => {
-    const { driver, ask } = begin();
+    const { driver, runQuery } = setUp();
     for (let i = 0; i < 4; i++) {
       driver.apply(create(`/v${i}`, { data: bytes('one') }));
       driver.time += 10_000;
@@ -318,7 +330,7 @@ describe('admin queries', () => {
     const operations = ['/v0', '/v1', '/v2'].map((path) => remove(path));
     driver.apply({ kind: 'transact', guards: [], operations });
     const page = (before: number, limit: number) =>
-      ask<'audit'>({ type: 'audit', before: rev(before), limit, withValues: true });
+      runQuery<'audit'>({ type: 'audit', before: rev(before), limit, withValues: true });
     const { entries, more } = page(0, 0);
     expect(more).toBe(false);
     expect(entries.map(({ action, subject }) => `${action} ${subject}`)).toEqual([
@@ -345,31 +357,35 @@ describe('admin queries', () => {
 describe('the suspects query', () => {
   const query = { type: 'suspects', service: 'web', after: '', limit: 0 } as const;
 
-  function timeOut(driver: Driver, bodies: readonly CommandBody[], asking: EnvelopeOptions = {}) {
-    const opened = driver.execute(openBody(), asking);
-    if (opened.type !== 'attached') throw new Error('no session');
-    const { session } = opened;
-    for (const body of bodies) driver.apply(body, { session, epoch: 1, ...asking });
+  function timeOut(driver: Driver, bodies: readonly CommandBody[], envelope: EnvelopeOptions = {}) {
+    const outcome = driver.execute(openBody(), envelope);
+    if (outcome.type !== 'attached') throw new Error('no session');
+    const { session } = outcome;
+    for (const body of bodies) driver.apply(body, { session, epoch: 1, ...envelope });
     const { epoch, lastRevision } = driver.tree.session(session)!;
     const expired = { session, epoch, lastRevision, term: asTerm(1) };
     driver.apply({ kind: 'expireSession', ...expired, cause: 'expiry', suspects: 'unlisted' });
   }
 
-  function ids(driver: Driver, asker: object, page: object = {}) {
-    const answer = executeQuery(driver.tree, { ...query, ...page }, { ...nobody, ...asker });
-    if (answer.type !== 'suspects') return answer.type;
-    return `${answer.suspects.map(({ instance }) => instance.id)}${answer.more ? ' more' : ''}`;
+  function suspectIds(driver: Driver, context: object, page: object = {}) {
+    const result = executeQuery(
+      driver.tree,
+      { ...query, ...page },
+      { ...anonymousContext, ...context },
+    );
+    if (result.type !== 'suspects') return result.type;
+    return `${result.suspects.map(({ instance }) => instance.id)}${result.more ? ' more' : ''}`;
   }
 
   it("the suspects query returns pages sorted by ID, with each suspect's timeout and expiry times", () => {
-    const { driver, ask } = begin();
+    const { driver, runQuery } = setUp();
     timeOut(
       driver,
       ['c', 'a', 'b'].map((id, i) => register('web', id, { port: i + 1 })),
     );
-    expect(ids(driver, {}, { limit: 2 })).toBe('a,b more');
-    expect(ids(driver, {}, { limit: 1, after: 'b' })).toBe('c');
-    expect(ask<'suspects'>(query).suspects[0]).toMatchObject({
+    expect(suspectIds(driver, {}, { limit: 2 })).toBe('a,b more');
+    expect(suspectIds(driver, {}, { limit: 1, after: 'b' })).toBe('c');
+    expect(runQuery<'suspects'>(query).suspects[0]).toMatchObject({
       instance: { service: 'web', id: 'a', port: 2, state: 'UP', suspect: true },
       source: 'session',
       served: false,
@@ -380,7 +396,7 @@ describe('the suspects query', () => {
   });
 
   it('the suspects query ends a page at the byte limit', () => {
-    const { driver, ask } = begin();
+    const { driver, runQuery } = setUp();
     const tags = { large: 'x'.repeat(NODE_DATA_BYTES_MAX / 2) };
     const count = Math.ceil(PAGE_BYTES_MAX / tags.large.length) + 1;
     const large = (i: number) =>
@@ -389,24 +405,28 @@ describe('the suspects query', () => {
       driver,
       Array.from({ length: count }, (_, i) => large(i)),
     );
-    expect(ask<'suspects'>(query).more).toBe(true);
+    expect(runQuery<'suspects'>(query).more).toBe(true);
   });
 
   it("the suspects query hides an unlisted suspect from a caller that the instance's ACL excluded", () => {
-    const { driver } = begin();
-    const closed = setAcl('/services/web/b', [{ scheme: 'user', id: 'ann', permissions: 31 }]);
-    timeOut(driver, [register('web', 'a', { port: 1 }), register('web', 'b', { port: 2 }), closed]);
-    expect(ids(driver, {}, { limit: 1 })).toBe('a');
-    expect(ids(driver, { identities: ['user:ann'] })).toBe('a,b');
+    const { driver } = setUp();
+    const restrictAcl = setAcl('/services/web/b', [{ scheme: 'user', id: 'ann', permissions: 31 }]);
+    timeOut(driver, [
+      register('web', 'a', { port: 1 }),
+      register('web', 'b', { port: 2 }),
+      restrictAcl,
+    ]);
+    expect(suspectIds(driver, {}, { limit: 1 })).toBe('a');
+    expect(suspectIds(driver, { identities: ['user:ann'] })).toBe('a,b');
   });
 
   it("the suspects query returns only the suspects in the caller's namespace", () => {
-    const { driver } = begin();
+    const { driver } = setUp();
     driver.apply({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
     timeOut(driver, [register('web', 'a')], { namespace: 'staging' });
-    expect(ids(driver, {})).toBe('');
+    expect(suspectIds(driver, {})).toBe('');
     expect(
-      executeQuery(driver.tree, query, { ...nobody, root: toNamespaceRoot('staging') }),
+      executeQuery(driver.tree, query, { ...anonymousContext, root: toNamespaceRoot('staging') }),
     ).toMatchObject({
       suspects: [{ instance: { service: 'web', id: 'a' } }],
     });

@@ -12,25 +12,25 @@ import { rev } from './support.js';
 const TICK_MS = 100;
 const IDLE_MS = 3_000;
 
-class Setting {
+class Fixture {
   readonly driver = new Driver();
   proposed: CommandBody[] = [];
   stampMs = 0;
   reaper = this.#create();
 
   /** If true, proposals are held back. Otherwise each proposal is applied immediately. */
-  isHeld = false;
+  isHoldingProposals = false;
 
   tick(elapsedMs = TICK_MS): void {
     this.reaper.tick(elapsedMs);
-    if (!this.isHeld) this.applyProposed();
+    if (!this.isHoldingProposals) this.applyProposed();
   }
 
-  pass(ms: number): void {
-    for (let left = ms; left > 0; left -= TICK_MS) this.tick();
+  advance(ms: number): void {
+    for (let remainingMs = ms; remainingMs > 0; remainingMs -= TICK_MS) this.tick();
   }
 
-  lead(): void {
+  changeLeader(): void {
     this.reaper = this.#create();
   }
 
@@ -42,7 +42,7 @@ class Setting {
     }
   }
 
-  do(...bodies: readonly CommandBody[]): void {
+  apply(...bodies: readonly CommandBody[]): void {
     for (const body of bodies) this.driver.apply(body);
   }
 
@@ -51,153 +51,153 @@ class Setting {
   }
 
   #create(): Reaper {
-    const ports = {
+    const deps = {
       state: this.driver,
       stampMs: () => this.stampMs,
       propose: (body: CommandBody) => void this.proposed.push(body),
     };
-    return new Reaper(ports, { tickMs: TICK_MS, containerIdleMs: IDLE_MS });
+    return new Reaper(deps, { tickMs: TICK_MS, containerIdleMs: IDLE_MS });
   }
 }
 
 const container = (path: string) => create(path, { nodeKind: 'container' });
 const ttl = (path: string, ttlMs: number) => create(path, { nodeKind: 'ttl', ttlMs });
 /** Time between two full scans by the reaper. */
-const LOOK_MS = 1_100;
+const SCAN_INTERVAL_MS = 1_100;
 
 describe('reaping of containers', () => {
   it('a container is deleted only after it has been empty for the idle period', () => {
-    const setting = new Setting();
-    setting.do(container('/c'), create('/c/x'));
-    setting.pass(2 * IDLE_MS);
-    setting.do(remove('/c/x'));
-    setting.pass(IDLE_MS - TICK_MS);
-    expect(setting.has('/c')).toBe(true);
-    setting.pass(2 * LOOK_MS);
-    expect(setting.has('/c')).toBe(false);
+    const fixture = new Fixture();
+    fixture.apply(container('/c'), create('/c/x'));
+    fixture.advance(2 * IDLE_MS);
+    fixture.apply(remove('/c/x'));
+    fixture.advance(IDLE_MS - TICK_MS);
+    expect(fixture.has('/c')).toBe(true);
+    fixture.advance(2 * SCAN_INTERVAL_MS);
+    expect(fixture.has('/c')).toBe(false);
   });
 
   it('a container that never had a child is not deleted', () => {
-    const setting = new Setting();
-    setting.do(container('/c'));
-    setting.pass(3 * IDLE_MS);
-    expect(setting.has('/c')).toBe(true);
+    const fixture = new Fixture();
+    fixture.apply(container('/c'));
+    fixture.advance(3 * IDLE_MS);
+    expect(fixture.has('/c')).toBe(true);
   });
 
   it("a container's idle period restarts when it gets a child again", () => {
-    const setting = new Setting();
-    setting.do(container('/c'), create('/c/x'), remove('/c/x'));
+    const fixture = new Fixture();
+    fixture.apply(container('/c'), create('/c/x'), remove('/c/x'));
     for (let i = 0; i < 5; i++) {
-      setting.pass(IDLE_MS - LOOK_MS);
-      setting.do(create('/c/x'), remove('/c/x'));
+      fixture.advance(IDLE_MS - SCAN_INTERVAL_MS);
+      fixture.apply(create('/c/x'), remove('/c/x'));
     }
-    expect(setting.has('/c')).toBe(true);
+    expect(fixture.has('/c')).toBe(true);
   });
 
   it("a service's container is deleted after its last instance, unless the service has settings", () => {
-    const setting = new Setting();
+    const fixture = new Fixture();
     const data = new TextEncoder().encode('{"policy":"p2c"}');
     const settings = { kind: 'setSettings', version: -1, actor: '', reason: '' } as const;
     for (const service of ['bare', 'set'])
-      setting.do(register(service, 'a', { isStatic: true }), remove(`/services/${service}/a`));
-    setting.do({ ...settings, service: 'set', data });
-    setting.pass(IDLE_MS + 2 * LOOK_MS);
-    expect([setting.has('/services/bare'), setting.has('/services/set')]).toEqual([false, true]);
-    setting.do({ ...settings, service: 'set', data: new Uint8Array(0) });
-    setting.pass(IDLE_MS + 2 * LOOK_MS);
-    expect(setting.has('/services/set')).toBe(false);
-    expect(setting.has('/services')).toBe(true);
+      fixture.apply(register(service, 'a', { isStatic: true }), remove(`/services/${service}/a`));
+    fixture.apply({ ...settings, service: 'set', data });
+    fixture.advance(IDLE_MS + 2 * SCAN_INTERVAL_MS);
+    expect([fixture.has('/services/bare'), fixture.has('/services/set')]).toEqual([false, true]);
+    fixture.apply({ ...settings, service: 'set', data: new Uint8Array(0) });
+    fixture.advance(IDLE_MS + 2 * SCAN_INTERVAL_MS);
+    expect(fixture.has('/services/set')).toBe(false);
+    expect(fixture.has('/services')).toBe(true);
   });
 });
 
 describe('reaping of TTL nodes', () => {
   it('a TTL node is deleted once it has been unmodified and childless for its TTL', () => {
-    const setting = new Setting();
-    setting.do(ttl('/t', 2_000));
-    setting.pass(1_500);
-    setting.do(set('/t', 'x'));
-    setting.pass(1_800);
-    expect(setting.has('/t')).toBe(true);
-    setting.do(create('/t/child'));
-    setting.pass(5_000);
-    setting.do(remove('/t/child'));
-    setting.pass(1_900);
-    expect(setting.has('/t')).toBe(true);
-    setting.pass(2 * LOOK_MS);
-    expect(setting.has('/t')).toBe(false);
+    const fixture = new Fixture();
+    fixture.apply(ttl('/t', 2_000));
+    fixture.advance(1_500);
+    fixture.apply(set('/t', 'x'));
+    fixture.advance(1_800);
+    expect(fixture.has('/t')).toBe(true);
+    fixture.apply(create('/t/child'));
+    fixture.advance(5_000);
+    fixture.apply(remove('/t/child'));
+    fixture.advance(1_900);
+    expect(fixture.has('/t')).toBe(true);
+    fixture.advance(2 * SCAN_INTERVAL_MS);
+    expect(fixture.has('/t')).toBe(false);
   });
 
   it("a TTL node does not age while the leader is stalled, whatever the leader's clock reports", () => {
-    const setting = new Setting();
-    setting.do(ttl('/t', 2_000));
-    setting.tick();
-    for (let i = 0; i < 9; i++) setting.tick(3_600_000);
-    expect(setting.has('/t')).toBe(true);
-    setting.tick(-5_000);
-    expect(setting.has('/t')).toBe(true);
+    const fixture = new Fixture();
+    fixture.apply(ttl('/t', 2_000));
+    fixture.tick();
+    for (let i = 0; i < 9; i++) fixture.tick(3_600_000);
+    expect(fixture.has('/t')).toBe(true);
+    fixture.tick(-5_000);
+    expect(fixture.has('/t')).toBe(true);
   });
 
   it("a TTL node's expiry timer restarts under a new leader", () => {
-    const setting = new Setting();
-    setting.do(ttl('/t', 2_000));
+    const fixture = new Fixture();
+    fixture.apply(ttl('/t', 2_000));
     for (let i = 0; i < 5; i++) {
-      setting.pass(1_900);
-      setting.lead();
+      fixture.advance(1_900);
+      fixture.changeLeader();
     }
-    expect(setting.has('/t')).toBe(true);
+    expect(fixture.has('/t')).toBe(true);
   });
 
   it("a TTL node's deletion is proposed once while pending, and again if a write prevented it", () => {
-    const setting = new Setting();
-    setting.do(ttl('/t', 1_000));
-    setting.isHeld = true;
-    setting.pass(10_000);
-    expect(setting.proposed).toHaveLength(1);
-    setting.do(set('/t', 'saved'));
-    setting.applyProposed();
-    expect(setting.has('/t')).toBe(true);
-    setting.pass(1_000 + 2 * LOOK_MS);
-    expect(setting.proposed).toHaveLength(1);
+    const fixture = new Fixture();
+    fixture.apply(ttl('/t', 1_000));
+    fixture.isHoldingProposals = true;
+    fixture.advance(10_000);
+    expect(fixture.proposed).toHaveLength(1);
+    fixture.apply(set('/t', 'saved'));
+    fixture.applyProposed();
+    expect(fixture.has('/t')).toBe(true);
+    fixture.advance(1_000 + 2 * SCAN_INTERVAL_MS);
+    expect(fixture.proposed).toHaveLength(1);
   });
 });
 
 describe('reaping of many nodes', () => {
   it('the reaper deletes a bounded number of nodes per tick, and eventually all that are due', () => {
-    const setting = new Setting();
-    setting.driver.checksInvariants = false;
+    const fixture = new Fixture();
+    fixture.driver.checksInvariants = false;
     const count = 3 * REAPS_PER_TICK_MAX + 1;
-    for (let i = 0; i < count; i++) setting.do(ttl(`/t${i}`, 500));
+    for (let i = 0; i < count; i++) fixture.apply(ttl(`/t${i}`, 500));
     const perTick: number[] = [];
-    setting.isHeld = true;
+    fixture.isHoldingProposals = true;
     for (let i = 0; i < 40; i++) {
-      setting.tick();
-      perTick.push(setting.proposed.length);
-      setting.applyProposed();
+      fixture.tick();
+      perTick.push(fixture.proposed.length);
+      fixture.applyProposed();
     }
     expect(Math.max(...perTick)).toBe(REAPS_PER_TICK_MAX);
     expect(perTick.reduce((a, b) => a + b)).toBe(count);
-    expect(setting.driver.tree.nodeCount).toBe(1);
+    expect(fixture.driver.tree.nodeCount).toBe(1);
   });
 
   it('the reaper scans a bounded number of nodes per tick, and eventually all of them', () => {
-    let looks = 0;
+    let scannedCount = 0;
     const reapables = function* () {
       const idle = { kind: 'ttl', modifyRevision: rev(1), childrenRevision: rev(1) } as const;
-      for (let i = 0; i < 100_000; i++, looks++)
+      for (let i = 0; i < 100_000; i++, scannedCount++)
         yield { ...idle, path: `/${i}`, createRevision: rev(1), createCount: 0, ttlMs: 600_000 };
     };
     const state = { tree: { reapables, expiringOverrides: () => [] } };
     const propose = () => expect.unreachable();
-    const ports = { state, stampMs: () => 0, propose };
-    const reaper = new Reaper(ports, { tickMs: TICK_MS, containerIdleMs: IDLE_MS });
-    let most = 0;
+    const deps = { state, stampMs: () => 0, propose };
+    const reaper = new Reaper(deps, { tickMs: TICK_MS, containerIdleMs: IDLE_MS });
+    let maxScannedPerTick = 0;
     for (let i = 0; i < 40; i++) {
-      const before = looks;
+      const before = scannedCount;
       reaper.tick(TICK_MS);
-      most = Math.max(most, looks - before);
+      maxScannedPerTick = Math.max(maxScannedPerTick, scannedCount - before);
     }
-    expect(most).toBeLessThanOrEqual(5_000);
-    expect(looks).toBeGreaterThanOrEqual(100_000);
+    expect(maxScannedPerTick).toBeLessThanOrEqual(5_000);
+    expect(scannedCount).toBeGreaterThanOrEqual(100_000);
   });
 });
 
@@ -211,29 +211,29 @@ describe('expiry of overrides', () => {
     reason: 'test',
     until,
   });
-  const standing = ({ driver }: Setting) =>
+  const activeOverrideIds = ({ driver }: Fixture) =>
     driver.tree.overridesPage({ service: 'web', after: '', limit: 10 }).overrides.map((o) => o.id);
 
   it("an override expires when the log's timestamp reaches its expiry time, and other overrides remain", () => {
-    const setting = new Setting();
-    setting.do(drain('a', 5_000), drain('b', 0), drain('c', 9_000));
-    setting.stampMs = 4_999;
-    setting.pass(2 * LOOK_MS);
-    expect(standing(setting)).toEqual(['a', 'b', 'c']);
-    setting.stampMs = 5_000;
-    setting.pass(LOOK_MS);
-    expect(standing(setting)).toEqual(['b', 'c']);
+    const fixture = new Fixture();
+    fixture.apply(drain('a', 5_000), drain('b', 0), drain('c', 9_000));
+    fixture.stampMs = 4_999;
+    fixture.advance(2 * SCAN_INTERVAL_MS);
+    expect(activeOverrideIds(fixture)).toEqual(['a', 'b', 'c']);
+    fixture.stampMs = 5_000;
+    fixture.advance(SCAN_INTERVAL_MS);
+    expect(activeOverrideIds(fixture)).toEqual(['b', 'c']);
   });
 
   it("an override's expiry is proposed once, and does not remove an override that was set again meanwhile", () => {
-    const setting = new Setting();
-    setting.do(drain('a', 5_000));
-    setting.stampMs = 5_000;
-    setting.isHeld = true;
-    setting.pass(5 * LOOK_MS);
-    expect(setting.proposed).toHaveLength(1);
-    setting.do(drain('a', 60_000));
-    setting.applyProposed();
-    expect(standing(setting)).toEqual(['a']);
+    const fixture = new Fixture();
+    fixture.apply(drain('a', 5_000));
+    fixture.stampMs = 5_000;
+    fixture.isHoldingProposals = true;
+    fixture.advance(5 * SCAN_INTERVAL_MS);
+    expect(fixture.proposed).toHaveLength(1);
+    fixture.apply(drain('a', 60_000));
+    fixture.applyProposed();
+    expect(activeOverrideIds(fixture)).toEqual(['a']);
   });
 });

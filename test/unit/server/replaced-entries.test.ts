@@ -25,45 +25,61 @@ import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-ne
 import { OTHER, OTHER_VOTER, SELF, VOTER } from './support.js';
 
 const THIRD = asMemberId('3'.repeat(16));
-const history = initialEpoch(asClusterId('c'.repeat(16)));
+const clusterEpoch = initialEpoch(asClusterId('c'.repeat(16)));
 const voters = [VOTER, OTHER_VOTER, { id: THIRD, name: 'r3', peerAddress: 'r3:1' }];
-const turn = () => new Promise((resolve) => setImmediate(resolve));
+const nextIteration = () => new Promise((resolve) => setImmediate(resolve));
 
 /** Returns an append message with the first log entry, from the leader of `term`. */
 function firstEntry(from: MemberId, term: number): PeerMessage {
-  const place = { term: asTerm(term), first: asIndex(1), time: 0 };
-  const behind = { prevIndex: NO_INDEX, prevTerm: NO_TERM, commitIndex: NO_INDEX, round: 0 };
-  const append = { from, to: SELF, term: place.term, runs: [createNoopBatch(place)], ...behind };
+  const position = { term: asTerm(term), first: asIndex(1), time: 0 };
+  const emptyLogFields = {
+    prevIndex: NO_INDEX,
+    prevTerm: NO_TERM,
+    commitIndex: NO_INDEX,
+    round: 0,
+  };
+  const append = {
+    from,
+    to: SELF,
+    term: position.term,
+    runs: [createNoopBatch(position)],
+    ...emptyLogFields,
+  };
   return { type: 'raft', message: { type: 'append', ...append } };
 }
 
-async function follower(schedule: (operation: unknown, complete: () => void) => void) {
+async function startFollower(schedule: (operation: unknown, complete: () => void) => void) {
   const random = { below: () => 0 };
   // The clock never ticks, so the member never starts an election.
   const clock = { ...systemTime, every: () => () => {} };
   const disks = { disk: new MemoryDisk({ schedule }), databases: new MemoryStateDatabases() };
   const storage = await openMemoryStorage({ ...disks, random, clock });
-  const founders = { voters, learners: [] };
-  await storage.writeIdentity({ memberId: SELF, history, founders, boot: 1 });
+  const initialMembers = { voters, learners: [] };
+  await storage.writeIdentity({
+    memberId: SELF,
+    history: clusterEpoch,
+    founders: initialMembers,
+    boot: 1,
+  });
   const network = new MemoryNetwork({ schedule: () => {}, policy: RELIABLE_POLICY });
-  const transport = network.join({ self: VOTER, history });
+  const transport = network.join({ self: VOTER, history: clusterEpoch });
   const acknowledged: MemberId[] = [];
   transport.send = (to, messages) => {
     for (const sent of messages)
       if (sent.type === 'raft' && sent.message.type === 'appendResponse') acknowledged.push(to);
   };
-  const places = { clientAddress: 'r1:2', httpAddress: 'r1:3', peerAuth: 'required' } as const;
+  const addresses = { clientAddress: 'r1:2', httpAddress: 'r1:3', peerAuth: 'required' } as const;
   const { member } = await assembleMember({
     self: SELF,
     boot: 1,
-    history,
+    history: clusterEpoch,
     storage,
     transport,
     clock,
     random,
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     tuning: DEFAULT_TUNING,
-    describeSelf: () => ({ ...VOTER, ...places, pid: 1, version: 'test' }),
+    describeSelf: () => ({ ...VOTER, ...addresses, pid: 1, version: 'test' }),
     sessionEnded() {},
     accessDenied() {},
     pushed() {},
@@ -73,17 +89,19 @@ async function follower(schedule: (operation: unknown, complete: () => void) => 
 }
 
 test('an entry that the next leader replaces while it is being written is not acknowledged to the old leader', async () => {
-  let held: (() => void)[] | undefined;
-  const { member, acknowledged } = await follower((_, complete) =>
-    held === undefined ? queueMicrotask(complete) : void held.push(complete),
+  let pendingCompletions: (() => void)[] | undefined;
+  const { member, acknowledged } = await startFollower((_, complete) =>
+    pendingCompletions === undefined
+      ? queueMicrotask(complete)
+      : void pendingCompletions.push(complete),
   );
-  held = [];
+  pendingCompletions = [];
   member.receive(OTHER, [firstEntry(OTHER, 1)]);
-  await turn();
+  await nextIteration();
   member.receive(THIRD, [firstEntry(THIRD, 2)]);
-  await turn();
-  for (const complete of held.splice(0)) complete();
-  held = undefined;
+  await nextIteration();
+  for (const complete of pendingCompletions.splice(0)) complete();
+  pendingCompletions = undefined;
   await expect.poll(() => acknowledged).toContain(THIRD);
   expect(acknowledged).toEqual([THIRD]);
 });

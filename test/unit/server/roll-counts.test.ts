@@ -11,9 +11,9 @@ import { Tree } from '../../../src/state/state-machine.js';
 import { spec } from '../../support/instance.js';
 import { Driver, register, set } from '../../support/state/driver.js';
 
-const NONE = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0 };
+const ZERO_COUNTS = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0 };
 
-function begin() {
+function setUp() {
   const driver = new Driver();
   const counts = new InstanceCounts(driver);
   const apply = (body: Parameters<Driver['apply']>[0]) => {
@@ -25,16 +25,16 @@ function begin() {
 }
 
 it('instance counts follow every change of a queried service, and their timestamp moves only when they change', () => {
-  const { driver, counts, apply } = begin();
+  const { driver, counts, apply } = setUp();
   apply(register('web', 'a', { isStatic: true }));
   const first = counts.getCounts('web');
-  expect(first).toMatchObject({ ...NONE, up: 1, since: driver.time });
+  expect(first).toMatchObject({ ...ZERO_COUNTS, up: 1, since: driver.time });
   apply(register('web', 'b', { isStatic: true }));
-  expect(counts.getCounts('web')).toMatchObject({ ...NONE, up: 2 });
+  expect(counts.getCounts('web')).toMatchObject({ ...ZERO_COUNTS, up: 2 });
   const draining = encodeInstance(spec({ id: 'b', state: 'DRAINING' }));
   apply({ ...register('web', 'b', { isStatic: true, takeover: true }), data: draining });
   const { since } = counts.getCounts('web');
-  expect(counts.getCounts('web')).toMatchObject({ ...NONE, up: 1, draining: 1 });
+  expect(counts.getCounts('web')).toMatchObject({ ...ZERO_COUNTS, up: 1, draining: 1 });
   const heavier = encodeInstance(spec({ id: 'b', state: 'DRAINING', weight: 7 }));
   apply({ ...register('web', 'b', { isStatic: true, takeover: true }), data: heavier });
   expect(counts.getCounts('web').since).toBe(since);
@@ -46,14 +46,14 @@ it('instance counts follow every change of a queried service, and their timestam
     actor: 'ann',
     reason: '',
   });
-  expect(counts.getCounts('web')).toMatchObject({ ...NONE, up: 1, since: driver.time });
+  expect(counts.getCounts('web')).toMatchObject({ ...ZERO_COUNTS, up: 1, since: driver.time });
 });
 
 it('an instance drained by an operator override is counted as draining', () => {
-  const { counts, apply } = begin();
+  const { counts, apply } = setUp();
   apply(register('web', 'a', { isStatic: true }));
   expect(counts.getCounts('web').up).toBe(1);
-  const word = {
+  const override = {
     service: 'web',
     id: 'a',
     action: 'drain',
@@ -61,12 +61,12 @@ it('an instance drained by an operator override is counted as draining', () => {
     reason: '',
     until: 0,
   } as const;
-  apply({ kind: 'setOverride', ...word });
-  expect(counts.getCounts('web')).toMatchObject({ ...NONE, draining: 1 });
+  apply({ kind: 'setOverride', ...override });
+  expect(counts.getCounts('web')).toMatchObject({ ...ZERO_COUNTS, draining: 1 });
 });
 
 it('the counts of an empty service date from the departure of its last instance', () => {
-  const { driver, counts, apply } = begin();
+  const { driver, counts, apply } = setUp();
   apply(register('web', 'a', { isStatic: true }));
   apply({
     kind: 'deregister',
@@ -78,19 +78,19 @@ it('the counts of an empty service date from the departure of its last instance'
   });
   const leftAt = driver.time;
   apply(register('other', 'a', { isStatic: true }));
-  expect(counts.getCounts('web')).toMatchObject({ ...NONE, since: leftAt });
-  expect(counts.getCounts('never')).toMatchObject({ ...NONE, since: 0 });
+  expect(counts.getCounts('web')).toMatchObject({ ...ZERO_COUNTS, since: leftAt });
+  expect(counts.getCounts('never')).toMatchObject({ ...ZERO_COUNTS, since: 0 });
 });
 
 it("a service's counts date from the change of its expected size, not from its last registration", () => {
-  const { driver, counts, apply } = begin();
+  const { driver, counts, apply } = setUp();
   apply(register('web', 'a', { isStatic: true }));
   const { since } = counts.getCounts('web');
-  const expecting = (fields: Record<string, string>) =>
+  const setFields = (fields: Record<string, string>) =>
     apply({ ...set('/services/web'), data: encodeSettings({ ...NO_SETTINGS, fields }) });
-  expecting({ 'x-team': 'blue' });
+  setFields({ 'x-team': 'blue' });
   expect(counts.getCounts('web').since).toBe(since);
-  expecting({ expected: '3' });
+  setFields({ expected: '3' });
   expect(counts.getCounts('web').since).toBe(driver.time);
   expect(driver.time).toBeGreaterThan(since);
   // The result is the same if the service is first queried only now.
@@ -98,7 +98,7 @@ it("a service's counts date from the change of its expected size, not from its l
 });
 
 it('cached instance counts are discarded when the state is replaced', () => {
-  const { driver, counts, apply } = begin();
+  const { driver, counts, apply } = setUp();
   apply(register('web', 'a', { isStatic: true }));
   counts.getCounts('web');
   driver.tree = new Tree();

@@ -4,10 +4,10 @@
  */
 import { expect, test } from 'vitest';
 import { create } from '../../support/state/driver.js';
-import { Trio } from './trio.js';
+import { ThreeMemberCluster } from './trio.js';
 
 test('the leader responds to a write only after it has sent the commit to the other members', () => {
-  const trio = new Trio();
+  const trio = new ThreeMemberCluster();
   const { leader, followers } = trio;
   const readers = followers.map((follower) => trio.connect(follower));
   trio.turn();
@@ -19,58 +19,58 @@ test('the leader responds to a write only after it has sent the commit to the ot
   for (const follower of followers) trio.settle(follower);
   trio.deliver();
   expect([...trio.settle(leader).sends.keys()].sort()).toEqual(
-    followers.map((each) => each.status().id).sort(),
+    followers.map((member) => member.status().id).sort(),
   );
-  expect(writer.take()).toEqual([]);
+  expect(writer.takeDeliveries()).toEqual([]);
   trio.deliver();
   leader.respondToClients();
-  expect(writer.take()).toEqual(['1 created']);
+  expect(writer.takeDeliveries()).toEqual(['1 created']);
   for (const [i, follower] of followers.entries()) {
     const reader = readers[i]!;
     reader.read('/a');
     trio.settle(follower);
     follower.respondToClients();
-    expect(reader.take()).toEqual(['1 there']);
+    expect(reader.takeDeliveries()).toEqual(['1 there']);
   }
 });
 
 test('a follower with a slow disk learns of a commit before it has acknowledged the entry', () => {
-  const trio = new Trio();
+  const trio = new ThreeMemberCluster();
   const { leader } = trio;
-  const [quick, slow] = trio.followers;
-  trio.connect(slow!);
+  const [fastFollower, slowFollower] = trio.followers;
+  trio.connect(slowFollower!);
   trio.turn();
   trio.connect(leader).write(create('/a'));
   trio.settle(leader);
   trio.deliver();
-  trio.settle(quick!);
+  trio.settle(fastFollower!);
   trio.deliver();
   trio.settle(leader);
   trio.deliver();
   // The slow follower handles its disk write and the leader's commit notification without another
   // round trip.
-  trio.settle(slow!);
-  trio.settle(slow!);
-  expect(slow!.tree.get('/a')).toBeDefined();
+  trio.settle(slowFollower!);
+  trio.settle(slowFollower!);
+  expect(slowFollower!.tree.get('/a')).toBeDefined();
 });
 
 test('a follower is notified of commits immediately only if it has clients, and otherwise with the next message', () => {
-  const trio = new Trio();
+  const trio = new ThreeMemberCluster();
   const { leader } = trio;
-  const [one, other] = trio.followers;
-  const told = (): boolean => {
+  const [firstFollower, secondFollower] = trio.followers;
+  const isNotifiedOfCommit = (): boolean => {
     trio.connect(leader).write(create('/a'));
     trio.settle(leader);
     trio.deliver();
     for (const follower of trio.followers) trio.settle(follower);
     trio.deliver();
-    return trio.settle(leader).sends.has(trio.idOf(one!));
+    return trio.settle(leader).sends.has(trio.idOf(firstFollower!));
   };
-  trio.connect(other!);
+  trio.connect(secondFollower!);
   trio.turn();
-  expect(told()).toBe(false);
+  expect(isNotifiedOfCommit()).toBe(false);
   trio.turn();
-  trio.connect(one!);
+  trio.connect(firstFollower!);
   trio.turn();
-  expect(told()).toBe(true);
+  expect(isNotifiedOfCommit()).toBe(true);
 });

@@ -14,84 +14,84 @@ import {
 } from '../../../src/model/limits.js';
 import type { SessionReport, SessionReportReply } from '../../../src/model/peer-messages.js';
 import { SessionReporter } from '../../../src/server/clients/sessions.js';
-import { loneConnection, sid } from './support.js';
+import { createStandaloneConnection, sid } from './support.js';
 
-function reply(
+function replyTo(
   { number }: SessionReport,
-  refused: readonly SessionId[] = [],
+  rejected: readonly SessionId[] = [],
   committed = 0,
 ): SessionReportReply {
-  const said = { number, term: asTerm(1), committed: asIndex(committed), refused };
-  return { type: 'sessionReportReply', ...said };
+  const fields = { number, term: asTerm(1), committed: asIndex(committed), refused: rejected };
+  return { type: 'sessionReportReply', ...fields };
 }
 
-class Setting {
+class Fixture {
   applied = 0;
   readonly reports = new SessionReporter(1, () => this.applied);
-  readonly connection = loneConnection().connection;
-  readonly answers: string[] = [];
+  readonly connection = createStandaloneConnection().connection;
+  readonly acknowledged: string[] = [];
 
   touch(session: number, nowMs: number, name = `${session}`, epoch = 1): void {
     this.reports.touch(sid(session), epoch, nowMs);
     this.reports.awaitTouch(this.connection, sid(session), (isAlive) =>
-      this.answers.push(isAlive ? name : `${name} ended`),
+      this.acknowledged.push(isAlive ? name : `${name} ended`),
     );
   }
 
   /** Builds one session report and confirms it with the leader's reply. */
-  roundTrip(nowMs: number, refused: readonly SessionId[] = []): SessionReport {
+  roundTrip(nowMs: number, rejected: readonly SessionId[] = []): SessionReport {
     const report = this.reports.build(nowMs)[0]!;
-    this.reports.confirm(reply(report, refused));
+    this.reports.confirm(replyTo(report, rejected));
     return report;
   }
 }
 
 describe('a session heartbeat (touch)', () => {
   it('a heartbeat is acknowledged exactly once, when the leader confirms a report that carried it', () => {
-    const setting = new Setting();
-    const before = setting.reports.build(0)[0]!;
-    setting.touch(5, 10);
-    setting.reports.confirm(reply(before));
-    expect(setting.answers).toEqual([]);
-    const report = setting.reports.build(100)[0]!;
+    const fixture = new Fixture();
+    const before = fixture.reports.build(0)[0]!;
+    fixture.touch(5, 10);
+    fixture.reports.confirm(replyTo(before));
+    expect(fixture.acknowledged).toEqual([]);
+    const report = fixture.reports.build(100)[0]!;
     expect(report.touched).toEqual([{ session: 5, epoch: 1 }]);
-    expect(setting.answers).toEqual([]);
-    setting.reports.confirm(reply(report));
-    setting.reports.confirm(reply(report));
-    expect(setting.answers).toEqual(['5']);
-    expect(setting.reports.build(200)[0]!.touched).toEqual([]);
+    expect(fixture.acknowledged).toEqual([]);
+    fixture.reports.confirm(replyTo(report));
+    fixture.reports.confirm(replyTo(report));
+    expect(fixture.acknowledged).toEqual(['5']);
+    expect(fixture.reports.build(200)[0]!.touched).toEqual([]);
   });
 
   it('a heartbeat is repeated in every session report until the leader confirms one', () => {
-    const setting = new Setting();
-    setting.touch(5, 0);
+    const fixture = new Fixture();
+    fixture.touch(5, 0);
     for (const nowMs of [100, 200])
-      expect(setting.reports.build(nowMs)[0]!.touched).toHaveLength(1);
-    expect(setting.roundTrip(300).touched).toHaveLength(1);
-    expect(setting.answers).toEqual(['5']);
-    expect(setting.reports.build(400)[0]!.touched).toEqual([]);
+      expect(fixture.reports.build(nowMs)[0]!.touched).toHaveLength(1);
+    expect(fixture.roundTrip(300).touched).toHaveLength(1);
+    expect(fixture.acknowledged).toEqual(['5']);
+    expect(fixture.reports.build(400)[0]!.touched).toEqual([]);
   });
 
   it('a heartbeat that arrives after a report was sent is acknowledged only with the next report', () => {
-    const setting = new Setting();
-    setting.touch(5, 0, 'first');
-    const first = setting.reports.build(100)[0]!;
-    setting.touch(5, 110, 'second');
-    const second = setting.reports.build(200)[0]!;
-    setting.reports.confirm(reply(first));
-    expect(setting.answers).toEqual(['first']);
-    setting.reports.confirm(reply(second));
-    expect(setting.answers).toEqual(['first', 'second']);
+    const fixture = new Fixture();
+    fixture.touch(5, 0, 'first');
+    const first = fixture.reports.build(100)[0]!;
+    fixture.touch(5, 110, 'second');
+    const second = fixture.reports.build(200)[0]!;
+    fixture.reports.confirm(replyTo(first));
+    expect(fixture.acknowledged).toEqual(['first']);
+    fixture.reports.confirm(replyTo(second));
+    expect(fixture.acknowledged).toEqual(['first', 'second']);
   });
 
   it('heartbeats split across several report messages are acknowledged once every part is confirmed', () => {
-    const setting = new Setting();
+    const fixture = new Fixture();
     const count = 2 * SESSION_REPORT_ATTACHMENTS_MAX + 1;
-    for (let i = 1; i <= count; i++) setting.reports.touch(sid(i), 1, 0);
-    setting.touch(1, 0, 'first');
-    setting.touch(count, 0, 'last');
-    setting.reports.closed(sid(7), 1);
-    const parts = setting.reports.build(100);
+    for (let i = 1; i <= count; i++) fixture.reports.touch(sid(i), 1, 0);
+    fixture.touch(1, 0, 'first');
+    fixture.touch(count, 0, 'last');
+    fixture.reports.closed(sid(7), 1);
+    const parts = fixture.reports.build(100);
     expect(parts.map(({ touched }) => touched.length)).toEqual([
       SESSION_REPORT_ATTACHMENTS_MAX,
       SESSION_REPORT_ATTACHMENTS_MAX,
@@ -105,74 +105,74 @@ describe('a session heartbeat (touch)', () => {
       return writer.length;
     });
     expect(Math.max(...bytes)).toBeLessThan(PEER_FRAME_BYTES_MAX);
-    for (const part of parts.slice(1)) setting.reports.confirm(reply(part, [sid(count)]));
-    expect([setting.answers, setting.reports.isConfirmed(200)]).toEqual([[], false]);
-    setting.reports.confirm(reply(parts[0]!));
-    expect([setting.answers, setting.reports.isConfirmed(200)]).toEqual([['first'], true]);
-    expect(setting.reports.build(300).map(({ touched }) => touched)).toEqual([[]]);
+    for (const part of parts.slice(1)) fixture.reports.confirm(replyTo(part, [sid(count)]));
+    expect([fixture.acknowledged, fixture.reports.isConfirmed(200)]).toEqual([[], false]);
+    fixture.reports.confirm(replyTo(parts[0]!));
+    expect([fixture.acknowledged, fixture.reports.isConfirmed(200)]).toEqual([['first'], true]);
+    expect(fixture.reports.build(300).map(({ touched }) => touched)).toEqual([[]]);
   });
 
   it('a heartbeat that the leader rejected is never acknowledged', () => {
-    const setting = new Setting();
-    setting.touch(5, 0);
-    setting.touch(6, 0);
-    setting.roundTrip(100, [sid(5)]);
-    setting.roundTrip(200);
-    expect(setting.answers).toEqual(['6']);
+    const fixture = new Fixture();
+    fixture.touch(5, 0);
+    fixture.touch(6, 0);
+    fixture.roundTrip(100, [sid(5)]);
+    fixture.roundTrip(200);
+    expect(fixture.acknowledged).toEqual(['6']);
   });
 
   it("a heartbeat is acknowledged even if the leader's reply is too late to keep streams LIVE", () => {
-    const setting = new Setting();
-    setting.touch(5, 0);
-    const report = setting.reports.build(100)[0]!;
-    for (let nowMs = 200; nowMs <= 3_000; nowMs += 100) setting.reports.build(nowMs);
-    setting.reports.confirm(reply(report));
-    expect([setting.answers, setting.reports.isConfirmed(3_000)]).toEqual([['5'], false]);
+    const fixture = new Fixture();
+    fixture.touch(5, 0);
+    const report = fixture.reports.build(100)[0]!;
+    for (let nowMs = 200; nowMs <= 3_000; nowMs += 100) fixture.reports.build(nowMs);
+    fixture.reports.confirm(replyTo(report));
+    expect([fixture.acknowledged, fixture.reports.isConfirmed(3_000)]).toEqual([['5'], false]);
   });
 
   it('a heartbeat whose reports were lost and that is too old to resend is never acknowledged', () => {
-    const setting = new Setting();
-    setting.touch(5, 0);
-    for (let nowMs = 100; nowMs <= TOUCH_AGE_MS_MAX; nowMs += 100) setting.reports.build(nowMs);
-    expect(setting.roundTrip(TOUCH_AGE_MS_MAX + 100).touched).toEqual([]);
-    expect(setting.answers).toEqual([]);
+    const fixture = new Fixture();
+    fixture.touch(5, 0);
+    for (let nowMs = 100; nowMs <= TOUCH_AGE_MS_MAX; nowMs += 100) fixture.reports.build(nowMs);
+    expect(fixture.roundTrip(TOUCH_AGE_MS_MAX + 100).touched).toEqual([]);
+    expect(fixture.acknowledged).toEqual([]);
   });
 
   it('a heartbeat that is too old is dropped even when there is no leader to report to', () => {
-    const setting = new Setting();
-    setting.touch(5, 0);
-    setting.reports.dropExpiredTouches(TOUCH_AGE_MS_MAX + 1);
-    expect(setting.roundTrip(TOUCH_AGE_MS_MAX + 100).touched).toEqual([]);
-    expect(setting.answers).toEqual([]);
+    const fixture = new Fixture();
+    fixture.touch(5, 0);
+    fixture.reports.dropExpiredTouches(TOUCH_AGE_MS_MAX + 1);
+    expect(fixture.roundTrip(TOUCH_AGE_MS_MAX + 100).touched).toEqual([]);
+    expect(fixture.acknowledged).toEqual([]);
   });
 
   it('a pending heartbeat reports "ended" if its session ends before the report is sent', () => {
-    const setting = new Setting();
-    setting.touch(5, 0);
-    setting.reports.ended(sid(5));
-    setting.roundTrip(100);
-    expect(setting.answers).toEqual(['5 ended']);
+    const fixture = new Fixture();
+    fixture.touch(5, 0);
+    fixture.reports.ended(sid(5));
+    fixture.roundTrip(100);
+    expect(fixture.acknowledged).toEqual(['5 ended']);
   });
 
   it('a heartbeat is still reported, but not acknowledged, after its connection closes', () => {
-    const setting = new Setting();
-    setting.touch(5, 0);
-    setting.connection.close('local');
-    expect(setting.roundTrip(100).touched).toHaveLength(1);
-    expect(setting.answers).toEqual([]);
+    const fixture = new Fixture();
+    fixture.touch(5, 0);
+    fixture.connection.close('local');
+    expect(fixture.roundTrip(100).touched).toHaveLength(1);
+    expect(fixture.acknowledged).toEqual([]);
   });
 
   it('a heartbeat from a newer attachment replaces the pending one from an older attachment', () => {
-    const setting = new Setting();
-    setting.touch(5, 0);
-    setting.touch(5, 10, 'again', 2);
-    expect(setting.reports.build(100)[0]!.touched).toEqual([{ session: 5, epoch: 2 }]);
+    const fixture = new Fixture();
+    fixture.touch(5, 0);
+    fixture.touch(5, 10, 'again', 2);
+    expect(fixture.reports.build(100)[0]!.touched).toEqual([{ session: 5, epoch: 2 }]);
   });
 });
 
 describe('a connection closed by the client', () => {
   it('a client disconnect is repeated in every session report until the state machine applies it', () => {
-    const { reports } = new Setting();
+    const { reports } = new Fixture();
     reports.closed(sid(5), 3);
     for (const nowMs of [100, 200, 5_000])
       expect(reports.build(nowMs)[0]!.closed).toEqual([{ session: 5, epoch: 3 }]);
@@ -183,45 +183,45 @@ describe('a connection closed by the client', () => {
   });
 
   it('a client disconnect is no longer reported once its session ends', () => {
-    const { reports } = new Setting();
+    const { reports } = new Fixture();
     reports.closed(sid(5), 3);
     reports.ended(sid(5));
     expect(reports.build(100)[0]!.closed).toEqual([]);
   });
 
   it('after a state install, disconnects of ended or reattached sessions are no longer reported', () => {
-    const setting = new Setting();
-    for (const session of [5, 6, 7]) setting.reports.closed(sid(session), 3);
-    setting.touch(8, 0);
+    const fixture = new Fixture();
+    for (const session of [5, 6, 7]) fixture.reports.closed(sid(session), 3);
+    fixture.touch(8, 0);
     const epochs = new Map([
       [5, 3],
       [6, 4],
     ]);
-    setting.reports.reconcile((session) => epochs.get(session));
-    expect(setting.reports.build(100)[0]!.closed).toEqual([{ session: 5, epoch: 3 }]);
-    expect(setting.answers).toEqual(['8 ended']);
+    fixture.reports.reconcile((session) => epochs.get(session));
+    expect(fixture.reports.build(100)[0]!.closed).toEqual([{ session: 5, epoch: 3 }]);
+    expect(fixture.acknowledged).toEqual(['8 ended']);
   });
 });
 
 describe('age of the last leader confirmation', () => {
   it('the confirmation age is measured from when the report was sent, not from when the reply arrived', () => {
-    const { reports } = new Setting();
+    const { reports } = new Fixture();
     expect(reports.isConfirmed(0)).toBe(false);
     const report = reports.build(1_000)[0]!;
-    reports.confirm(reply(report));
+    reports.confirm(replyTo(report));
     expect(reports.confirmationAgeMs(1_700)).toBe(700);
     expect(reports.isConfirmed(2_500)).toBe(true);
     expect(reports.isConfirmed(2_501)).toBe(false);
   });
 
   it('a session report is due periodically when idle, and immediately after a heartbeat or disconnect', () => {
-    const { reports } = new Setting();
+    const { reports } = new Fixture();
     expect(reports.isDue(1_000)).toBe(true);
-    reports.confirm(reply(reports.build(1_000)[0]!));
+    reports.confirm(replyTo(reports.build(1_000)[0]!));
     expect(reports.isDue(1_200)).toBe(false);
     reports.touch(sid(1), 1, 1_200);
     expect(reports.isDue(1_200)).toBe(true);
-    reports.confirm(reply(reports.build(1_200)[0]!));
+    reports.confirm(replyTo(reports.build(1_200)[0]!));
     expect(reports.isDue(1_400)).toBe(false);
     reports.closed(sid(1), 1);
     expect(reports.isDue(1_400)).toBe(true);
@@ -231,19 +231,19 @@ describe('age of the last leader confirmation', () => {
   });
 
   it('a late reply to an older report does not increase the confirmation age', () => {
-    const { reports } = new Setting();
+    const { reports } = new Fixture();
     const early = reports.build(1_000)[0]!;
     const late = reports.build(1_100)[0]!;
-    reports.confirm(reply(late));
-    reports.confirm(reply(early));
+    reports.confirm(replyTo(late));
+    reports.confirm(replyTo(early));
     expect(reports.confirmationAgeMs(1_100)).toBe(0);
   });
 
   it('a reply to a report that was already discarded does not count as a leader confirmation', () => {
-    const { reports } = new Setting();
+    const { reports } = new Fixture();
     const old = reports.build(0)[0]!;
     reports.build(1_501)[0]!;
-    reports.confirm(reply(old));
+    reports.confirm(replyTo(old));
     expect(reports.isConfirmed(1_501)).toBe(false);
   });
 });
@@ -252,34 +252,34 @@ describe("the leader's reply to a session report", () => {
   it("a reply to a report from the member's previous boot does not count as a leader confirmation", () => {
     const earlier = new SessionReporter(1, () => 0).build(0)[0]!;
     const reports = new SessionReporter(2, () => 0);
-    const asked = reports.build(1_000)[0]!;
-    reports.confirm(reply(earlier));
+    const current = reports.build(1_000)[0]!;
+    reports.confirm(replyTo(earlier));
     expect(reports.isConfirmed(1_100)).toBe(false);
-    reports.confirm(reply(asked));
+    reports.confirm(replyTo(current));
     expect(reports.isConfirmed(1_100)).toBe(true);
   });
 
   it('a leader confirmation counts only once the member has applied up to its commit index', () => {
-    const setting = new Setting();
-    const { reports } = setting;
-    reports.confirm(reply(reports.build(1_000)[0]!, [], 7));
+    const fixture = new Fixture();
+    const { reports } = fixture;
+    reports.confirm(replyTo(reports.build(1_000)[0]!, [], 7));
     expect(reports.isConfirmed(1_100)).toBe(false);
-    setting.applied = 6;
-    reports.confirm(reply(reports.build(1_200)[0]!, [], 9));
+    fixture.applied = 6;
+    reports.confirm(replyTo(reports.build(1_200)[0]!, [], 9));
     expect(reports.isConfirmed(1_300)).toBe(false);
-    setting.applied = 7;
+    fixture.applied = 7;
     expect([reports.isConfirmed(1_300), reports.confirmationAgeMs(1_300)]).toEqual([true, 300]);
-    setting.applied = 9;
+    fixture.applied = 9;
     expect(reports.confirmationAgeMs(1_300)).toBe(100);
   });
 
   it('a member that always lags by more than the maximum confirmation age becomes unconfirmed', () => {
-    const setting = new Setting();
+    const fixture = new Fixture();
     for (let nowMs = 0; nowMs < 10_000; nowMs += 100) {
-      setting.applied = Math.max(0, nowMs - 2 * CONFIRMATION_AGE_MS_MAX);
-      setting.reports.confirm(reply(setting.reports.build(nowMs)[0]!, [], nowMs));
+      fixture.applied = Math.max(0, nowMs - 2 * CONFIRMATION_AGE_MS_MAX);
+      fixture.reports.confirm(replyTo(fixture.reports.build(nowMs)[0]!, [], nowMs));
       if (nowMs > 0)
-        expect(setting.reports.isConfirmed(nowMs)).toBe(nowMs <= CONFIRMATION_AGE_MS_MAX);
+        expect(fixture.reports.isConfirmed(nowMs)).toBe(nowMs <= CONFIRMATION_AGE_MS_MAX);
     }
   });
 });

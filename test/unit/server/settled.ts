@@ -6,7 +6,7 @@ import type { Core, Effects } from '../../../src/server/core.js';
  * Runs the settle and apply steps that a member performs before it responds to clients, and returns
  * their effects merged into one.
  */
-export function settled(core: Core): Effects {
+export function settleAndApply(core: Core): Effects {
   const before = core.settle();
   const after = before.fence === undefined ? core.apply() : undefined;
   if (after === undefined) return before;

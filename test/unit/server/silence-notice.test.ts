@@ -8,57 +8,61 @@ import { PeerReachabilityLogger } from '../../../src/server/condition-logger.js'
 
 const [R2, R3] = ['2', '3'] as MemberId[] as [MemberId, MemberId];
 
-function watched() {
+function createFixture() {
   const lines: string[] = [];
-  const note = ({ event, peer }: { event?: string; peer?: string }) =>
+  const recordLog = ({ event, peer }: { event?: string; peer?: string }) =>
     lines.push(`${event} ${peer}`);
-  const logger = { debug: note, info: note, warn: note, error: note };
+  const logger = { debug: recordLog, info: recordLog, warn: recordLog, error: recordLog };
   let nowMs = 0;
   const notice = new PeerReachabilityLogger(logger as never, () => nowMs);
-  const answering = new Set<MemberId>();
+  const reachable = new Set<MemberId>();
   let others = [R2, R3];
   const peers = {
     get others() {
       return others;
     },
-    isReachable: (id: MemberId) => answering.has(id),
+    isReachable: (id: MemberId) => reachable.has(id),
     nameOf: (id: MemberId) => `r${id}`,
   };
-  const after = (ms: number): string[] => {
+  const logsAfter = (ms: number): string[] => {
     nowMs += ms;
     notice.tick({ peers });
     return lines.splice(0);
   };
-  after(50);
-  return { answering, after, leave: (id: MemberId) => (others = others.filter((o) => o !== id)) };
+  logsAfter(50);
+  return {
+    reachable,
+    logsAfter,
+    removeMember: (id: MemberId) => (others = others.filter((o) => o !== id)),
+  };
 }
 
 test('logs once when a peer becomes unreachable and once when it is reachable again', () => {
-  const { answering, after } = watched();
-  answering.add(R2);
-  expect(after(50)).toEqual([]);
-  answering.delete(R2);
-  expect(after(50)).toEqual(['peer.down r2']);
-  expect(after(50)).toEqual([]);
-  answering.add(R2);
-  expect(after(50)).toEqual(['peer.up r2']);
+  const { reachable, logsAfter } = createFixture();
+  reachable.add(R2);
+  expect(logsAfter(50)).toEqual([]);
+  reachable.delete(R2);
+  expect(logsAfter(50)).toEqual(['peer.down r2']);
+  expect(logsAfter(50)).toEqual([]);
+  reachable.add(R2);
+  expect(logsAfter(50)).toEqual(['peer.up r2']);
 });
 
 test('a member that was itself paused does not log its peers as down', () => {
-  const { answering, after } = watched();
-  answering.add(R2);
-  after(50);
-  answering.delete(R2);
-  expect(after(5_000)).toEqual([]);
-  answering.add(R2);
-  expect(after(50)).toEqual([]);
+  const { reachable, logsAfter } = createFixture();
+  reachable.add(R2);
+  logsAfter(50);
+  reachable.delete(R2);
+  expect(logsAfter(5_000)).toEqual([]);
+  reachable.add(R2);
+  expect(logsAfter(50)).toEqual([]);
 });
 
 test('a peer that was removed from the cluster is not logged as down', () => {
-  const { answering, after, leave } = watched();
-  answering.add(R3);
-  after(50);
-  answering.delete(R3);
-  leave(R3);
-  expect(after(50)).toEqual([]);
+  const { reachable, logsAfter, removeMember } = createFixture();
+  reachable.add(R3);
+  logsAfter(50);
+  reachable.delete(R3);
+  removeMember(R3);
+  expect(logsAfter(50)).toEqual([]);
 });

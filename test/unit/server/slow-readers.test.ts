@@ -7,21 +7,21 @@ import { POLLED_SERVICES_REPORTED_MAX } from '../../../src/model/limits.js';
 import type { PollerDelay } from '../../../src/model/peer-messages.js';
 import { SlowReaders } from '../../../src/server/peers.js';
 
-function begin(others: readonly (readonly PollerDelay[])[] = []) {
+function createFixture(others: readonly (readonly PollerDelay[])[] = []) {
   const clock = { ms: 0, nowMs: () => clock.ms, wallMs: () => 0 };
   const statuses = new Map(others.map((slowReaders, i) => [i, { status: { slowReaders } }]));
   return { clock, readers: new SlowReaders(clock, { statuses } as never) };
 }
 
 it('the shutdown delay is 250 ms when all callers use streams', () => {
-  const { readers } = begin();
+  const { readers } = createFixture();
   readers.recordPoll('web', 100);
   expect(readers.waitMs('web')).toBe(250);
   expect(readers.toStatusEntries()).toEqual([]);
 });
 
 it("the shutdown delay follows the service's slowest poller of the last two minutes, up to 20 s", () => {
-  const { clock, readers } = begin();
+  const { clock, readers } = createFixture();
   readers.recordPoll('web', 5_000);
   readers.recordPoll('web', 1_000);
   expect([readers.waitMs('web'), readers.waitMs('api')]).toEqual([5_000, 250]);
@@ -35,15 +35,15 @@ it("the shutdown delay follows the service's slowest poller of the last two minu
 
 it('the shutdown delay includes slow pollers reported by other members', () => {
   const others = [[{ service: 'web', needsMs: 3_000 }], [{ service: '', needsMs: 700 }]];
-  const { readers } = begin(others);
+  const { readers } = createFixture(others);
   expect([readers.waitMs('web'), readers.waitMs('api')]).toEqual([3_000, 700]);
 });
 
 it('a member reports slow pollers for a bounded number of services and aggregates the rest', () => {
-  const { readers } = begin();
+  const { readers } = createFixture();
   for (let i = 0; i < 2 * POLLED_SERVICES_REPORTED_MAX; i++) readers.recordPoll(`s${i}`, 1_000 + i);
-  const told = readers.toStatusEntries();
-  expect(told).toHaveLength(POLLED_SERVICES_REPORTED_MAX + 1);
+  const reported = readers.toStatusEntries();
+  expect(reported).toHaveLength(POLLED_SERVICES_REPORTED_MAX + 1);
   const slowest = 1_000 + POLLED_SERVICES_REPORTED_MAX - 1;
-  expect(told.at(-1)).toEqual({ service: '', needsMs: slowest });
+  expect(reported.at(-1)).toEqual({ service: '', needsMs: slowest });
 });

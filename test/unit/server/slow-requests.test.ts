@@ -11,7 +11,7 @@ import { create, register } from '../../support/state/driver.js';
 
 const MINUTE = 60_000;
 
-function answer(ms: number, request?: CompletedRequest['request']): CompletedRequest {
+function slowResponse(ms: number, request?: CompletedRequest['request']): CompletedRequest {
   return { method: 'Tree/Get', code: 'OK', ms, from: '10.0.0.1', request };
 }
 
@@ -21,20 +21,20 @@ const write = (body: CommandBody) => {
 };
 
 test('the slow request log retains the slowest requests of each minute separately, for one hour', () => {
-  const slow = new SlowRequests();
-  for (let ms = 1_000; ms < 1_100; ms++) slow.record(answer(ms), 0);
-  slow.record(answer(30), MINUTE);
-  const all = slow.since(0);
+  const slowLog = new SlowRequests();
+  for (let ms = 1_000; ms < 1_100; ms++) slowLog.record(slowResponse(ms), 0);
+  slowLog.record(slowResponse(30), MINUTE);
+  const all = slowLog.since(0);
   expect(all).toHaveLength(SLOW_REQUESTS_PER_MINUTE + 1);
   expect(all[0]!.ms).toBe(1_099);
   expect(all.at(-1)!.ms).toBe(30);
-  expect(slow.since(1)).toHaveLength(1);
-  for (let minute = 2; minute < 100; minute++) slow.record(answer(40), minute * MINUTE);
-  expect(slow.since(0)).toHaveLength(60);
+  expect(slowLog.since(1)).toHaveLength(1);
+  for (let minute = 2; minute < 100; minute++) slowLog.record(slowResponse(40), minute * MINUTE);
+  expect(slowLog.since(0)).toHaveLength(60);
 });
 
 test('the slow request log identifies a request by its path, or by its service and instance', () => {
-  const slow = new SlowRequests();
+  const slowLog = new SlowRequests();
   const operations = ['/a', '/b', '/c'].map((path) => create(path));
   const requests: CompletedRequest['request'][] = [
     write({ kind: 'transact', guards: [], operations }),
@@ -42,8 +42,8 @@ test('the slow request log identifies a request by its path, or by its service a
     { type: 'getData', path: '/from-zookeeper' } as CompletedRequest['request'],
     undefined,
   ];
-  requests.forEach((request, i) => void slow.record(answer(100 - i, request), 0));
-  const [transaction, ...others] = slow.since(0).map(({ subject }) => subject);
+  requests.forEach((request, i) => void slowLog.record(slowResponse(100 - i, request), 0));
+  const [transaction, ...others] = slowLog.since(0).map(({ subject }) => subject);
   expect(transaction).toMatchInlineSnapshot(`"/a and 2 more"`);
   expect(others).toEqual(['web/a', '/from-zookeeper', '']);
 });

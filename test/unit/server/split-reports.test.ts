@@ -25,19 +25,23 @@ import {
  * Creates a member whose service `web` has a traffic split. Each report contains one failure and
  * one client error.
  */
-function memberWith(rules: Readonly<Record<string, Rule>>) {
+function createMemberWithRules(rules: Readonly<Record<string, Rule>>) {
   const state = createEnforcingDriver(rules);
   const fields = { 'split.tag': 'v=8', 'split.weight': '5', 'split.seed': 'x' };
   state.execute(register('web', 'a', { isStatic: true }));
   state.execute(
     set('/services/web', Buffer.from(encodeSettings({ ...NO_SETTINGS, fields })).toString()),
   );
-  const lacks: AccessDenial[] = [];
-  const gate = new ReadAuthorizer(state, {
-    onDenial: (lack) => lacks.push(lack),
+  const denials: AccessDenial[] = [];
+  const authorizer = new ReadAuthorizer(state, {
+    onDenial: (denial) => denials.push(denial),
     whenRulesCurrent: (run) => run(),
   });
-  const calls = new CallStatsStore({ state, gate, clock: { nowMs: () => 0, wallMs: () => 0 } });
+  const calls = new CallStatsStore({
+    state,
+    gate: authorizer,
+    clock: { nowMs: () => 0, wallMs: () => 0 },
+  });
   const times = new CallTimes();
   times.add(1, true);
   times.add(200, false, true);
@@ -47,16 +51,16 @@ function memberWith(rules: Readonly<Record<string, Rule>>) {
       { service: 'web', split: 'x/5', instances },
     ]);
   const read = () => calls.read({ service: 'web', minutes: 1 }, { identities: [ROOT_USER] });
-  const failures = () => read().reports.map((each) => each.new.failures);
-  return { state, calls, lacks, report, read, failures };
+  const failures = () => read().reports.map((splitReport) => splitReport.new.failures);
+  return { state, calls, denials, report, read, failures };
 }
 
 test('a call report from an identity with only `read` is ignored, and the denial is logged and counted', () => {
-  const member = memberWith({ 'cert:reader': roleBinding('caller') });
+  const member = createMemberWithRules({ 'cert:reader': roleBinding('caller') });
   member.report('ip:10.0.0.1', 'cert:reader');
   expect(member.read()).toMatchObject({ services: [], reports: [], deniedReports: 1 });
   expect(member.calls.recent('web').requests).toBe(0);
-  expect(member.lacks).toMatchObject([
+  expect(member.denials).toMatchObject([
     { why: mentioning('cert:reader', 'report web'), isRefused: true },
   ]);
   expect(mergeCallPages([member.read(), member.read()]).deniedReports).toBe(2);
@@ -68,22 +72,25 @@ test.each([
   ['admin', [1]],
   ['web', [1]],
   ['other', []],
-])('a call report from an identity with role %s yields the split failure counts %j', (role, expected) => {
-  const member = memberWith({
-    web: { kind: 'role', grants: ['report web'] },
-    other: { kind: 'role', grants: ['read *', 'report other'] },
-    'cert:ann': roleBinding(role),
-  });
-  member.report('cert:ann');
-  expect(member.failures()).toEqual(expected);
-});
+])(
+  'a call report from an identity with role %s yields the split failure counts %j',
+  (role, expected) => {
+    const member = createMemberWithRules({
+      web: { kind: 'role', grants: ['report web'] },
+      other: { kind: 'role', grants: ['read *', 'report other'] },
+      'cert:ann': roleBinding(role),
+    });
+    member.report('cert:ann');
+    expect(member.failures()).toEqual(expected);
+  },
+);
 
 test('a call report without the permission is counted while access control is in report mode', () => {
-  const member = memberWith({});
+  const member = createMemberWithRules({});
   member.state.execute(setRule('', { kind: 'mode', mode: 'report' }));
   member.report('ip:10.0.0.1');
   expect(member.failures()).toEqual([1]);
-  expect(member.lacks).toMatchObject([{ isRefused: false }]);
+  expect(member.denials).toMatchObject([{ isRefused: false }]);
 });
 
 test.each<[string, string, (i: number) => string[]]>([
@@ -91,19 +98,22 @@ test.each<[string, string, (i: number) => string[]]>([
   ['credentials without the grant', 'cert:ann', (i) => ['cert:ann', `token:t${i}`]],
   ['addresses of a range with the grant', 'ip:10.0.0.0/8', (i) => [`ip:10.0.${i >> 8}.${i % 256}`]],
   ['credentials beside an anonymous grant', 'anonymous', (i) => [`cert:c${i}`]],
-])('a reporter with many %s counts as one reporter and does not crowd out others', (_, name, identitiesOf) => {
-  const member = memberWith({
-    [name]: roleBinding('service'),
-    'cert:honest': roleBinding('service'),
-  });
-  for (let i = 0; i <= SPLIT_REPORTERS_MAX; i++) member.report(...identitiesOf(i));
-  member.report('ip:10.0.0.1', 'cert:honest');
-  expect(member.failures()).toEqual([SPLIT_REPORTERS_MAX + 1, 1]);
-});
+])(
+  'a reporter with many %s counts as one reporter and does not crowd out others',
+  (_, name, identitiesFor) => {
+    const member = createMemberWithRules({
+      [name]: roleBinding('service'),
+      'cert:honest': roleBinding('service'),
+    });
+    for (let i = 0; i <= SPLIT_REPORTERS_MAX; i++) member.report(...identitiesFor(i));
+    member.report('ip:10.0.0.1', 'cert:honest');
+    expect(member.failures()).toEqual([SPLIT_REPORTERS_MAX + 1, 1]);
+  },
+);
 
 test('the reports of one identity to two members are merged, with client errors and latency', () => {
   const pages = ['ip:10.0.0.1', 'ip:10.0.0.2'].map((address) => {
-    const member = memberWith({ 'cert:ann': roleBinding('service') });
+    const member = createMemberWithRules({ 'cert:ann': roleBinding('service') });
     member.report(address, 'cert:ann');
     return member.read();
   });
@@ -117,7 +127,7 @@ test('the reports of one identity to two members are merged, with client errors 
 
 test('an identity rejected by a member at its reporter limit is counted only once in the cluster', () => {
   const rules = { 'cert:*': roleBinding('service') };
-  const [full, other] = [memberWith(rules), memberWith(rules)];
+  const [full, other] = [createMemberWithRules(rules), createMemberWithRules(rules)];
   for (let i = 0; i < SPLIT_REPORTERS_MAX; i++) full.report(`cert:c${i}`);
   for (const member of [full, other]) member.report('cert:late');
   expect(mergeCallPages([full.read(), other.read()]).reports).toHaveLength(SPLIT_REPORTERS_MAX + 1);

@@ -4,14 +4,14 @@
  */
 import { expect, test } from 'vitest';
 import { countSubscribers, listSubscribers } from '../../../src/server/clients/subscribers.js';
-import { Setting } from './watch-setting.js';
+import { WatchFixture } from './watch-setting.js';
 
 test('counts only clients that watch services as subscribers, each as current, behind or stale', () => {
-  const setting = new Setting();
-  const current = setting.reader('/services/web');
-  const behind = setting.reader('/services', 'subtree');
-  const stale = setting.reader('/services/web', 'subtree');
-  const others = [setting.reader('/a'), setting.reader('/services/web/a', 'node')];
+  const fixture = new WatchFixture();
+  const current = fixture.addWatcher('/services/web');
+  const behind = fixture.addWatcher('/services', 'subtree');
+  const stale = fixture.addWatcher('/services/web', 'subtree');
+  const others = [fixture.addWatcher('/a'), fixture.addWatcher('/services/web/a', 'node')];
   const all = [current, behind, stale, ...others].map(({ connection }) => connection);
   const count = (nowMs: number) => {
     for (const connection of all) connection.updateLag(nowMs);
@@ -19,32 +19,32 @@ test('counts only clients that watch services as subscribers, each as current, b
   };
   expect(count(0)).toEqual({ current: 3, behind: 0, stale: 0, behindMs: 0 });
   behind.block();
-  behind.connection.push({ type: 'bookmark', revision: setting.driver.tree.revision });
+  behind.connection.push({ type: 'bookmark', revision: fixture.driver.tree.revision });
   behind.flush();
   stale.connection.sendStale(2_000);
   count(1_000);
   expect(count(3_500)).toEqual({ current: 1, behind: 1, stale: 1, behindMs: 2_500 });
   behind.drain();
   expect(count(4_000)).toEqual({ current: 2, behind: 0, stale: 1, behindMs: 0 });
-  setting.hub.stopAll(current.connection);
+  fixture.hub.stopAll(current.connection);
   expect(count(4_000).current).toBe(1);
 });
 
 test('lists the subscribers of a service with the services they watch, the most outdated first', () => {
-  const setting = new Setting();
-  const web = setting.reader('/services/web');
+  const fixture = new WatchFixture();
+  const web = fixture.addWatcher('/services/web');
   web.watch('/services/api', 'subtree', 'now', 2);
-  const all = setting.reader('/services', 'subtree');
-  const api = setting.reader('/services/api');
+  const all = fixture.addWatcher('/services', 'subtree');
+  const api = fixture.addWatcher('/services/api');
   all.connection.sendStale(2_000);
-  const ports = {
+  const deps = {
     connections: [web, all, api].map(({ connection }) => connection),
-    watches: setting.hub,
-    state: setting.driver,
+    watches: fixture.hub,
+    state: fixture.driver,
   };
-  const of = (service: string, limit = 10) => listSubscribers(ports, { service, limit }, 0);
-  const shown = of('web').callers.map(({ state, services }) => [state, services]);
-  expect(shown).toEqual([
+  const of = (service: string, limit = 10) => listSubscribers(deps, { service, limit }, 0);
+  const rows = of('web').callers.map(({ state, services }) => [state, services]);
+  expect(rows).toEqual([
     ['stale', []],
     ['current', ['web', 'api']],
   ]);

@@ -27,7 +27,7 @@ import type {
 import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { secretHash } from '../../support/state/driver.js';
-import { settled } from './settled.js';
+import { settleAndApply } from './settled.js';
 
 export const SELF = asMemberId('1'.repeat(16));
 export const OTHER = asMemberId('2'.repeat(16));
@@ -43,12 +43,12 @@ export class TestClient {
   readonly deliveries: Delivery[] = [];
   attachment!: Attachment;
   /** Simulated number of bytes in the connection's send buffer. */
-  unsent = 0;
-  #next = 1;
+  bufferedBytes = 0;
+  #nextRequestId = 1;
 
   sink = {
     deliver: (batch: readonly Delivery[]) => void this.deliveries.push(...batch),
-    unsentBytes: () => this.unsent,
+    unsentBytes: () => this.bufferedBytes,
   };
 
   submit(...requests: readonly Request[]): void {
@@ -56,18 +56,18 @@ export class TestClient {
   }
 
   write(body: CommandBody, seq = 0, timeoutMs = 0): number {
-    const id = this.#next++;
+    const id = this.#nextRequestId++;
     const request = { type: 'write', id, timeoutMs, kind: body.kind, seq } as const;
     this.submit({ ...request, body: encodeBody(body) });
     return id;
   }
 
   read(path: string, options: { linearizable?: boolean; floor?: number } = {}): number {
-    return this.ask({ type: 'get', path }, options);
+    return this.sendQuery({ type: 'get', path }, options);
   }
 
-  ask(query: Query, options: { linearizable?: boolean; floor?: number } = {}): number {
-    const id = this.#next++;
+  sendQuery(query: Query, options: { linearizable?: boolean; floor?: number } = {}): number {
+    const id = this.#nextRequestId++;
     const consistency = options.linearizable === true ? 'linearizable' : 'session';
     const minRevision = rev(options.floor ?? 0);
     this.submit({ type: 'read', id, timeoutMs: 0, query, consistency, minRevision });
@@ -75,14 +75,14 @@ export class TestClient {
   }
 
   open(secret: number, graceMs = 0): number {
-    const id = this.#next++;
+    const id = this.#nextRequestId++;
     const request = { type: 'openSession', id, timeoutMs: 0, graceMs, label: '' } as const;
     this.submit({ ...request, secretHash: secretHash(secret), requestedTimeoutMs: 2_000 });
     return id;
   }
 
   attachSession(session: SessionId, secret: number): number {
-    const id = this.#next++;
+    const id = this.#nextRequestId++;
     const hash = secretHash(secret);
     this.submit({ type: 'attachSession', id, timeoutMs: 0, session, secretHash: hash });
     return id;
@@ -94,7 +94,7 @@ export class TestClient {
     watch = 1,
     scope: WatchScope = 'children',
   ): number {
-    const id = this.#next++;
+    const id = this.#nextRequestId++;
     const from = typeof start === 'number' ? rev(start) : start;
     const request = { type: 'watch', id, timeoutMs: 0, watch, path } as const;
     this.submit({ ...request, scope, start: from });
@@ -102,12 +102,12 @@ export class TestClient {
   }
 
   /** Returns a short description of each delivery since the last call. */
-  take(): string[] {
-    return this.deliveries.splice(0).map(shortly);
+  takeDeliveries(): string[] {
+    return this.deliveries.splice(0).map(formatDelivery);
   }
 }
 
-export function shortly(delivery: Delivery): string {
+export function formatDelivery(delivery: Delivery): string {
   switch (delivery.type) {
     case 'outcome': {
       const { id, outcome } = delivery;
@@ -117,8 +117,8 @@ export function shortly(delivery: Delivery): string {
       return `${delivery.id} ${delivery.code}`;
     case 'answer': {
       const { answer } = delivery;
-      const isThere = answer.type === 'node' && answer.node !== undefined;
-      return `${delivery.id} ${isThere ? 'there' : 'absent'}`;
+      const exists = answer.type === 'node' && answer.node !== undefined;
+      return `${delivery.id} ${exists ? 'there' : 'absent'}`;
     }
     case 'events':
       return delivery.batch.events.map(({ type, path }) => `${type} ${path}`).join(', ');
@@ -136,21 +136,21 @@ export function shortly(delivery: Delivery): string {
   }
 }
 
-export class Solo {
+export class SingleMemberCluster {
   nowMs = 1_000;
   readonly core: Core;
-  readonly ended: string[] = [];
+  readonly sessionEndCauses: string[] = [];
   /** Access denials that the member has recorded. */
-  readonly lacks: AccessDenial[] = [];
+  readonly denials: AccessDenial[] = [];
   /** When false, nothing becomes durable, so nothing commits. */
   isPersisting = true;
   #unpersisted: number[] = [];
 
   constructor(tuning: Partial<Tuning> = {}, voters = [VOTER]) {
-    const all = { ...DEFAULT_TUNING, ...tuning };
-    const { historyEventsMax, historyBytesMax } = all;
+    const fullTuning = { ...DEFAULT_TUNING, ...tuning };
+    const { historyEventsMax, historyBytesMax } = fullTuning;
     const appliedAt = { term: NO_TERM, configuration: { voters, learners: [] }, time: 0 };
-    const { heartbeatTicks, electionTicksMin, electionTicksMax } = all;
+    const { heartbeatTicks, electionTicksMin, electionTicksMax } = fullTuning;
     const hardState = { term: NO_TERM, votedFor: undefined, commitIndex: NO_INDEX };
     const snapshot = { index: NO_INDEX, ...appliedAt };
     this.core = new Core({
@@ -168,7 +168,7 @@ export class Solo {
       tree: new Tree({ historyEventsMax, historyBytesMax }),
       appliedAt,
       clock: { nowMs: () => this.nowMs, wallMs: () => 1_790_000_000_000 + this.nowMs },
-      tuning: all,
+      tuning: fullTuning,
       describeSelf: () => ({
         id: SELF,
         name: 'r1',
@@ -179,24 +179,24 @@ export class Solo {
         httpAddress: 'r1:3',
         peerAuth: 'required',
       }),
-      sessionEnded: (cause) => void this.ended.push(cause),
-      accessDenied: (lack) => void this.lacks.push(lack),
+      sessionEnded: (cause) => void this.sessionEndCauses.push(cause),
+      accessDenied: (denial) => void this.denials.push(denial),
       pushed: () => {},
       wake: () => {},
     });
   }
 
   /** Creates a single-member cluster that has elected its leader and accepts writes. */
-  static led(tuning: Partial<Tuning> = {}): Solo {
-    const solo = new Solo(tuning);
-    solo.pass(2_000);
+  static elected(tuning: Partial<Tuning> = {}): SingleMemberCluster {
+    const solo = new SingleMemberCluster(tuning);
+    solo.advance(2_000);
     return solo;
   }
 
   connect(options: Partial<AttachOptions> = {}): TestClient {
     const client = new TestClient();
-    const plain = { ordered: true, identities: [] };
-    client.attachment = this.core.attach({ ...plain, ...options }, client.sink);
+    const defaults = { ordered: true, identities: [] };
+    client.attachment = this.core.attach({ ...defaults, ...options }, client.sink);
     return client;
   }
 
@@ -216,14 +216,14 @@ export class Solo {
 
   /** Runs one event-loop iteration of the core, as a real member does. */
   settle(): Effects {
-    const effects = settled(this.core);
+    const effects = settleAndApply(this.core);
     if (effects.fence === undefined) this.core.respondToClients();
     return effects;
   }
 
-  pass(ms: number, stepMs = 15): void {
-    for (let left = ms; left > 0; left -= stepMs) {
-      this.nowMs += Math.min(stepMs, left);
+  advance(ms: number, stepMs = 15): void {
+    for (let remainingMs = ms; remainingMs > 0; remainingMs -= stepMs) {
+      this.nowMs += Math.min(stepMs, remainingMs);
       this.core.tick();
       this.turn();
     }
@@ -241,7 +241,7 @@ export class Solo {
     const outcome = client.deliveries.find((delivery) => delivery.type === 'outcome');
     if (outcome?.type !== 'outcome' || outcome.outcome.type !== 'attached')
       throw new Error('no session');
-    client.take();
+    client.takeDeliveries();
     return Object.assign(client, { session: outcome.outcome.session });
   }
 }
@@ -250,11 +250,11 @@ export class Solo {
  * Creates a client connection without a member, and records the calls that it makes to its
  * dependencies.
  */
-export function loneConnection(ordered = true) {
+export function createStandaloneConnection(ordered = true) {
   const client = new TestClient();
   const handled: Request[] = [];
   let dirty = 0;
-  const host = {
+  const deps = {
     handle: (_: ClientConnection, request: Request) => void handled.push(request),
     markDirty: () => void dirty++,
     closed: () => {},
@@ -262,7 +262,7 @@ export function loneConnection(ordered = true) {
   const connection = new ClientConnection(
     { identities: [], ordered, openedAtMs: 0 },
     client.sink,
-    host,
+    deps,
   );
   client.attachment = connection;
   return { connection, client, handled, dirtyCount: () => dirty };

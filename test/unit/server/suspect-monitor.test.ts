@@ -22,7 +22,7 @@ function createDriver(): Driver {
 }
 
 /** Registers one instance for each element of `services` in one session, at consecutive ports. */
-function start(driver: Driver, services: readonly string[], firstPort = 1): SessionId {
+function registerInstances(driver: Driver, services: readonly string[], firstPort = 1): SessionId {
   const session = driver.open({ secret: driver.tree.sessionCount + 1, timeoutMs: TIMEOUT_MS });
   for (const [i, service] of services.entries()) {
     const port = firstPort + i;
@@ -33,12 +33,12 @@ function start(driver: Driver, services: readonly string[], firstPort = 1): Sess
 
 function expire(driver: Driver, session: SessionId, suspects: ExpireSession['suspects']) {
   const { epoch, lastRevision } = driver.tree.session(session)!;
-  const at = { session, epoch, lastRevision, term: asTerm(1) };
-  return driver.apply({ kind: 'expireSession', ...at, cause: 'expiry', suspects });
+  const sessionRef = { session, epoch, lastRevision, term: asTerm(1) };
+  return driver.apply({ kind: 'expireSession', ...sessionRef, cause: 'expiry', suspects });
 }
 
 /** Simulates a member that has just become the leader. It does not expire sessions by itself. */
-function lead(driver: Driver) {
+function becomeLeader(driver: Driver) {
   const sessions = new SessionExpiryWheel(TICK_MS);
   sessions.startAll(driver.tree.sessions());
   const startedAt = driver.time;
@@ -49,8 +49,8 @@ function lead(driver: Driver) {
     stampMs: () => startedAt + sessions.now,
     propose: (body) => void proposed.push(body),
   });
-  const pass = (ms: number): void => {
-    for (let left = ms; left > 0; left -= TICK_MS) {
+  const advance = (ms: number): void => {
+    for (let remainingMs = ms; remainingMs > 0; remainingMs -= TICK_MS) {
       sessions.advance(TICK_MS);
       monitor.tick();
       for (const body of proposed.splice(0)) {
@@ -59,53 +59,60 @@ function lead(driver: Driver) {
       }
     }
   };
-  return { sessions, monitor, pass };
+  return { sessions, monitor, advance };
 }
 
-const web = (count: number): string[] => Array.from({ length: count }, () => 'web');
-const sizeOf = ({ tree }: Driver, path = WEB) => tree.get(path)!.stat.childCount;
+const webServices = (count: number): string[] => Array.from({ length: count }, () => 'web');
+const instanceCount = ({ tree }: Driver, path = WEB) => tree.get(path)!.stat.childCount;
 
 describe('a suspect that stays listed while the other instances miss heartbeats', () => {
-  function held() {
+  function createHeldSuspects() {
     const driver = createDriver();
-    const last = start(driver, web(1));
-    expire(driver, start(driver, web(3), 2), 'listed');
-    const leader = lead(driver);
-    leader.pass(TIMEOUT_MS + 1_000);
+    const last = registerInstances(driver, webServices(1));
+    expire(driver, registerInstances(driver, webServices(3), 2), 'listed');
+    const leader = becomeLeader(driver);
+    leader.advance(TIMEOUT_MS + 1_000);
     return { driver, last, leader };
   }
 
   it("suspects stay listed until the expiry of the service's last session is committed", () => {
-    expect(sizeOf(held().driver)).toBe(4);
+    expect(instanceCount(createHeldSuspects().driver)).toBe(4);
   });
 
   it('suspects are unlisted immediately when the last session sends a heartbeat after all', () => {
-    const { driver, last, leader } = held();
+    const { driver, last, leader } = createHeldSuspects();
     leader.sessions.touch(last, 1);
-    leader.pass(TICK_MS);
-    expect(sizeOf(driver)).toBe(1);
+    leader.advance(TICK_MS);
+    expect(instanceCount(driver)).toBe(1);
   });
 });
 
 describe('a mass timeout', () => {
   it('lists a mass timeout in one service at the full rate without reading its suspects every tick', () => {
     const [driver, ticks] = [createDriver(), 20];
-    expire(driver, start(driver, web(ticks * EXPIRIES_PER_TICK_MAX)), 'unlisted');
+    expire(
+      driver,
+      registerInstances(driver, webServices(ticks * EXPIRIES_PER_TICK_MAX)),
+      'unlisted',
+    );
     const reads = vi.spyOn(driver.tree.members, 'suspects');
-    lead(driver).pass(ticks * TICK_MS);
-    expect(sizeOf(driver)).toBe(ticks * EXPIRIES_PER_TICK_MAX);
+    becomeLeader(driver).advance(ticks * TICK_MS);
+    expect(instanceCount(driver)).toBe(ticks * EXPIRIES_PER_TICK_MAX);
     expect(reads.mock.calls.length).toBeLessThanOrEqual(ticks / 2);
   });
 
   it("reads a service's instances only once for consecutive batches of session expiries", () => {
     const driver = createDriver();
-    const sessions = [start(driver, web(2_000)), start(driver, web(2_000), 2_001)];
-    const { monitor, pass } = lead(driver);
-    pass(TIMEOUT_MS);
+    const sessions = [
+      registerInstances(driver, webServices(2_000)),
+      registerInstances(driver, webServices(2_000), 2_001),
+    ];
+    const { monitor, advance } = becomeLeader(driver);
+    advance(TIMEOUT_MS);
     const reads = vi.spyOn(driver.tree.members, 'instances');
     for (const session of sessions) {
       expect([...monitor.selectListed([session])]).toEqual([session]);
-      pass(TICK_MS);
+      advance(TICK_MS);
     }
     expect(reads).toHaveBeenCalledTimes(1);
   });
@@ -113,27 +120,27 @@ describe('a mass timeout', () => {
   it('spreads a mass timeout in many services over several ticks and skips no service', () => {
     const driver = createDriver();
     const services = Array.from({ length: 1_000 }, (_, i) => `s${i}`);
-    expire(driver, start(driver, [...services, ...services, ...services]), 'unlisted');
+    expire(driver, registerInstances(driver, [...services, ...services, ...services]), 'unlisted');
     const reads = vi.spyOn(driver.tree.members, 'suspects');
-    const { pass } = lead(driver);
-    pass(TICK_MS);
+    const { advance } = becomeLeader(driver);
+    advance(TICK_MS);
     expect(reads.mock.calls.length).toBeLessThan(services.length / 2);
-    pass(2_000);
-    expect(new Set(services.map((name) => sizeOf(driver, `/services/${name}`)))).toEqual(
+    advance(2_000);
+    expect(new Set(services.map((name) => instanceCount(driver, `/services/${name}`)))).toEqual(
       new Set([3]),
     );
   });
 
   it('removes all suspects whose ports were reused, even more than fit into one tick', () => {
     const [driver, count] = [createDriver(), EXPIRIES_PER_TICK_MAX + 10];
-    const session = start(driver, web(count));
+    const session = registerInstances(driver, webServices(count));
     const { time } = driver;
-    start(driver, web(count).fill('billing'));
+    registerInstances(driver, webServices(count).fill('billing'));
     // The driver's clock advances with every entry. Reset it, because the ports were all reused at
     // the same moment.
     driver.time = time;
     expire(driver, session, 'listed');
-    lead(driver).pass(3 * TICK_MS);
-    expect(sizeOf(driver)).toBe(0);
+    becomeLeader(driver).advance(3 * TICK_MS);
+    expect(instanceCount(driver)).toBe(0);
   });
 });

@@ -14,14 +14,14 @@ import type { TreeNode } from '../../../src/model/node.js';
 import { lastPathSegment } from '../../../src/model/path.js';
 import { NO_SETTINGS, type ServiceSettings } from '../../../src/model/settings.js';
 import { create, register } from '../../support/state/driver.js';
-import { Solo, type TestClient } from './support.js';
+import { SingleMemberCluster, type TestClient } from './support.js';
 
 const TIMEOUT_MS = 2_000;
 const STEP_MS = 50;
 const STEPS_PER_HEARTBEAT = 12;
 /** Time needed for a session to expire and for the leader to act on the expiry. */
 const SETTLE_MS = TIMEOUT_MS + 600;
-const NEW = { tags: { version: '8' } };
+const NEW_VERSION = { tags: { version: '8' } };
 
 type Server = TestClient & { readonly session: SessionId; seq: number };
 
@@ -32,7 +32,7 @@ interface StartOptions extends Partial<InstanceSpec> {
 
 /** Servers with one session each. Their heartbeats are staggered, like those of real servers. */
 class Fleet {
-  readonly solo = Solo.led();
+  readonly solo = SingleMemberCluster.elected();
   /** Every distinct list of the service `web`, sampled at each step. */
   readonly lists = new Set<string>();
   readonly #connected = new Set<Server>();
@@ -48,15 +48,15 @@ class Fleet {
       const attach = namespace === undefined ? {} : { namespace };
       const client = this.solo.connectSession(++this.#sessions, graceMs, attach);
       const server = Object.assign(client, { seq: 0 });
-      const own = applySpecDefaults({
+      const spec = applySpecDefaults({
         service,
         id,
         address: service,
         port: id.charCodeAt(0),
         ...fields,
       });
-      const { address, port } = own;
-      this.write(server, register(service, id, { address, port, data: encodeInstance(own) }));
+      const { address, port } = spec;
+      this.write(server, register(service, id, { address, port, data: encodeInstance(spec) }));
       this.#connected.add(server);
       return server;
     });
@@ -68,29 +68,29 @@ class Fleet {
   }
 
   /** The servers stop sending heartbeats. Their connections stay open. */
-  silence(servers: readonly Server[], forMs = SETTLE_MS): void {
+  stopHeartbeats(servers: readonly Server[], forMs = SETTLE_MS): void {
     for (const server of servers) this.#connected.delete(server);
-    this.pass(forMs);
+    this.advance(forMs);
   }
 
   /** Like `kill -9`: the connections close. */
   kill(servers: readonly Server[]): void {
     for (const server of servers) server.attachment.close('peerClosed');
-    this.silence(servers);
+    this.stopHeartbeats(servers);
   }
 
-  pass(ms: number): void {
-    for (let left = ms; left > 0; left -= STEP_MS) {
+  advance(ms: number): void {
+    for (let remainingMs = ms; remainingMs > 0; remainingMs -= STEP_MS) {
       const number = ++this.#step;
       for (const server of this.#connected)
         if ((server.session / 2 + number) % STEPS_PER_HEARTBEAT < 1)
           server.submit({ type: 'touch', number });
-      this.solo.pass(STEP_MS, STEP_MS);
+      this.solo.advance(STEP_MS, STEP_MS);
       this.lists.add(this.list());
     }
   }
 
-  operate(body: CommandBody): void {
+  writeAsOperator(body: CommandBody): void {
     this.solo.connect().write(body);
     this.solo.turn();
   }
@@ -98,7 +98,13 @@ class Fleet {
   configure(settings: Partial<ServiceSettings>): void {
     const data = encodeSettings({ ...NO_SETTINGS, ...settings });
     const author = { actor: 'ann', reason: '' };
-    this.operate({ kind: 'setSettings', service: 'web', data, version: ANY_VERSION, ...author });
+    this.writeAsOperator({
+      kind: 'setSettings',
+      service: 'web',
+      data,
+      version: ANY_VERSION,
+      ...author,
+    });
   }
 
   split(weight: number): void {
@@ -123,8 +129,8 @@ class Fleet {
   }
 
   nodes(path: string): readonly TreeNode[] {
-    const all = { limit: 1_000, bytesMax: 1_000_000, withData: true };
-    return this.solo.core.tree.children(path, all)?.nodes ?? [];
+    const listOptions = { limit: 1_000, bytesMax: 1_000_000, withData: true };
+    return this.solo.core.tree.children(path, listOptions)?.nodes ?? [];
   }
 }
 
@@ -135,22 +141,25 @@ describe('instances that time out', () => {
     { ids: 'a', silent: 1, list: '' },
     { ids: 'ab', silent: 2, list: '' },
     { ids: 'abc', silent: 3, list: 'a?b?c?' },
-  ])('the instance list is $list after $silent of the instances $ids time out', ({ ids, silent, list }) => {
-    const fleet = new Fleet();
-    fleet.silence(fleet.start('web', ids).slice(0, silent));
-    expect(fleet.list()).toBe(list);
-  });
+  ])(
+    'the instance list is $list after $silent of the instances $ids time out',
+    ({ ids, silent, list }) => {
+      const fleet = new Fleet();
+      fleet.stopHeartbeats(fleet.start('web', ids).slice(0, silent));
+      expect(fleet.list()).toBe(list);
+    },
+  );
 
   it('timed-out instances are never listed as suspects while another instance sends heartbeats', () => {
     const fleet = new Fleet();
-    fleet.silence(fleet.start('web', 'abcdefghij').slice(1));
+    fleet.stopHeartbeats(fleet.start('web', 'abcdefghij').slice(1));
     expect([...fleet.lists].filter((list) => list.includes('?'))).toEqual([]);
   });
 
   it('timed-out instances are served as suspects once the last healthy instance is gone', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abcd');
-    fleet.silence(servers.slice(0, 3));
+    fleet.stopHeartbeats(servers.slice(0, 3));
     fleet.kill(servers.slice(3));
     expect(fleet.list()).toBe('a?b?c?');
   });
@@ -158,24 +167,24 @@ describe('instances that time out', () => {
   it('suspects are not served when the first and third timeouts are more than a minute apart', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abc');
-    fleet.silence(servers.slice(0, 1), 65_000);
-    fleet.silence(servers.slice(1));
+    fleet.stopHeartbeats(servers.slice(0, 1), 65_000);
+    fleet.stopHeartbeats(servers.slice(1));
     expect(fleet.list()).toBe('');
   });
 
   it('the served suspects exclude an instance that timed out long before the others', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abcd');
-    fleet.silence(servers.slice(0, 1), 65_000);
-    fleet.silence(servers.slice(1));
+    fleet.stopHeartbeats(servers.slice(0, 1), 65_000);
+    fleet.stopHeartbeats(servers.slice(1));
     expect(fleet.list()).toBe('b?c?d?');
   });
 
   it('timeouts are counted separately for each service and namespace', () => {
     const fleet = new Fleet();
-    fleet.operate({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
+    fleet.writeAsOperator({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
     const staging = fleet.start('web', 'abcdef', { namespace: 'staging' });
-    fleet.silence([...fleet.start('web', 'ab'), ...fleet.start('api', 'a'), ...staging]);
+    fleet.stopHeartbeats([...fleet.start('web', 'ab'), ...fleet.start('api', 'a'), ...staging]);
     const lists = ['web', 'api', `${toNamespaceRoot('staging')}/web`].map((name) =>
       fleet.list(name),
     );
@@ -184,30 +193,30 @@ describe('instances that time out', () => {
 
   it('repeated timeouts of the same instance id count as one', () => {
     const fleet = new Fleet();
-    for (let i = 0; i < 4; i++) fleet.silence(fleet.start('web', 'x'));
+    for (let i = 0; i < 4; i++) fleet.stopHeartbeats(fleet.start('web', 'x'));
     expect(fleet.list()).toBe('');
   });
 
   it('suspects are not served while the service has a static instance', () => {
     const fleet = new Fleet();
-    fleet.operate(register('web', 'a', { isStatic: true }));
-    fleet.silence(fleet.start('web', 'xyz'));
+    fleet.writeAsOperator(register('web', 'a', { isStatic: true }));
+    fleet.stopHeartbeats(fleet.start('web', 'xyz'));
     expect(fleet.list()).toBe('a');
   });
 
   it('an instance that is served as a suspect still loses its locks when its session expires', () => {
     const fleet = new Fleet();
-    fleet.operate(create('/lock'));
+    fleet.writeAsOperator(create('/lock'));
     const servers = fleet.start('web', 'abc');
     fleet.write(servers[0]!, create('/lock/a', { nodeKind: 'ephemeral' }));
-    fleet.silence(servers);
+    fleet.stopHeartbeats(servers);
     expect([fleet.nodes('/lock'), fleet.list()]).toEqual([[], 'a?b?c?']);
   });
 
   it('timed-out instances are deregistered immediately when suspectTimeoutMs is 0', () => {
     const fleet = new Fleet();
     fleet.configure({ minimumHealthy: 100, fields: { suspectTimeoutMs: '0' } });
-    fleet.silence(fleet.start('web', 'abc'));
+    fleet.stopHeartbeats(fleet.start('web', 'abc'));
     expect([...fleet.lists].join()).not.toContain('?');
     expect(fleet.list()).toBe('');
   });
@@ -224,19 +233,22 @@ describe('instances that leave without a timeout', () => {
     },
   );
 
-  it.each([0, 500])('instances become suspects after a mass disconnect, with a grace period of %i ms', (graceMs) => {
-    const fleet = new Fleet();
-    fleet.kill(fleet.start('web', 'abcdefghijklmnopqrstuvwx', { graceMs }));
-    expect(fleet.list().replaceAll(/\w/g, '')).toHaveLength(24);
-  });
+  it.each([0, 500])(
+    'instances become suspects after a mass disconnect, with a grace period of %i ms',
+    (graceMs) => {
+      const fleet = new Fleet();
+      fleet.kill(fleet.start('web', 'abcdefghijklmnopqrstuvwx', { graceMs }));
+      expect(fleet.list().replaceAll(/\w/g, '')).toHaveLength(24);
+    },
+  );
 
   it('instances do not become suspects when their sessions are closed or revoked', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abcdef');
     for (const server of servers.slice(0, 3)) fleet.write(server, { kind: 'closeSession' });
     for (const { session } of servers.slice(3))
-      fleet.operate({ kind: 'revokeSession', session, actor: 'ann', reason: '' });
-    fleet.silence(servers);
+      fleet.writeAsOperator({ kind: 'revokeSession', session, actor: 'ann', reason: '' });
+    fleet.stopHeartbeats(servers);
     expect(fleet.list()).toBe('');
   });
 });
@@ -247,42 +259,42 @@ describe('a partition', () => {
   it('the instance list never shrinks while partitioned instances time out one by one', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', IDS);
-    fleet.pass(1_000);
-    fleet.silence(servers, 10_000);
+    fleet.advance(1_000);
+    fleet.stopHeartbeats(servers, 10_000);
     expect(fleet.lists.size).toBeGreaterThan(3);
     expect(fleet.takeSizes()).toEqual([IDS.length]);
   });
 
   it('the instance list never shrinks while instances reconnect one by one after a partition', () => {
     const fleet = new Fleet();
-    fleet.silence(fleet.start('web', IDS), 10_000);
+    fleet.stopHeartbeats(fleet.start('web', IDS), 10_000);
     fleet.takeSizes();
     for (const id of IDS) {
       fleet.start('web', id);
-      fleet.pass(150);
+      fleet.advance(150);
     }
     expect(fleet.takeSizes()).toEqual([IDS.length]);
-    fleet.pass(2_000);
+    fleet.advance(2_000);
     expect(fleet.list()).toBe(IDS);
     expect([...fleet.solo.core.tree.placeholderSessions()]).toEqual([]);
   });
 
   it('after a partition heals, instances that do not reconnect are served for one more timeout', () => {
     const fleet = new Fleet();
-    fleet.silence(fleet.start('web', 'abcde'), 10_000);
+    fleet.stopHeartbeats(fleet.start('web', 'abcde'), 10_000);
     fleet.start('web', 'a');
-    fleet.pass(TIMEOUT_MS - 200);
+    fleet.advance(TIMEOUT_MS - 200);
     fleet.start('web', 'b');
     expect(fleet.list()).toBe('abc?d?e?');
-    fleet.pass(500);
+    fleet.advance(500);
     expect(fleet.list()).toBe('ab');
   });
 
   it('stops serving suspects at once when a new instance registers', () => {
     const fleet = new Fleet();
-    fleet.silence(fleet.start('web', 'abc'));
+    fleet.stopHeartbeats(fleet.start('web', 'abc'));
     fleet.start('web', 'x');
-    fleet.pass(200);
+    fleet.advance(200);
     expect(fleet.list()).toBe('x');
   });
 });
@@ -292,21 +304,24 @@ describe('the protection threshold', () => {
     { ids: 'abcdefghij', silent: 5, list: 'fghij' },
     { ids: 'abcdefghij', silent: 6, list: 'a?b?c?d?e?f?ghij' },
     { ids: 'a', silent: 1, list: 'a?' },
-  ])('with minimumHealthy 50, the instance list is $list after $silent of $ids time out', ({ ids, silent, list }) => {
-    const fleet = new Fleet();
-    fleet.configure({ minimumHealthy: 50 });
-    const servers = fleet.start('web', ids);
-    fleet.pass(1_000);
-    fleet.silence(servers.slice(0, silent), 10_000);
-    expect(fleet.list()).toBe(list);
-    if (list.includes('?')) expect(fleet.takeSizes()).toEqual([ids.length]);
-  });
+  ])(
+    'with minimumHealthy 50, the instance list is $list after $silent of $ids time out',
+    ({ ids, silent, list }) => {
+      const fleet = new Fleet();
+      fleet.configure({ minimumHealthy: 50 });
+      const servers = fleet.start('web', ids);
+      fleet.advance(1_000);
+      fleet.stopHeartbeats(servers.slice(0, silent), 10_000);
+      expect(fleet.list()).toBe(list);
+      if (list.includes('?')) expect(fleet.takeSizes()).toEqual([ids.length]);
+    },
+  );
 
   it('a newly set minimumHealthy threshold also applies to instances that timed out earlier', () => {
     const fleet = new Fleet();
-    fleet.silence(fleet.start('web', 'abc').slice(0, 2));
+    fleet.stopHeartbeats(fleet.start('web', 'abc').slice(0, 2));
     fleet.configure({ minimumHealthy: 50 });
-    fleet.pass(200);
+    fleet.advance(200);
     expect(fleet.list()).toBe('a?b?c');
   });
 
@@ -315,11 +330,11 @@ describe('the protection threshold', () => {
     fleet.configure({ minimumHealthy: 100 });
     const servers = [...fleet.start('web', 'ab'), ...fleet.start('web', 'c', { state: 'DOWN' })];
     const override = { service: 'web', id: 'a', actor: 'ann', reason: '', until: 0 };
-    fleet.operate({ kind: 'setOverride', action: 'drain', ...override });
-    fleet.silence(servers);
+    fleet.writeAsOperator({ kind: 'setOverride', action: 'drain', ...override });
+    fleet.stopHeartbeats(servers);
     expect(fleet.list()).toBe('b?');
-    fleet.operate({ kind: 'setOverride', action: 'lift', ...override });
-    fleet.pass(1_200);
+    fleet.writeAsOperator({ kind: 'setOverride', action: 'lift', ...override });
+    fleet.advance(1_200);
     expect(fleet.list()).toBe('a?b?');
   });
 });
@@ -333,22 +348,25 @@ describe('suspects under a traffic split', () => {
     { weight: 0, silent: 'abcxyz', list: 'a?b?c?' },
     { weight: 5, silent: 'abcxyz', list: 'a?b?c?x?y?z?' },
     { weight: 100, silent: 'abcxyz', list: 'x?y?z?' },
-  ])('with split weight $weight, timeouts of instances $silent leave the instance list $list', ({ weight, silent, list }) => {
-    const fleet = new Fleet();
-    fleet.split(weight);
-    const servers = [...fleet.start('web', 'abc'), ...fleet.start('web', 'xyz', NEW)];
-    fleet.pass(1_000);
-    fleet.silence(servers.filter((_, i) => silent.includes('abcxyz'[i]!)));
-    expect(fleet.list()).toBe(list);
-  });
+  ])(
+    'with split weight $weight, timeouts of instances $silent leave the instance list $list',
+    ({ weight, silent, list }) => {
+      const fleet = new Fleet();
+      fleet.split(weight);
+      const servers = [...fleet.start('web', 'abc'), ...fleet.start('web', 'xyz', NEW_VERSION)];
+      fleet.advance(1_000);
+      fleet.stopHeartbeats(servers.filter((_, i) => silent.includes('abcxyz'[i]!)));
+      expect(fleet.list()).toBe(list);
+    },
+  );
 
   it('with split weight 100, new-version suspects stay listed when an old instance reconnects first', () => {
     const fleet = new Fleet();
     fleet.split(100);
-    const servers = [...fleet.start('web', 'abc'), ...fleet.start('web', 'xyz', NEW)];
-    fleet.silence(servers, 10_000);
+    const servers = [...fleet.start('web', 'abc'), ...fleet.start('web', 'xyz', NEW_VERSION)];
+    fleet.stopHeartbeats(servers, 10_000);
     fleet.start('web', 'a');
-    fleet.pass(1_000);
+    fleet.advance(1_000);
     expect(fleet.list()).toBe('ax?y?z?');
   });
 });
@@ -357,13 +375,16 @@ describe('a registration at the address and port of a suspect', () => {
   it.each([
     ['after the timeout', SETTLE_MS],
     ['before the timeout', 300],
-  ])('a suspect is removed when another service registers at its address and port %s', (_, afterMs) => {
-    const fleet = new Fleet();
-    fleet.silence(fleet.start('web', 'abc'), afterMs);
-    fleet.start('billing', 'abc', { address: 'web' });
-    fleet.pass(SETTLE_MS);
-    expect(fleet.list()).toBe('');
-  });
+  ])(
+    'a suspect is removed when another service registers at its address and port %s',
+    (_, afterMs) => {
+      const fleet = new Fleet();
+      fleet.stopHeartbeats(fleet.start('web', 'abc'), afterMs);
+      fleet.start('billing', 'abc', { address: 'web' });
+      fleet.advance(SETTLE_MS);
+      expect(fleet.list()).toBe('');
+    },
+  );
 
   it('suspects remain when another service at the same address and port times out with them', () => {
     const fleet = new Fleet();
@@ -371,8 +392,8 @@ describe('a registration at the address and port of a suspect', () => {
       ...fleet.start('web', 'abc'),
       ...fleet.start('api', 'abc', { address: 'web' }),
     ];
-    fleet.pass(1_000);
-    fleet.silence(servers);
+    fleet.advance(1_000);
+    fleet.stopHeartbeats(servers);
     expect([fleet.list(), fleet.list('api')]).toEqual(['a?b?c?', 'a?b?c?']);
   });
 });
@@ -384,7 +405,7 @@ describe('probes that get no response', () => {
   it('an instance whose probe timed out goes DOWN one second after another instance responds', () => {
     const fleet = new Fleet();
     timeOut(fleet, fleet.start('web', 'abc')[0]!, 'a');
-    fleet.pass(1_800);
+    fleet.advance(1_800);
     expect(fleet.list()).toBe('bc');
     expect(fleet.nodes(servicePath('web')).map(decodeInstance)[0]!.state).toBe('DOWN');
   });
@@ -392,10 +413,10 @@ describe('probes that get no response', () => {
   it('probe timeouts never shrink the instance list when all instances are partitioned', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abc');
-    fleet.silence(servers, 200);
+    fleet.stopHeartbeats(servers, 200);
     for (const [i, server] of servers.entries()) {
       timeOut(fleet, server, 'abc'[i]!);
-      fleet.pass(400);
+      fleet.advance(400);
     }
     expect([fleet.list(), fleet.takeSizes()]).toEqual(['a?b?c?', [3]]);
   });
@@ -403,12 +424,12 @@ describe('probes that get no response', () => {
   it('probe timeouts never shrink the instance list when each report first renews its session', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abc');
-    fleet.silence(servers, 200);
+    fleet.stopHeartbeats(servers, 200);
     for (const [i, server] of servers.entries()) {
       server.submit({ type: 'touch', number: 1_000 });
-      fleet.pass(300);
+      fleet.advance(300);
       timeOut(fleet, server, 'abc'[i]!);
-      fleet.pass(200);
+      fleet.advance(200);
     }
     expect([fleet.list(), fleet.takeSizes()]).toEqual(['a?b?c?', [3]]);
   });
@@ -418,9 +439,9 @@ describe('a suspect', () => {
   it('dropSuspects removes all suspects of a service, listed or not, and adds an audit entry', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abcd');
-    fleet.silence(servers.slice(0, 3));
+    fleet.stopHeartbeats(servers.slice(0, 3));
     const author = { actor: 'ann', reason: 'rack 7 is off' };
-    fleet.operate({ kind: 'dropSuspects', service: 'web', ...author });
+    fleet.writeAsOperator({ kind: 'dropSuspects', service: 'web', ...author });
     fleet.kill(servers.slice(3));
     expect(fleet.list()).toBe('');
     const { entries } = fleet.solo.core.tree.audit({ before: 0 as never, limit: 9 });
@@ -430,14 +451,17 @@ describe('a suspect', () => {
   it.each([
     [{}, 300_000],
     [{ suspectTimeoutMs: '20000' }, 20_000],
-  ])('with the settings %j, a suspect is removed after %i ms with the reason "expired"', (fields, ms) => {
-    const fleet = new Fleet();
-    fleet.configure({ fields });
-    fleet.silence(fleet.start('web', 'abc'), ms);
-    expect(fleet.list()).toBe('a?b?c?');
-    fleet.pass(TIMEOUT_MS + 1_500);
-    const { tree } = fleet.solo.core;
-    expect([fleet.list(), tree.members.hasSuspects, tree.sessionCount]).toEqual(['', false, 0]);
-    expect(tree.departures('web', 'a').at(-1)!.reason).toBe('expired');
-  });
+  ])(
+    'with the settings %j, a suspect is removed after %i ms with the reason "expired"',
+    (fields, ms) => {
+      const fleet = new Fleet();
+      fleet.configure({ fields });
+      fleet.stopHeartbeats(fleet.start('web', 'abc'), ms);
+      expect(fleet.list()).toBe('a?b?c?');
+      fleet.advance(TIMEOUT_MS + 1_500);
+      const { tree } = fleet.solo.core;
+      expect([fleet.list(), tree.members.hasSuspects, tree.sessionCount]).toEqual(['', false, 0]);
+      expect(tree.departures('web', 'a').at(-1)!.reason).toBe('expired');
+    },
+  );
 });

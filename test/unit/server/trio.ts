@@ -9,7 +9,7 @@ import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
 import { Core, type Effects } from '../../../src/server/core.js';
 import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning.js';
 import { Tree } from '../../../src/state/state-machine.js';
-import { settled } from './settled.js';
+import { settleAndApply } from './settled.js';
 import { TestClient } from './support.js';
 
 const VOTERS = [1, 2, 3].map((n) => ({
@@ -19,23 +19,26 @@ const VOTERS = [1, 2, 3].map((n) => ({
 }));
 const STEP_MS = 15;
 
-export class Trio {
+export class ThreeMemberCluster {
   nowMs = 1_000;
-  readonly ended: string[] = [];
+  readonly sessionEndCauses: string[] = [];
   readonly cores: readonly Core[];
   /**
    * Members that can neither send to nor receive from their peers. Their clients can still reach
    * them.
    */
-  readonly cut = new Set<MemberId>();
+  readonly partitioned = new Set<MemberId>();
   /** Members that can send to their peers but receive nothing (an asymmetric partition). */
-  readonly deaf = new Set<MemberId>();
-  #mail: { readonly from: MemberId; readonly to: MemberId; readonly messages: PeerMessage[] }[] =
-    [];
+  readonly inboundBlocked = new Set<MemberId>();
+  #inFlight: {
+    readonly from: MemberId;
+    readonly to: MemberId;
+    readonly messages: PeerMessage[];
+  }[] = [];
 
   constructor(tuning: Partial<Tuning> = {}) {
-    this.cores = VOTERS.map((_, i) => this.#create(i, { ...DEFAULT_TUNING, ...tuning }));
-    this.pass(2_000);
+    this.cores = VOTERS.map((_, i) => this.#createCore(i, { ...DEFAULT_TUNING, ...tuning }));
+    this.advance(2_000);
   }
 
   get leader(): Core {
@@ -56,8 +59,8 @@ export class Trio {
     return client;
   }
 
-  pass(ms: number): void {
-    for (let left = ms; left > 0; left -= STEP_MS) {
+  advance(ms: number): void {
+    for (let remainingMs = ms; remainingMs > 0; remainingMs -= STEP_MS) {
       this.nowMs += STEP_MS;
       for (const core of this.cores) core.tick();
       this.turn();
@@ -77,25 +80,25 @@ export class Trio {
 
   /** Delivers all in-flight peer messages that are not blocked by a partition. */
   deliver(): void {
-    const mail = this.#mail;
-    this.#mail = [];
-    for (const { from, to, messages } of mail)
-      if (this.#reaches(from, to)) this.#coreOf(to).receive(from, messages);
+    const inFlight = this.#inFlight;
+    this.#inFlight = [];
+    for (const { from, to, messages } of inFlight)
+      if (this.#canReach(from, to)) this.#coreOf(to).receive(from, messages);
   }
 
-  #reaches(from: MemberId, to: MemberId): boolean {
-    return !this.cut.has(from) && !this.cut.has(to) && !this.deaf.has(to);
+  #canReach(from: MemberId, to: MemberId): boolean {
+    return !this.partitioned.has(from) && !this.partitioned.has(to) && !this.inboundBlocked.has(to);
   }
 
   /** Runs one event-loop iteration of one member, without responding to its clients. */
   settle(core: Core): Effects {
     const from = this.idOf(core);
-    const effects = settled(core);
+    const effects = settleAndApply(core);
     const { sends, persists } = effects;
-    for (const [to, messages] of sends) this.#mail.push({ from, to, messages: [...messages] });
+    for (const [to, messages] of sends) this.#inFlight.push({ from, to, messages: [...messages] });
     for (const { token, sendAfter } of persists) {
       for (const message of sendAfter)
-        this.#mail.push({ from, to: message.to, messages: [{ type: 'raft', message }] });
+        this.#inFlight.push({ from, to: message.to, messages: [{ type: 'raft', message }] });
       core.raft.persisted(token);
     }
     return effects;
@@ -105,7 +108,7 @@ export class Trio {
     return this.cores[VOTERS.findIndex((voter) => voter.id === id)]!;
   }
 
-  #create(i: number, tuning: Tuning): Core {
+  #createCore(i: number, tuning: Tuning): Core {
     const self = VOTERS[i]!;
     const { historyEventsMax, historyBytesMax, heartbeatTicks } = tuning;
     const { electionTicksMin, electionTicksMax } = tuning;
@@ -115,7 +118,7 @@ export class Trio {
     const snapshot = { index: NO_INDEX, ...appliedAt };
     const addresses = { peerAddress: self.peerAddress, clientAddress: '', httpAddress: '' };
     const peerAuth = 'required' as const;
-    const about = {
+    const memberInfo = {
       id: self.id,
       name: self.name,
       pid: 1,
@@ -139,8 +142,8 @@ export class Trio {
       appliedAt,
       clock: { nowMs: () => this.nowMs, wallMs: () => 1_790_000_000_000 + this.nowMs },
       tuning,
-      describeSelf: () => about,
-      sessionEnded: (cause) => void this.ended.push(cause),
+      describeSelf: () => memberInfo,
+      sessionEnded: (cause) => void this.sessionEndCauses.push(cause),
       accessDenied: () => {},
       pushed: () => {},
       wake: () => {},

@@ -9,26 +9,26 @@ import {
 
 test('two concurrent upgrade requests get their responses in order, as their log entries are applied', () => {
   const self = asMemberId('1'.repeat(16));
-  const ports = {
+  const deps = {
     state: { tree: { version: MAX_SUPPORTED_VERSION - 1, isVersionAuto: false } },
     clock: { nowMs: () => 0, wallMs: () => 0 },
     raft: { term: 2, configuration: { voters: [{ id: self, name: 'r1' }], learners: [] } },
     peers: {},
     leading: { isOpen: true, propose: () => {} },
   } as unknown as ClusterUpgradesDeps;
-  const upgrades = new ClusterUpgrades(self, ports, {
+  const upgrades = new ClusterUpgrades(self, deps, {
     maxSupportedVersion: MAX_SUPPORTED_VERSION,
     statusMs: 1,
   });
-  const answered: string[] = [];
+  const responses: string[] = [];
   const by = { actor: '', reason: '' };
-  for (const who of ['first', 'second'])
+  for (const requester of ['first', 'second'])
     upgrades.handleRequest(
       { action: 'upgrade', isAuto: false, isDryRun: false, by },
-      ({ revision }) => answered.push(`${who} ${revision}`),
+      ({ revision }) => responses.push(`${requester} ${revision}`),
     );
   upgrades.applied(asRevision(7));
-  expect(answered).toEqual(['first 7']);
+  expect(responses).toEqual(['first 7']);
   upgrades.applied(asRevision(8));
-  expect(answered).toEqual(['first 7', 'second 8']);
+  expect(responses).toEqual(['first 7', 'second 8']);
 });

@@ -10,40 +10,40 @@ import { isWithin, parentPath } from '../../../src/model/path.js';
 import type { Delivery, WatchScope } from '../../../src/server/service.js';
 import { propertyRuns } from '../../support/property-runs.js';
 import { create, remove, set } from '../../support/state/driver.js';
-import { type EventsDelivery, Setting } from './watch-setting.js';
+import { type EventsDelivery, WatchFixture } from './watch-setting.js';
 
 const PATHS = ['/a', '/a/b', '/a/c', '/d'];
 const SCOPES: readonly WatchScope[] = ['node', 'children', 'subtree'];
 
 /** Reference model of a client: the state that it builds by applying every delivery. */
-class Belief {
+class ClientModel {
   nodes = new Map<string, number>();
   revision = 0;
   readonly #scope: WatchScope;
-  readonly #all: readonly TreeEvent[];
+  readonly #allEvents: readonly TreeEvent[];
 
-  constructor(scope: WatchScope, all: readonly TreeEvent[]) {
+  constructor(scope: WatchScope, allEvents: readonly TreeEvent[]) {
     this.#scope = scope;
-    this.#all = all;
+    this.#allEvents = allEvents;
   }
 
-  take(delivery: Delivery): void {
-    if (delivery.type === 'snapshot') this.#show(delivery);
-    if (delivery.type === 'events') this.#hear(delivery.batch);
+  receive(delivery: Delivery): void {
+    if (delivery.type === 'snapshot') this.#applySnapshot(delivery);
+    if (delivery.type === 'events') this.#applyEvents(delivery.batch);
   }
 
-  #show({ nodes, revision }: Delivery & { type: 'snapshot' }): void {
+  #applySnapshot({ nodes, revision }: Delivery & { type: 'snapshot' }): void {
     expect(revision).toBeGreaterThanOrEqual(this.revision);
     this.revision = revision;
     this.nodes = new Map(nodes.map(({ path, stat }) => [path, stat.modifyRevision]));
   }
 
-  #hear({ revision, events }: EventsDelivery['batch']): void {
-    const missed = this.#all.filter(
+  #applyEvents({ revision, events }: EventsDelivery['batch']): void {
+    const expectedEvents = this.#allEvents.filter(
       (event) =>
-        event.revision > this.revision && event.revision <= revision && this.#isMine(event),
+        event.revision > this.revision && event.revision <= revision && this.#isInScope(event),
     );
-    expect(events).toEqual(missed);
+    expect(events).toEqual(expectedEvents);
     expect(new Set(events.map((event) => event.revision))).toEqual(new Set([revision]));
     this.revision = revision;
     for (const { type, path, stat } of events)
@@ -51,7 +51,7 @@ class Belief {
       else this.nodes.set(path, stat.modifyRevision);
   }
 
-  #isMine({ path }: TreeEvent): boolean {
+  #isInScope({ path }: TreeEvent): boolean {
     if (this.#scope === 'node') return path === '/a';
     return this.#scope === 'children' ? parentPath(path) === '/a' : isWithin(path, '/a');
   }
@@ -72,7 +72,7 @@ const step = fc.record({
   which: fc.nat(),
 });
 
-function changeOf(type: string, which: number): CommandBody | undefined {
+function toCommand(type: string, which: number): CommandBody | undefined {
   const path = PATHS[which % PATHS.length]!;
   if (type === 'create') return create(path);
   if (type === 'set') return set(path, `${which}`);
@@ -86,35 +86,36 @@ describe('watch hub under random writes, backpressure and watch restarts', () =>
     const history = fc.constantFrom(2, 5, 1_000);
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), history, (steps, historyEventsMax) => {
-        const setting = new Setting(historyEventsMax);
-        const all: TreeEvent[] = [];
-        const readers = SCOPES.map((scope) => setting.reader('/a', scope, 'snapshot'));
-        const beliefs = SCOPES.map((scope) => new Belief(scope, all));
+        const fixture = new WatchFixture(historyEventsMax);
+        const allEvents: TreeEvent[] = [];
+        const readers = SCOPES.map((scope) => fixture.addWatcher('/a', scope, 'snapshot'));
+        const models = SCOPES.map((scope) => new ClientModel(scope, allEvents));
         const flush = (i: number) => {
           readers[i]!.flush();
-          for (const one of readers[i]!.client.deliveries.splice(0)) beliefs[i]!.take(one);
+          for (const delivery of readers[i]!.client.deliveries.splice(0))
+            models[i]!.receive(delivery);
         };
         for (const { type, which } of steps) {
           const i = which % readers.length;
-          const change = changeOf(type, which);
-          if (change !== undefined) all.push(...setting.do(change));
+          const change = toCommand(type, which);
+          if (change !== undefined) allEvents.push(...fixture.applyAndPublish(change));
           if (type === 'block') readers[i]!.block();
           if (type === 'drain') readers[i]!.drain();
           if (type === 'flush') flush(i);
           if (type === 'restart') {
             flush(i);
             if (readers[i]!.connection.isBlocked) continue;
-            readers[i]!.watch('/a', SCOPES[i]!, beliefs[i]!.revision);
+            readers[i]!.watch('/a', SCOPES[i]!, models[i]!.revision);
           }
         }
         for (let i = 0; i < readers.length; i++) {
           readers[i]!.drain();
           flush(i);
-          const fresh = setting.reader('/a', SCOPES[i]!, 'snapshot');
-          fresh.flush();
-          const truth = new Belief(SCOPES[i]!, all);
-          for (const one of fresh.client.deliveries) truth.take(one);
-          expect(beliefs[i]!.nodes).toEqual(truth.nodes);
+          const newReader = fixture.addWatcher('/a', SCOPES[i]!, 'snapshot');
+          newReader.flush();
+          const expectedModel = new ClientModel(SCOPES[i]!, allEvents);
+          for (const delivery of newReader.client.deliveries) expectedModel.receive(delivery);
+          expect(models[i]!.nodes).toEqual(expectedModel.nodes);
           expect(readers[i]!.connection.laggingCount).toBe(0);
         }
       }),

@@ -3,16 +3,22 @@ import type { Delivery, WatchScope } from '../../../src/server/service.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { create, createDeepTree, remove, set } from '../../support/state/driver.js';
 import { rev } from './support.js';
-import { type EventsDelivery, Setting } from './watch-setting.js';
+import { type EventsDelivery, WatchFixture } from './watch-setting.js';
 
 describe('a watch', () => {
   it('a watch receives only the events within its scope', () => {
-    const setting = new Setting();
-    setting.do(create('/a'), create('/a/b'));
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'), create('/a/b'));
     const scopes: readonly WatchScope[] = ['node', 'children', 'subtree'];
-    const readers = scopes.map((scope) => setting.reader('/a', scope));
-    setting.do(set('/a', 'x'), create('/a/c'), create('/a/b/d'), create('/ab'), set('/a/b', 'y'));
-    expect(readers.map((reader) => reader.take())).toEqual([
+    const readers = scopes.map((scope) => fixture.addWatcher('/a', scope));
+    fixture.applyAndPublish(
+      set('/a', 'x'),
+      create('/a/c'),
+      create('/a/b/d'),
+      create('/ab'),
+      set('/a/b', 'y'),
+    );
+    expect(readers.map((reader) => reader.takeDeliveries())).toEqual([
       ['changed /a'],
       ['created /a/c', 'changed /a/b'],
       ['changed /a', 'created /a/c', 'created /a/b/d', 'changed /a/b'],
@@ -20,78 +26,85 @@ describe('a watch', () => {
   });
 
   it('a watch receives all events of one revision in a single batch', () => {
-    const setting = new Setting();
-    const reader = setting.reader('/', 'subtree');
+    const fixture = new WatchFixture();
+    const reader = fixture.addWatcher('/', 'subtree');
     const operations = [create('/a'), create('/a/b'), set('/a', 'x')];
-    setting.do({ kind: 'transact', guards: [], operations });
-    expect(reader.take()).toEqual(['created /a, created /a/b, changed /a']);
+    fixture.applyAndPublish({ kind: 'transact', guards: [], operations });
+    expect(reader.takeDeliveries()).toEqual(['created /a, created /a/b, changed /a']);
   });
 
   it('watches with the same path and scope share one event batch object', () => {
-    const setting = new Setting();
-    const readers = [1, 2, 3].map(() => setting.reader('/', 'children'));
-    setting.do(create('/a'));
+    const fixture = new WatchFixture();
+    const readers = [1, 2, 3].map(() => fixture.addWatcher('/', 'children'));
+    fixture.applyAndPublish(create('/a'));
     for (const reader of readers) reader.flush();
     const batches = readers.map(({ client }) => (client.deliveries[0] as { batch: object }).batch);
     expect(new Set(batches).size).toBe(1);
   });
 
   it('dispatching events of very deep paths to a few watches is cheap, also with ACLs (rule R25)', () => {
-    const setting = new Setting();
-    setting.do({ ...create('/closed'), acl: [{ scheme: 'user', id: 'ann', permissions: 31 }] });
-    const readers = ['/', '/a/a', '/elsewhere'].map((path) => setting.reader(path, 'subtree'));
-    setting.do(...createDeepTree(1_990, 300));
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish({
+      ...create('/closed'),
+      acl: [{ scheme: 'user', id: 'ann', permissions: 31 }],
+    });
+    const readers = ['/', '/a/a', '/elsewhere'].map((path) => fixture.addWatcher(path, 'subtree'));
+    fixture.applyAndPublish(...createDeepTree(1_990, 300));
     const counts = readers.map((reader) => {
       reader.flush();
-      const told = reader.client.deliveries.filter(({ type }) => type === 'events');
-      return told.reduce((sum, one) => sum + (one as EventsDelivery).batch.events.length, 0);
+      const eventDeliveries = reader.client.deliveries.filter(({ type }) => type === 'events');
+      return eventDeliveries.reduce(
+        (sum, delivery) => sum + (delivery as EventsDelivery).batch.events.length,
+        0,
+      );
     });
     expect(counts).toEqual([2_290, 2_289, 0]);
   });
 
   it('a cancelled watch receives no events and leaves no state in the hub', () => {
-    const setting = new Setting();
-    const reader = setting.reader('/');
+    const fixture = new WatchFixture();
+    const reader = fixture.addWatcher('/');
     reader.watch('/', 'subtree', 'now', 2);
-    setting.hub.stop(reader.connection, 1);
-    setting.do(create('/a'));
-    expect(reader.take()).toEqual(['created /a']);
-    setting.hub.stopAll(reader.connection);
-    expect([setting.hub.count, reader.connection.watches.size]).toEqual([0, 0]);
-    setting.hub.stop(reader.connection, 99);
-    expect(setting.hub.count).toBe(0);
+    fixture.hub.stop(reader.connection, 1);
+    fixture.applyAndPublish(create('/a'));
+    expect(reader.takeDeliveries()).toEqual(['created /a']);
+    fixture.hub.stopAll(reader.connection);
+    expect([fixture.hub.count, reader.connection.watches.size]).toEqual([0, 0]);
+    fixture.hub.stop(reader.connection, 99);
+    expect(fixture.hub.count).toBe(0);
   });
 
   it('a watch that reuses an existing watch id replaces the earlier watch', () => {
-    const setting = new Setting();
-    const reader = setting.reader('/', 'children', 0);
+    const fixture = new WatchFixture();
+    const reader = fixture.addWatcher('/', 'children', 0);
     reader.watch('/a', 'children', 'now');
-    expect([setting.hub.count, reader.connection.laggingCount]).toEqual([1, 0]);
-    setting.do(create('/a'), create('/a/b'));
-    expect(reader.take()).toEqual(['created /a/b']);
+    expect([fixture.hub.count, reader.connection.laggingCount]).toEqual([1, 0]);
+    fixture.applyAndPublish(create('/a'), create('/a/b'));
+    expect(reader.takeDeliveries()).toEqual(['created /a/b']);
   });
 });
 
 describe('a change with more watchers than the fan-out limit', () => {
   it('watchers beyond the fan-out limit catch up from the event history later, in order', () => {
-    const setting = new Setting(100_000, 2);
-    setting.do(create('/a'));
-    const readers = [1, 2, 3, 4].map(() => setting.reader());
-    setting.do(create('/a/1'));
+    const fixture = new WatchFixture(100_000, 2);
+    fixture.applyAndPublish(create('/a'));
+    const readers = [1, 2, 3, 4].map(() => fixture.addWatcher());
+    fixture.applyAndPublish(create('/a/1'));
     expect(readers.map(({ connection }) => connection.laggingCount)).toEqual([0, 0, 1, 1]);
     readers[3]!.flush();
-    setting.do(create('/a/2'));
-    for (const reader of readers) expect(reader.take()).toEqual(['created /a/1', 'created /a/2']);
+    fixture.applyAndPublish(create('/a/2'));
+    for (const reader of readers)
+      expect(reader.takeDeliveries()).toEqual(['created /a/1', 'created /a/2']);
     expect(readers.map(({ connection }) => connection.laggingCount)).toEqual([0, 0, 0, 0]);
   });
 });
 
 describe('starting a watch', () => {
   it('a watch that starts with a snapshot receives the existing nodes in pages', () => {
-    const setting = new Setting();
-    setting.do(create('/a'));
-    for (let i = 0; i < 1_001; i++) setting.do(create(`/a/${i}`));
-    const reader = setting.reader('/a', 'children', 'snapshot');
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'));
+    for (let i = 0; i < 1_001; i++) fixture.applyAndPublish(create(`/a/${i}`));
+    const reader = fixture.addWatcher('/a', 'children', 'snapshot');
     reader.flush();
     const pages = reader.client.deliveries as (Delivery & { type: 'snapshot' })[];
     expect(pages.map(({ nodes, complete, resync }) => [nodes.length, complete, resync])).toEqual([
@@ -101,73 +114,77 @@ describe('starting a watch', () => {
   });
 
   it('a watch on a missing node starts with an empty, complete snapshot', () => {
-    expect(new Setting().reader('/a', 'node', 'snapshot').take()).toEqual(['complete []']);
+    expect(new WatchFixture().addWatcher('/a', 'node', 'snapshot').takeDeliveries()).toEqual([
+      'complete []',
+    ]);
   });
 
   it('a watch that starts from a revision receives every later event', () => {
-    const setting = new Setting();
-    setting.do(create('/a'), create('/a/b'), create('/a/c'));
-    const reader = setting.reader('/a', 'children', 2);
-    setting.do(create('/a/d'));
-    expect(reader.take()).toEqual(['created /a/c', 'created /a/d']);
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'), create('/a/b'), create('/a/c'));
+    const reader = fixture.addWatcher('/a', 'children', 2);
+    fixture.applyAndPublish(create('/a/d'));
+    expect(reader.takeDeliveries()).toEqual(['created /a/c', 'created /a/d']);
     expect(reader.connection.laggingCount).toBe(0);
   });
 
   it('a watch that starts from a compacted revision receives a resync snapshot', () => {
-    const setting = new Setting(1);
-    setting.do(create('/a'), create('/a/b'), create('/a/c'));
-    expect(setting.reader('/a', 'children', 1).take()).toEqual(['marked complete [/a/b /a/c]']);
+    const fixture = new WatchFixture(1);
+    fixture.applyAndPublish(create('/a'), create('/a/b'), create('/a/c'));
+    expect(fixture.addWatcher('/a', 'children', 1).takeDeliveries()).toEqual([
+      'marked complete [/a/b /a/c]',
+    ]);
   });
 
   it('a watch that starts from "now" receives no earlier events', () => {
-    const setting = new Setting();
-    setting.do(create('/a'), create('/a/b'));
-    expect(setting.reader().take()).toEqual([]);
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'), create('/a/b'));
+    expect(fixture.addWatcher().takeDeliveries()).toEqual([]);
   });
 });
 
 describe('a connection with a full send buffer', () => {
   it('a blocked connection resumes from the event history once it drains, without gaps or duplicates', () => {
-    const setting = new Setting();
-    setting.do(create('/a'));
-    const reader = setting.reader();
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'));
+    const reader = fixture.addWatcher();
     reader.block();
-    setting.do(create('/a/1'));
-    expect(reader.take()).toEqual([]);
-    setting.do(create('/a/2'), create('/a/3'));
-    expect(reader.take()).toEqual([]);
+    fixture.applyAndPublish(create('/a/1'));
+    expect(reader.takeDeliveries()).toEqual([]);
+    fixture.applyAndPublish(create('/a/2'), create('/a/3'));
+    expect(reader.takeDeliveries()).toEqual([]);
     reader.drain();
-    expect(reader.take()).toEqual(['created /a/1', 'created /a/2', 'created /a/3']);
-    setting.do(create('/a/4'));
-    expect(reader.take()).toEqual(['created /a/4']);
+    expect(reader.takeDeliveries()).toEqual(['created /a/1', 'created /a/2', 'created /a/3']);
+    fixture.applyAndPublish(create('/a/4'));
+    expect(reader.takeDeliveries()).toEqual(['created /a/4']);
   });
 
   it('a connection with a full send buffer does not delay other watchers', () => {
-    const setting = new Setting();
-    setting.do(create('/a'));
-    const [slow, quick] = [setting.reader(), setting.reader()];
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'));
+    const [slow, fast] = [fixture.addWatcher(), fixture.addWatcher()];
     slow.block();
-    setting.do(create('/a/1'));
+    fixture.applyAndPublish(create('/a/1'));
     slow.flush();
-    quick.flush();
-    setting.do(create('/a/2'));
-    expect(quick.take()).toEqual(['created /a/1', 'created /a/2']);
+    fast.flush();
+    fixture.applyAndPublish(create('/a/2'));
+    expect(fast.takeDeliveries()).toEqual(['created /a/1', 'created /a/2']);
   });
 
   it('a lagging connection catches up one page per event-loop iteration, in revision order', () => {
-    const setting = new Setting();
-    setting.do(create('/a'));
-    const reader = setting.reader();
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'));
+    const reader = fixture.addWatcher();
     reader.block();
-    setting.do(create('/a/first'));
+    fixture.applyAndPublish(create('/a/first'));
     reader.flush();
-    for (let i = 0; i < 9_000; i++) setting.do(set('/a/first', `${i}`));
+    for (let i = 0; i < 9_000; i++) fixture.applyAndPublish(set('/a/first', `${i}`));
     reader.drain();
     const counts: number[] = [];
     for (let turn = 0; turn < 12; turn++) {
       reader.flush();
       counts.push(reader.client.deliveries.length);
-      setting.do(set('/a/first', 'again'));
+      fixture.applyAndPublish(set('/a/first', 'again'));
     }
     expect(counts[0]).toBeLessThan(2_000);
     expect(counts[11]).toBe(9_012);
@@ -177,35 +194,35 @@ describe('a connection with a full send buffer', () => {
   });
 
   it('a connection that stays blocked until its events are compacted receives a resync snapshot', () => {
-    const setting = new Setting(2);
-    setting.do(create('/a'));
-    const reader = setting.reader();
+    const fixture = new WatchFixture(2);
+    fixture.applyAndPublish(create('/a'));
+    const reader = fixture.addWatcher();
     reader.block();
-    setting.do(create('/a/1'));
+    fixture.applyAndPublish(create('/a/1'));
     reader.flush();
-    setting.do(create('/a/2'), create('/a/3'), create('/a/4'), remove('/a/1'));
+    fixture.applyAndPublish(create('/a/2'), create('/a/3'), create('/a/4'), remove('/a/1'));
     reader.drain();
-    expect(reader.take()).toEqual(['created /a/1', 'marked complete [/a/2 /a/3 /a/4]']);
+    expect(reader.takeDeliveries()).toEqual(['created /a/1', 'marked complete [/a/2 /a/3 /a/4]']);
   });
 });
 
 describe("replacing the member's state", () => {
   it('after the state is replaced, every watch gets a resync snapshot and continues on the new state', () => {
-    const setting = new Setting();
-    setting.do(create('/a'), create('/a/b'));
-    const [reader, lagging] = [setting.reader(), setting.reader('/a', 'children', 1)];
-    const other = new Setting();
-    other.do(create('/x'), create('/y'), create('/a'), create('/a/new'));
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'), create('/a/b'));
+    const [reader, lagging] = [fixture.addWatcher(), fixture.addWatcher('/a', 'children', 1)];
+    const other = new WatchFixture();
+    other.applyAndPublish(create('/x'), create('/y'), create('/a'), create('/a/new'));
     const loader = Tree.load(rev(4));
     const { puts } = other.driver.tree.takeDirty().next(100)!;
     // Sort the rows by key, which is the order in which they are read from disk.
     loader.add([...puts].sort((a, b) => Buffer.compare(a.key, b.key)));
-    setting.driver.tree = loader.finish()!;
-    setting.hub.replaceTree(setting.driver.tree);
-    expect(reader.take()).toEqual(['marked complete [/a/new]']);
-    setting.do(create('/a/newer'));
-    expect(reader.take()).toEqual(['created /a/newer']);
-    expect(lagging.take()).toEqual(['marked complete [/a/new /a/newer]']);
+    fixture.driver.tree = loader.finish()!;
+    fixture.hub.replaceTree(fixture.driver.tree);
+    expect(reader.takeDeliveries()).toEqual(['marked complete [/a/new]']);
+    fixture.applyAndPublish(create('/a/newer'));
+    expect(reader.takeDeliveries()).toEqual(['created /a/newer']);
+    expect(lagging.takeDeliveries()).toEqual(['marked complete [/a/new /a/newer]']);
   });
 });
 
@@ -215,18 +232,18 @@ describe('a large snapshot', () => {
   const count = 3_500;
   const scopes = ['children', 'subtree'] as const;
 
-  function large(scope: WatchScope, historyEventsMax?: number) {
-    const setting = new Setting(historyEventsMax);
-    setting.do(create('/a'), create('/b'));
-    for (let i = 0; i < count; i++) setting.do(create(`/a/${i}`));
-    return { setting, reader: setting.reader('/a', scope, 'snapshot') };
+  function createLargeSnapshot(scope: WatchScope, historyEventsMax?: number) {
+    const fixture = new WatchFixture(historyEventsMax);
+    fixture.applyAndPublish(create('/a'), create('/b'));
+    for (let i = 0; i < count; i++) fixture.applyAndPublish(create(`/a/${i}`));
+    return { fixture, reader: fixture.addWatcher('/a', scope, 'snapshot') };
   }
 
   /**
    * Builds the state that a client assembles from the snapshot pages and the events during and
    * after them.
    */
-  function putTogether(deliveries: readonly Delivery[]) {
+  function assembleState(deliveries: readonly Delivery[]) {
     let nodes = new Map<string, number>();
     let isComplete = false;
     for (const delivery of deliveries) {
@@ -244,51 +261,64 @@ describe('a large snapshot', () => {
     return { nodes, isComplete };
   }
 
-  function truth({ driver }: Setting, scope: WatchScope): Map<string, number> {
-    const all = { limit: 10_000, bytesMax: 1e9 };
+  function expectedNodes({ driver }: WatchFixture, scope: WatchScope): Map<string, number> {
+    const listOptions = { limit: 10_000, bytesMax: 1e9 };
     const page =
       scope === 'children'
-        ? driver.tree.children('/a', { ...all, withData: false })
-        : driver.tree.subtree('/a', all);
+        ? driver.tree.children('/a', { ...listOptions, withData: false })
+        : driver.tree.subtree('/a', listOptions);
     return new Map(page!.nodes.map(({ path, stat }) => [path, stat.modifyRevision]));
   }
 
-  it.each(scopes)('a large snapshot is sent one page per iteration and includes concurrent changes (scope %s)', (scope) => {
-    const { setting, reader } = large(scope);
-    for (let turn = 0; turn < 6; turn++) {
+  it.each(scopes)(
+    'a large snapshot is sent one page per iteration and includes concurrent changes (scope %s)',
+    (scope) => {
+      const { fixture, reader } = createLargeSnapshot(scope);
+      for (let turn = 0; turn < 6; turn++) {
+        reader.flush();
+        const changedPaths = [`/a/1${turn}`, `/a/5${turn}`, `/a/9${turn}`];
+        for (const path of changedPaths)
+          fixture.applyAndPublish(remove(path), create(`${path}new`), set(`${path}1`));
+        if (scope === 'subtree') fixture.applyAndPublish(create(`/a/4${turn}/below`));
+      }
       reader.flush();
-      const edge = [`/a/1${turn}`, `/a/5${turn}`, `/a/9${turn}`];
-      for (const path of edge) setting.do(remove(path), create(`${path}new`), set(`${path}1`));
-      if (scope === 'subtree') setting.do(create(`/a/4${turn}/below`));
-    }
-    reader.flush();
-    const { deliveries } = reader.client;
-    const parts = deliveries.filter(({ type }) => type === 'snapshot');
-    expect(parts.length).toBeGreaterThan(3);
-    expect(putTogether(deliveries)).toEqual({ nodes: truth(setting, scope), isComplete: true });
-    expect(reader.connection.laggingCount).toBe(0);
-  });
+      const { deliveries } = reader.client;
+      const parts = deliveries.filter(({ type }) => type === 'snapshot');
+      expect(parts.length).toBeGreaterThan(3);
+      expect(assembleState(deliveries)).toEqual({
+        nodes: expectedNodes(fixture, scope),
+        isComplete: true,
+      });
+      expect(reader.connection.laggingCount).toBe(0);
+    },
+  );
 
-  it.each(scopes)('a large snapshot restarts when the events it needs are compacted (scope %s)', (scope) => {
-    const { setting, reader } = large(scope, 10);
-    reader.flush();
-    reader.block();
-    reader.flush();
-    for (let i = 0; i < 20; i++) setting.do(remove(`/a/${i}`));
-    reader.drain();
-    for (let turn = 0; turn < 6; turn++) reader.flush();
-    const { deliveries } = reader.client;
-    expect(deliveries.some((part) => part.type === 'snapshot' && part.restarted)).toBe(true);
-    expect(putTogether(deliveries)).toEqual({ nodes: truth(setting, scope), isComplete: true });
-  });
+  it.each(scopes)(
+    'a large snapshot restarts when the events it needs are compacted (scope %s)',
+    (scope) => {
+      const { fixture, reader } = createLargeSnapshot(scope, 10);
+      reader.flush();
+      reader.block();
+      reader.flush();
+      for (let i = 0; i < 20; i++) fixture.applyAndPublish(remove(`/a/${i}`));
+      reader.drain();
+      for (let turn = 0; turn < 6; turn++) reader.flush();
+      const { deliveries } = reader.client;
+      expect(deliveries.some((part) => part.type === 'snapshot' && part.restarted)).toBe(true);
+      expect(assembleState(deliveries)).toEqual({
+        nodes: expectedNodes(fixture, scope),
+        isComplete: true,
+      });
+    },
+  );
 
   it('a large snapshot ends up empty when the watched node is deleted while it is being sent', () => {
-    const { setting, reader } = large('children');
+    const { fixture, reader } = createLargeSnapshot('children');
     reader.flush();
-    for (let i = 0; i < count; i++) setting.do(remove(`/a/${i}`));
-    setting.do(remove('/a'));
+    for (let i = 0; i < count; i++) fixture.applyAndPublish(remove(`/a/${i}`));
+    fixture.applyAndPublish(remove('/a'));
     for (let turn = 0; turn < 6; turn++) reader.flush();
     const expected = { nodes: new Map(), isComplete: true };
-    expect(putTogether(reader.client.deliveries)).toEqual(expected);
+    expect(assembleState(reader.client.deliveries)).toEqual(expected);
   });
 });

@@ -9,8 +9,8 @@ import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
 import type { Delivery } from '../../../src/server/service.js';
 import { propertyRuns } from '../../support/property-runs.js';
 import { bytes, create, remove, set } from '../../support/state/driver.js';
-import { Solo, shortly } from './support.js';
-import { Setting } from './watch-setting.js';
+import { formatDelivery, SingleMemberCluster } from './support.js';
+import { WatchFixture } from './watch-setting.js';
 
 /**
  * Returns the revisions of the event batches and snapshots that a client received, in delivery
@@ -23,14 +23,14 @@ function revisionsOf(deliveries: readonly Delivery[]): number[] {
   });
 }
 
-const inOrder = (numbers: readonly number[]) => [...numbers].sort((a, b) => a - b);
+const sortAscending = (numbers: readonly number[]) => [...numbers].sort((a, b) => a - b);
 
 describe('two watches on one connection', () => {
   it('two watches on one connection that catch up from different revisions share one revision order', () => {
-    const setting = new Setting();
-    setting.do(create('/a'), create('/b'));
-    for (let i = 0; i < 5; i++) setting.do(create(`/a/${i}`), create(`/b/${i}`));
-    const reader = setting.reader('/a', 'children', 6);
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'), create('/b'));
+    for (let i = 0; i < 5; i++) fixture.applyAndPublish(create(`/a/${i}`), create(`/b/${i}`));
+    const reader = fixture.addWatcher('/a', 'children', 6);
     reader.watch('/b', 'children', 2, 2);
     reader.flush();
     const revisions = revisionsOf(reader.client.deliveries);
@@ -38,38 +38,41 @@ describe('two watches on one connection', () => {
   });
 
   it('two watches on one connection keep revision order while only one of them is lagging', () => {
-    const setting = new Setting();
-    setting.do(create('/a'), create('/b'));
-    for (let i = 0; i < 3_000; i++) setting.do(set('/a', `${i}`));
-    const reader = setting.reader('/b', 'node', 'now');
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'), create('/b'));
+    for (let i = 0; i < 3_000; i++) fixture.applyAndPublish(set('/a', `${i}`));
+    const reader = fixture.addWatcher('/b', 'node', 'now');
     reader.watch('/a', 'node', 2, 2);
     for (let turn = 0; turn < 6; turn++) {
-      setting.do(set('/b', `${turn}`));
+      fixture.applyAndPublish(set('/b', `${turn}`));
       reader.flush();
     }
     const revisions = revisionsOf(reader.client.deliveries);
     expect(revisions).toHaveLength(3_006);
-    expect(revisions).toEqual(inOrder(revisions));
+    expect(revisions).toEqual(sortAscending(revisions));
     expect(reader.connection.laggingCount).toBe(0);
   });
 
   it('two watches on one connection keep revision order while one receives a large snapshot', () => {
-    const setting = new Setting();
-    setting.do(create('/a'), create('/b'));
-    for (let i = 0; i < 3_500; i++) setting.do(create(`/a/${String(i).padStart(5, '0')}`));
-    const reader = setting.reader('/b', 'node', 'now');
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'), create('/b'));
+    for (let i = 0; i < 3_500; i++)
+      fixture.applyAndPublish(create(`/a/${String(i).padStart(5, '0')}`));
+    const reader = fixture.addWatcher('/b', 'node', 'now');
     reader.watch('/a', 'subtree', 'snapshot', 2);
     for (let turn = 0; turn < 6; turn++) {
-      setting.do(set('/b', `${turn}`), set('/a/00001', `${turn}`));
+      fixture.applyAndPublish(set('/b', `${turn}`), set('/a/00001', `${turn}`));
       reader.flush();
     }
     const { deliveries } = reader.client;
     const revisions = revisionsOf(deliveries);
-    expect(revisions).toEqual(inOrder(revisions));
-    const ofB = deliveries.filter((one) => one.type === 'events' && one.watch === 1);
-    expect(ofB).toHaveLength(6);
-    const pages = deliveries.filter((one) => one.type === 'snapshot');
-    expect(pages.map((one) => one.type === 'snapshot' && one.complete)).toEqual([
+    expect(revisions).toEqual(sortAscending(revisions));
+    const eventsForB = deliveries.filter(
+      (delivery) => delivery.type === 'events' && delivery.watch === 1,
+    );
+    expect(eventsForB).toHaveLength(6);
+    const pages = deliveries.filter((delivery) => delivery.type === 'snapshot');
+    expect(pages.map((delivery) => delivery.type === 'snapshot' && delivery.complete)).toEqual([
       false,
       false,
       false,
@@ -78,13 +81,16 @@ describe('two watches on one connection', () => {
   });
 
   it('snapshot pages of two watches on one connection are sent round-robin', () => {
-    const setting = new Setting();
-    setting.do(create('/a'), create('/b'), create('/b/x'));
-    for (let i = 0; i < 3_500; i++) setting.do(create(`/a/${i}`, { data: bytes('x'.repeat(300)) }));
-    const reader = setting.reader('/a', 'subtree', 'snapshot');
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'), create('/b'), create('/b/x'));
+    for (let i = 0; i < 3_500; i++)
+      fixture.applyAndPublish(create(`/a/${i}`, { data: bytes('x'.repeat(300)) }));
+    const reader = fixture.addWatcher('/a', 'subtree', 'snapshot');
     reader.watch('/b', 'subtree', 'snapshot', 2);
     for (let turn = 0; turn < 8; turn++) reader.flush();
-    const order = reader.client.deliveries.map((one) => one.type === 'snapshot' && one.watch);
+    const order = reader.client.deliveries.map(
+      (delivery) => delivery.type === 'snapshot' && delivery.watch,
+    );
     expect(order.indexOf(2)).toBeLessThan(3);
     expect(order.filter((watch) => watch === 1).length).toBeGreaterThan(3);
   });
@@ -97,30 +103,30 @@ describe('the watches of one connection under random writes and backpressure', (
   it("a connection's watches share one revision order, and each gets every event or a resync snapshot", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), history, (steps, historyEventsMax) => {
-        const setting = new Setting(historyEventsMax);
-        setting.do(create('/a'), create('/a/b'), create('/c'));
-        const reader = setting.reader('/a', 'subtree', 'snapshot');
+        const fixture = new WatchFixture(historyEventsMax);
+        fixture.applyAndPublish(create('/a'), create('/a/b'), create('/c'));
+        const reader = fixture.addWatcher('/a', 'subtree', 'snapshot');
         reader.watch('/c', 'node', 'snapshot', 2);
         reader.watch('/', 'children', 'snapshot', 3);
-        for (const what of steps) {
-          if (what === 'block') reader.block();
-          else if (what === 'drain') reader.drain();
-          else if (what === 'flush') reader.flush();
-          else setting.do(set(what, 'x'));
+        for (const action of steps) {
+          if (action === 'block') reader.block();
+          else if (action === 'drain') reader.drain();
+          else if (action === 'flush') reader.flush();
+          else fixture.applyAndPublish(set(action, 'x'));
         }
         reader.drain();
         for (let turn = 0; turn < 3; turn++) reader.flush();
         const { deliveries } = reader.client;
         const revisions = revisionsOf(deliveries);
-        expect(revisions).toEqual(inOrder(revisions));
+        expect(revisions).toEqual(sortAscending(revisions));
         expect(reader.connection.laggingCount).toBe(0);
         for (const [watch, path] of [
           [1, '/a/b'],
           [2, '/c'],
           [3, '/a'],
         ] as const)
-          expect(lastKnown(deliveries, watch, path)).toBe(
-            setting.driver.tree.get(path)!.stat.modifyRevision,
+          expect(lastSeenRevision(deliveries, watch, path)).toBe(
+            fixture.driver.tree.get(path)!.stat.modifyRevision,
           );
       }),
       { numRuns: propertyRuns(300) },
@@ -132,20 +138,21 @@ describe('the watches of one connection under random writes and backpressure', (
  * Returns the revision of a node's latest change, according to the deliveries that a client
  * received.
  */
-function lastKnown(deliveries: readonly Delivery[], watch: number, path: string): number {
-  let known = 0;
-  for (const one of deliveries) {
-    if (one.type === 'events' && one.watch === watch)
-      for (const event of one.batch.events) if (event.path === path) known = event.revision;
-    if (one.type === 'snapshot' && one.watch === watch)
-      for (const node of one.nodes) if (node.path === path) known = node.stat.modifyRevision;
+function lastSeenRevision(deliveries: readonly Delivery[], watch: number, path: string): number {
+  let revision = 0;
+  for (const delivery of deliveries) {
+    if (delivery.type === 'events' && delivery.watch === watch)
+      for (const event of delivery.batch.events) if (event.path === path) revision = event.revision;
+    if (delivery.type === 'snapshot' && delivery.watch === watch)
+      for (const node of delivery.nodes)
+        if (node.path === path) revision = node.stat.modifyRevision;
   }
-  return known;
+  return revision;
 }
 
 describe('a revision with thousands of events', () => {
   it('a revision with 5,000 events arrives as one batch, for live and catching-up watches alike (W4)', () => {
-    const solo = Solo.led();
+    const solo = SingleMemberCluster.elected();
     const owner = solo.connectSession(1);
     owner.write(create('/a'), 1);
     for (let i = 0; i < 5_000; i++) {
@@ -175,13 +182,13 @@ describe('a revision with thousands of events', () => {
 
 describe('an idle connection', () => {
   it('an idle connection with a watch gets a bookmark at least every second (W5)', () => {
-    const solo = Solo.led();
+    const solo = SingleMemberCluster.elected();
     const reader = solo.connect();
     reader.watch('/');
-    solo.pass(300);
+    solo.advance(300);
     for (let second = 0; second < 5; second++) {
-      reader.take();
-      solo.pass(1_000);
+      reader.takeDeliveries();
+      solo.advance(1_000);
       const bookmarks = reader.deliveries.filter(({ type }) => type === 'bookmark');
       expect(bookmarks.length).toBeGreaterThan(0);
       expect(bookmarks.at(-1)).toMatchObject({ revision: solo.core.tree.revision });
@@ -191,51 +198,65 @@ describe('an idle connection', () => {
 
 describe('event history compaction', () => {
   it('compacting the event history up to just before a deletion still delivers that deletion (W9)', () => {
-    const setting = new Setting(2);
-    setting.do(create('/a'), create('/a/x'), set('/a/x', '1'), remove('/a/x'), create('/a/y'));
-    const { tree } = setting.driver;
+    const fixture = new WatchFixture(2);
+    fixture.applyAndPublish(
+      create('/a'),
+      create('/a/x'),
+      set('/a/x', '1'),
+      remove('/a/x'),
+      create('/a/y'),
+    );
+    const { tree } = fixture.driver;
     expect(tree.compactRevision).toBe(3);
-    expect(setting.reader('/a', 'children', 3).take()).toEqual(['deleted /a/x', 'created /a/y']);
-    expect(setting.reader('/a', 'children', 2).take()).toEqual(['marked complete [/a/y]']);
+    expect(fixture.addWatcher('/a', 'children', 3).takeDeliveries()).toEqual([
+      'deleted /a/x',
+      'created /a/y',
+    ]);
+    expect(fixture.addWatcher('/a', 'children', 2).takeDeliveries()).toEqual([
+      'marked complete [/a/y]',
+    ]);
   });
 
   it('compaction resyncs only the watch that needed the dropped events, and the resync is counted', () => {
-    const setting = new Setting(4);
-    setting.do(create('/a'), create('/b'), create('/a/1'));
-    const reader = setting.reader('/a', 'children', 'now');
+    const fixture = new WatchFixture(4);
+    fixture.applyAndPublish(create('/a'), create('/b'), create('/a/1'));
+    const reader = fixture.addWatcher('/a', 'children', 'now');
     reader.watch('/b', 'children', 'now', 2);
     reader.block();
-    setting.do(create('/a/2'));
+    fixture.applyAndPublish(create('/a/2'));
     reader.flush();
-    setting.do(create('/a/3'));
-    for (let i = 0; i < 4; i++) setting.do(create(`/b/${i}`));
+    fixture.applyAndPublish(create('/a/3'));
+    for (let i = 0; i < 4; i++) fixture.applyAndPublish(create(`/b/${i}`));
     reader.drain();
     reader.flush();
-    const told = reader.client.deliveries.filter(({ type }) => type !== 'bookmark').map(shortly);
+    const received = reader.client.deliveries
+      .filter(({ type }) => type !== 'bookmark')
+      .map(formatDelivery);
     // The first event was pushed before the hub noticed that the send buffer was full.
-    expect(told.at(-1)).toBe('marked complete [/a/1 /a/2 /a/3]');
-    expect(told.filter((text) => text.startsWith('marked'))).toHaveLength(1);
-    expect(told.filter((text) => text.startsWith('created /b'))).toHaveLength(4);
-    expect(setting.hub.resyncs).toBe(1);
+    expect(received.at(-1)).toBe('marked complete [/a/1 /a/2 /a/3]');
+    expect(received.filter((text) => text.startsWith('marked'))).toHaveLength(1);
+    expect(received.filter((text) => text.startsWith('created /b'))).toHaveLength(4);
+    expect(fixture.hub.resyncs).toBe(1);
   });
 });
 
 describe('a client that stops reading', () => {
   it('a client that stops reading is sent at most its buffer limit plus one page, then is resynced', () => {
-    const solo = Solo.led({ historyEventsMax: 500 });
+    const solo = SingleMemberCluster.elected({ historyEventsMax: 500 });
     const writer = solo.connect();
     writer.write(create('/a'));
     writer.write(create('/a/x'));
     solo.turn();
     const reader = solo.connect();
-    let handed = 0;
+    let deliveredBytes = 0;
     const sink = {
       deliver: (batch: readonly Delivery[]) => {
-        for (const one of batch)
-          if (one.type === 'events') for (const { data } of one.batch.events) handed += data.length;
+        for (const delivery of batch)
+          if (delivery.type === 'events')
+            for (const { data } of delivery.batch.events) deliveredBytes += data.length;
         reader.deliveries.push(...batch);
       },
-      unsentBytes: () => handed,
+      unsentBytes: () => deliveredBytes,
     };
     reader.attachment = solo.core.attach({ identities: [], ordered: true }, sink);
     reader.watch('/a', 'snapshot');
@@ -246,50 +267,50 @@ describe('a client that stops reading', () => {
       if (i % 10 === 0) solo.turn();
     }
     solo.turn();
-    expect(handed).toBeLessThan(2 * ATTACHMENT_UNSENT_BYTES_MAX);
-    handed = 0;
-    reader.take();
+    expect(deliveredBytes).toBeLessThan(2 * ATTACHMENT_UNSENT_BYTES_MAX);
+    deliveredBytes = 0;
+    reader.takeDeliveries();
     reader.attachment.drained();
     solo.turn();
-    expect(reader.take()).toContain('marked complete [/a/x]');
+    expect(reader.takeDeliveries()).toContain('marked complete [/a/x]');
   });
 });
 
 describe('a client that resumes reading', () => {
   it('a client that resumes reading gets the missed events in chunks of about the send buffer limit', () => {
-    const setting = new Setting();
-    setting.do(create('/a'));
-    const reader = setting.reader('/a', 'node', 'now');
+    const fixture = new WatchFixture();
+    fixture.applyAndPublish(create('/a'));
+    const reader = fixture.addWatcher('/a', 'node', 'now');
     reader.block();
-    setting.do(set('/a', '0'));
+    fixture.applyAndPublish(set('/a', '0'));
     reader.flush();
-    for (let i = 0; i < 200; i++) setting.do(set('/a', `${i}`.repeat(10_000)));
+    for (let i = 0; i < 200; i++) fixture.applyAndPublish(set('/a', `${i}`.repeat(10_000)));
     reader.drain();
-    const pieces: number[] = [];
+    const chunkSizes: number[] = [];
     while (reader.connection.laggingCount > 0) {
       reader.client.deliveries.length = 0;
       reader.flush();
-      const batches = reader.client.deliveries.filter((one) => one.type === 'events');
-      pieces.push(
+      const batches = reader.client.deliveries.filter((delivery) => delivery.type === 'events');
+      chunkSizes.push(
         batches.flatMap(({ batch }) => batch.events).reduce((sum, e) => sum + e.data.length, 0),
       );
     }
-    expect(Math.max(...pieces)).toBeLessThan(ATTACHMENT_UNSENT_BYTES_MAX + 30_000);
-    expect(pieces.length).toBeGreaterThan(10);
+    expect(Math.max(...chunkSizes)).toBeLessThan(ATTACHMENT_UNSENT_BYTES_MAX + 30_000);
+    expect(chunkSizes.length).toBeGreaterThan(10);
   });
 });
 
 describe('a watch from a revision that the cluster never reached', () => {
   it('a watch from a future revision is treated as another cluster epoch and gets a resync snapshot (W8)', () => {
-    const solo = Solo.led();
+    const solo = SingleMemberCluster.elected();
     const writer = solo.connect();
     writer.write(create('/a'));
     solo.turn();
-    const future = solo.core.tree.revision + 3;
+    const futureRevision = solo.core.tree.revision + 3;
     const reader = solo.connect();
-    reader.watch('/', future);
-    solo.pass(100);
-    const [begun, snapshot] = reader.take();
-    expect([begun, snapshot]).toEqual(['1 done', 'marked complete [/a]']);
+    reader.watch('/', futureRevision);
+    solo.advance(100);
+    const [watchResponse, snapshot] = reader.takeDeliveries();
+    expect([watchResponse, snapshot]).toEqual(['1 done', 'marked complete [/a]']);
   });
 });

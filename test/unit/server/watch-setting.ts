@@ -11,24 +11,24 @@ import type { Delivery, WatchScope } from '../../../src/server/service.js';
 import { WatchHub } from '../../../src/server/watches/watch-hub.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { Driver } from '../../support/state/driver.js';
-import { loneConnection, rev, type TestClient } from './support.js';
+import { createStandaloneConnection, rev, type TestClient } from './support.js';
 
 export type EventsDelivery = Delivery & { type: 'events' };
-type Start = 'now' | 'snapshot' | number;
+type WatchStart = 'now' | 'snapshot' | number;
 
-class Reader {
+class TestWatcher {
   readonly connection: ClientConnection;
   readonly client: TestClient;
   readonly #hub: WatchHub;
 
   constructor(hub: WatchHub) {
-    const { connection, client } = loneConnection();
+    const { connection, client } = createStandaloneConnection();
     this.connection = connection;
     this.client = client;
     this.#hub = hub;
   }
 
-  watch(path: string, scope: WatchScope, start: Start, watch = 1): void {
+  watch(path: string, scope: WatchScope, start: WatchStart, watch = 1): void {
     const from = typeof start === 'number' ? rev(start) : start;
     this.#hub.start(this.connection, {
       type: 'watch',
@@ -52,37 +52,37 @@ class Reader {
   }
 
   block(): void {
-    this.client.unsent = ATTACHMENT_UNSENT_BYTES_MAX + 1;
+    this.client.bufferedBytes = ATTACHMENT_UNSENT_BYTES_MAX + 1;
   }
 
   drain(): void {
-    this.client.unsent = 0;
+    this.client.bufferedBytes = 0;
     this.connection.drained();
   }
 
-  take(): string[] {
+  takeDeliveries(): string[] {
     this.flush();
-    return this.client.take();
+    return this.client.takeDeliveries();
   }
 }
 
-export class Setting {
+export class WatchFixture {
   readonly driver: Driver;
   readonly hub: WatchHub;
 
-  constructor(historyEventsMax = 100_000, toldAtOnceMax?: number) {
+  constructor(historyEventsMax = 100_000, fanOutMax?: number) {
     this.driver = new Driver(new Tree({ historyEventsMax }));
     this.driver.checksInvariants = false;
-    this.hub = new WatchHub(this.driver.tree, toldAtOnceMax);
+    this.hub = new WatchHub(this.driver.tree, fanOutMax);
   }
 
-  reader(path = '/a', scope: WatchScope = 'children', start: Start = 'now'): Reader {
-    const reader = new Reader(this.hub);
+  addWatcher(path = '/a', scope: WatchScope = 'children', start: WatchStart = 'now'): TestWatcher {
+    const reader = new TestWatcher(this.hub);
     reader.watch(path, scope, start);
     return reader;
   }
 
-  do(...bodies: readonly CommandBody[]): readonly TreeEvent[] {
+  applyAndPublish(...bodies: readonly CommandBody[]): readonly TreeEvent[] {
     return bodies.flatMap((body) => {
       const { events } = this.driver.apply(body);
       this.hub.publish(events);

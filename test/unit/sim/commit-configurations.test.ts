@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
 import { CommitConfigurations } from '../../sim/checkers/inside/commit-configurations.js';
-import { raftAt, run, Setting } from '../../sim/checkers/proof/setting.js';
+import { CheckerFixture, fakeRaft, singleEntryBatch } from '../../sim/checkers/proof/setting.js';
 import { createConfiguration } from '../../support/raft/entries.js';
 
 interface Scenario {
@@ -15,13 +15,13 @@ interface Scenario {
 
 /** What the checker reports when c commits an entry of term 1 that is on the disks of a and c. */
 function check({ before, after, leaderTerm = 1 }: Scenario): string {
-  const setting = new Setting();
+  const setting = new CheckerFixture();
   const logs = new Map(['a', 'b', 'c', 'd', 'e'].map((name) => [name, setting.log(name)]));
-  for (const name of ['a', 'c']) logs.get(name)!.writing({ runs: [run(1, 1)] })();
+  for (const name of ['a', 'c']) logs.get(name)!.writing({ runs: [singleEntryBatch(1, 1)] })();
   const known = createConfiguration(before.split(' '));
   const latest = createConfiguration(after.split(' '));
-  const leader = raftAt([1], { role: 'leader', term: asTerm(leaderTerm), configuration: latest });
-  const follower = raftAt([1], {
+  const leader = fakeRaft([1], { role: 'leader', term: asTerm(leaderTerm), configuration: latest });
+  const follower = fakeRaft([1], {
     commitIndex: asIndex(1),
     configuration: known,
     committedConfiguration: known,
@@ -36,7 +36,7 @@ function check({ before, after, leaderTerm = 1 }: Scenario): string {
     follower,
     electorates,
   );
-  return setting.found;
+  return setting.violationText;
 }
 
 describe('a commit by a follower that lacks the latest configuration', () => {

@@ -9,19 +9,22 @@ import { DamagedCluster } from '../../sim/damage.js';
  * Time allowed for the transfer. It is far less than a failed transfer followed by an election
  * would take.
  */
-const HANDED_OVER_WITHIN_MS = 200;
+const TRANSFER_MS_MAX = 200;
 
 test('a departing leader transfers leadership to the follower that is not paused', async () => {
-  for (const which of [0, 1]) {
-    const cluster = await DamagedCluster.founded(11);
+  for (const pausedIndex of [0, 1]) {
+    const cluster = await DamagedCluster.bootstrap(11);
     await cluster.write(5);
     const leader = cluster.leader!;
-    const followers = cluster.members.filter((one) => one !== leader);
-    followers[which]!.pause(60_000);
-    await cluster.pass(400);
+    const followers = cluster.members.filter((member) => member !== leader);
+    followers[pausedIndex]!.pause(60_000);
+    await cluster.advance(400);
     const leftAtMs = cluster.world.nowMs();
     void leader.member!.leave(1_000);
-    await cluster.until('the other follower is the leader', () => cluster.leader === followers[1 - which]);
-    expect(cluster.world.nowMs() - leftAtMs).toBeLessThan(HANDED_OVER_WITHIN_MS);
+    await cluster.until(
+      'the other follower is the leader',
+      () => cluster.leader === followers[1 - pausedIndex],
+    );
+    expect(cluster.world.nowMs() - leftAtMs).toBeLessThan(TRANSFER_MS_MAX);
   }
 });

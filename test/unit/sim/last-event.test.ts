@@ -6,37 +6,37 @@
 import { expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
 import type { Delivery } from '../../../src/server/service.js';
-import { Inside } from '../../sim/checkers/inside/inside.js';
+import { WhiteBoxChecker } from '../../sim/checkers/inside/inside.js';
 import { Cluster } from '../../sim/cluster.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
 
-const LINK = { floorMs: 1, meanMs: 1, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 };
-const CALM = { members: 3, network: LINK, linksDiffer: false, diskDelayMsMax: 1 };
+const LINK = { minDelayMs: 1, meanMs: 1, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 };
+const NO_FAULTS = { members: 3, network: LINK, linksDiffer: false, diskDelayMsMax: 1 };
 
 test("an entry's apply time is that of the leader's response, even if the leader crashes while responding", async () => {
   const world = new World(1);
-  const cluster = new Cluster(world, { ...drawSwarm(world), ...CALM });
-  const inside = new Inside(cluster);
-  const pass = (ms: number) => world.run(ms, () => inside.step());
+  const cluster = new Cluster(world, { ...drawSwarm(world), ...NO_FAULTS });
+  const inspector = new WhiteBoxChecker(cluster);
+  const advance = (ms: number) => world.run(ms, () => inspector.step());
   for (const sim of cluster.members) sim.start();
-  await pass(3_000);
+  await advance(3_000);
   const leader = cluster.members.find(({ member }) => member?.core.raft.isReady)!;
 
-  let answeredMs = 0;
+  let respondedAtMs = 0;
   const deliver = (batch: readonly Delivery[]) => {
     if (!batch.some(({ type }) => type === 'outcome')) return;
-    answeredMs = world.nowMs();
+    respondedAtMs = world.nowMs();
     leader.stop('kill');
   };
   const create = { kind: 'create', path: '/a', nodeKind: 'persistent', sequential: false } as const;
   const body = encodeBody({ ...create, data: new Uint8Array(0), ttlMs: 0, acl: [] });
   const write = { type: 'write', id: 1, timeoutMs: 1_000, kind: 'create', body, seq: 0 } as const;
   leader.connect({ deliver, unsentBytes: () => 0 }).use((attachment) => attachment.submit([write]));
-  await pass(3_000);
+  await advance(3_000);
 
-  expect(answeredMs).toBeGreaterThan(0);
-  const created = inside.tell().entries!.find(({ body }) => body.kind === 'create');
-  expect(created).toMatchObject({ body: { path: '/a' }, appliedMs: answeredMs });
+  expect(respondedAtMs).toBeGreaterThan(0);
+  const created = inspector.getGroundTruth().entries!.find(({ body }) => body.kind === 'create');
+  expect(created).toMatchObject({ body: { path: '/a' }, appliedMs: respondedAtMs });
   expect(cluster.problems).toEqual([]);
 });

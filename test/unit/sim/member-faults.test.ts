@@ -10,25 +10,31 @@ import type { SimMember } from '../../sim/sim-member.js';
 
 const WAIT_MS = 2_000;
 
-function ask(at: SimMember, request: MembershipRequest): { told?: MembershipResponse } {
-  const asked: { told?: MembershipResponse } = {};
-  at.changeMembers(request, (answer) => {
-    asked.told = answer;
+function sendMembershipRequest(
+  target: SimMember,
+  request: MembershipRequest,
+): { response?: MembershipResponse } {
+  const pending: { response?: MembershipResponse } = {};
+  target.changeMembers(request, (result) => {
+    pending.response = result;
   });
-  return asked;
+  return pending;
 }
 
-async function answerOf(
+async function requestAndWait(
   cluster: DamagedCluster,
   request: MembershipRequest,
 ): Promise<MembershipResponse> {
-  await cluster.until('a leader is ready', () => cluster.leader?.member?.core.raft.isReady === true);
-  const asked = ask(cluster.leader!, request);
-  await cluster.until('the request has a response', () => asked.told !== undefined);
-  return asked.told!;
+  await cluster.until(
+    'a leader is ready',
+    () => cluster.leader?.member?.core.raft.isReady === true,
+  );
+  const pending = sendMembershipRequest(cluster.leader!, request);
+  await cluster.until('the request has a response', () => pending.response !== undefined);
+  return pending.response!;
 }
 
-const act = (action: 'remove' | 'promote', name: string) =>
+const membershipRequest = (action: 'remove' | 'promote', name: string) =>
   ({ action, name, isDryRun: false, by: { actor: '', reason: '' } }) as const;
 
 function votersAt({ member }: SimMember): string {
@@ -37,12 +43,12 @@ function votersAt({ member }: SimMember): string {
 }
 
 test('H1: an unreachable joining member never becomes a voter, blocks no writes, and can be removed', async () => {
-  const cluster = await DamagedCluster.founded(21);
-  const lost = { id: cluster.add('r4').id, name: 'r4', peerAddress: 'nowhere:1' };
+  const cluster = await DamagedCluster.bootstrap(21);
+  const unreachable = { id: cluster.add('r4').id, name: 'r4', peerAddress: 'nowhere:1' };
   expect(
-    await answerOf(cluster, {
+    await requestAndWait(cluster, {
       action: 'join',
-      member: lost,
+      member: unreachable,
       by: { actor: 'member:r4', reason: '' },
     }),
   ).toMatchObject({
@@ -50,37 +56,50 @@ test('H1: an unreachable joining member never becomes a voter, blocks no writes,
   });
   await cluster.write(50);
   expect(votersAt(cluster.leader!)).toBe('r1,r2,r3');
-  expect(await answerOf(cluster, act('promote', 'r4'))).toMatchObject({ code: 'QUORUM_AT_RISK' });
+  expect(await requestAndWait(cluster, membershipRequest('promote', 'r4'))).toMatchObject({
+    code: 'QUORUM_AT_RISK',
+  });
   expect(await cluster.change(cluster.leader!)).toMatchObject({ type: 'outcome' });
-  expect((await answerOf(cluster, act('remove', 'r4'))).code).toBeUndefined();
+  expect((await requestAndWait(cluster, membershipRequest('remove', 'r4'))).code).toBeUndefined();
   expect(cluster.leader!.member!.core.raft.configuration.learners).toEqual([]);
   expect(cluster.problems).toEqual([]);
 });
 
 test('H2: of two members that act as leader, only the one with a majority can change the membership', async () => {
-  const cluster = await DamagedCluster.founded(22);
+  const cluster = await DamagedCluster.bootstrap(22);
   const { world, network } = cluster;
-  const old = cluster.leader!;
-  const [one, other] = cluster.members.filter((sim) => sim !== old) as [SimMember, SimMember];
-  for (const { id } of [one, other]) {
-    network.cut(old.id, id);
-    network.cut(id, old.id);
+  const oldLeader = cluster.leader!;
+  const [first, second] = cluster.members.filter((sim) => sim !== oldLeader) as [
+    SimMember,
+    SimMember,
+  ];
+  for (const { id } of [first, second]) {
+    network.cut(oldLeader.id, id);
+    network.cut(id, oldLeader.id);
   }
-  const inVain = ask(old, act('remove', one.name));
-  const leads = () => [one, other].find(({ member }) => member?.core.raft.isReady);
-  await cluster.until('the majority has elected a leader', () => leads() !== undefined);
-  const done = ask(leads()!, act('remove', old.name));
-  await cluster.until('the request has a response', () => done.told !== undefined);
-  expect(done.told!.code).toBeUndefined();
+  const minorityRequest = sendMembershipRequest(oldLeader, membershipRequest('remove', first.name));
+  const findNewLeader = () => [first, second].find(({ member }) => member?.core.raft.isReady);
+  await cluster.until('the majority has elected a leader', () => findNewLeader() !== undefined);
+  const majorityRequest = sendMembershipRequest(
+    findNewLeader()!,
+    membershipRequest('remove', oldLeader.name),
+  );
+  await cluster.until('the request has a response', () => majorityRequest.response !== undefined);
+  expect(majorityRequest.response!.code).toBeUndefined();
   // The outcome of the old leader's request is still unknown. It must not be reported as a success.
-  expect(inVain.told === undefined || inVain.told.code !== undefined).toBe(true);
-  for (const { id } of [one, other]) {
-    network.heal(old.id, id);
-    network.heal(id, old.id);
+  expect(
+    minorityRequest.response === undefined || minorityRequest.response.code !== undefined,
+  ).toBe(true);
+  for (const { id } of [first, second]) {
+    network.heal(oldLeader.id, id);
+    network.heal(id, oldLeader.id);
   }
-  await cluster.until('the old leader learns that it was removed', () => old.failure !== undefined);
-  expect(old.failure).toMatchObject({ code: 'REMOVED' });
-  expect([one, other].map(votersAt)).toEqual(Array(2).fill(`${one.name},${other.name}`));
+  await cluster.until(
+    'the old leader learns that it was removed',
+    () => oldLeader.failure !== undefined,
+  );
+  expect(oldLeader.failure).toMatchObject({ code: 'REMOVED' });
+  expect([first, second].map(votersAt)).toEqual(Array(2).fill(`${first.name},${second.name}`));
   expect([cluster.problems, world.nowMs() > WAIT_MS]).toEqual([[], true]);
 });
 
@@ -88,29 +107,38 @@ test('H2: of two members that act as leader, only the one with a majority can ch
  * Delays after the request at which the leader crashes. They range from before any follower has
  * received the change to after all members have it on disk.
  */
-const MOMENTS_MS = [0, 1, 2, 3, 5, 8];
+const CRASH_DELAYS_MS = [0, 1, 2, 3, 5, 8];
 
-test.each(MOMENTS_MS)(
+test.each(CRASH_DELAYS_MS)(
   'H18: all members agree on the membership when the leader crashes %i ms after a removal request',
   async (afterMs) => {
-    const cluster = await DamagedCluster.founded(30 + afterMs);
+    const cluster = await DamagedCluster.bootstrap(30 + afterMs);
     const leader = cluster.leader!;
-    const gone = cluster.members.find((sim) => sim !== leader)!;
-    ask(leader, act('remove', gone.name));
-    await cluster.pass(afterMs);
+    const removedMember = cluster.members.find((sim) => sim !== leader)!;
+    sendMembershipRequest(leader, membershipRequest('remove', removedMember.name));
+    await cluster.advance(afterMs);
     leader.stop('power');
-    await cluster.pass(WAIT_MS);
+    await cluster.advance(WAIT_MS);
     leader.start();
-    const staying = cluster.members.filter((sim) => sim !== gone);
-    await cluster.until('a leader is ready', () => cluster.leader?.member?.core.raft.isReady === true);
-    await cluster.pass(WAIT_MS);
-    expect(new Set(staying.map(votersAt)).size).toBe(1);
+    const remaining = cluster.members.filter((sim) => sim !== removedMember);
+    await cluster.until(
+      'a leader is ready',
+      () => cluster.leader?.member?.core.raft.isReady === true,
+    );
+    await cluster.advance(WAIT_MS);
+    expect(new Set(remaining.map(votersAt)).size).toBe(1);
     // Repeating the request completes the removal if the first attempt did not.
-    const again = await answerOf(cluster, act('remove', gone.name));
-    expect([undefined, 'INVALID_ARGUMENT']).toContain(again.code);
-    await cluster.until('the member learns that it was removed', () => gone.failure !== undefined);
-    expect(new Set(staying.map(votersAt))).toEqual(
-      new Set([staying.map(({ name }) => name).join()]),
+    const retryResult = await requestAndWait(
+      cluster,
+      membershipRequest('remove', removedMember.name),
+    );
+    expect([undefined, 'INVALID_ARGUMENT']).toContain(retryResult.code);
+    await cluster.until(
+      'the member learns that it was removed',
+      () => removedMember.failure !== undefined,
+    );
+    expect(new Set(remaining.map(votersAt))).toEqual(
+      new Set([remaining.map(({ name }) => name).join()]),
     );
     expect(cluster.problems).toEqual([]);
   },

@@ -4,10 +4,10 @@
  * disks in virtual time and restores them later.
  */
 import { expect, test } from 'vitest';
-import { copyDisk, DamagedCluster, type DiskCopy, putBack } from '../../sim/damage.js';
+import { copyDisk, DamagedCluster, type DiskCopy, restoreDisk } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 
-async function copied(sim: SimMember): Promise<DiskCopy> {
+async function takeDiskCopy(sim: SimMember): Promise<DiskCopy> {
   sim.stop('kill');
   const copy = copyDisk(sim);
   sim.start();
@@ -15,20 +15,23 @@ async function copied(sim: SimMember): Promise<DiskCopy> {
 }
 
 test('a member restored from an old disk copy does not elect a leader that lacks entries it acknowledged', async () => {
-  const cluster = await DamagedCluster.founded(11);
+  const cluster = await DamagedCluster.bootstrap(11);
   const [behind, witness, restored] = cluster.members as [SimMember, SimMember, SimMember];
-  const copy = await copied(restored);
+  const copy = await takeDiskCopy(restored);
   await cluster.write(20);
   behind.stop('kill');
   await cluster.write(100);
   restored.stop('kill');
-  await putBack(cluster, restored, copy);
+  await restoreDisk(cluster, restored, copy);
   restored.start();
-  await cluster.until('the restored member is in quarantine', () => restored.member?.core.parts.quarantine.isOn === true);
+  await cluster.until(
+    'the restored member is in quarantine',
+    () => restored.member?.core.parts.quarantine.isOn === true,
+  );
   expect(restored.fencings).toBe(1);
   witness.stop('kill');
   behind.start();
-  await cluster.pass(5_000);
+  await cluster.advance(5_000);
   expect(cluster.leader).toBeUndefined();
 
   witness.start();
@@ -38,9 +41,9 @@ test('a member restored from an old disk copy does not elect a leader that lacks
 });
 
 test('a member restored from a disk copy that lacks its vote is fenced and does not vote again', async () => {
-  const cluster = await DamagedCluster.founded(14);
+  const cluster = await DamagedCluster.bootstrap(14);
   const restored = cluster.members[2]!;
-  const copy = await copied(restored);
+  const copy = await takeDiskCopy(restored);
   const deposed = cluster.leader!;
   deposed.stop('kill');
   await cluster.until('a new leader is elected', () => cluster.leader !== undefined);
@@ -48,10 +51,10 @@ test('a member restored from a disk copy that lacks its vote is fenced and does 
   await cluster.untilEqual();
   const { term } = cluster.leader!.member!.core.raft;
   restored.stop('kill');
-  await putBack(cluster, restored, copy);
+  await restoreDisk(cluster, restored, copy);
   restored.start();
   await cluster.until('the restored member is fenced', () => restored.fencings === 1);
-  const fenced = cluster.said.find(({ fields }) => fields.event === 'member.fenced');
+  const fenced = cluster.logMessages.find(({ fields }) => fields.event === 'member.fenced');
   expect(fenced?.text).toContain(`term ${term}`);
   await cluster.untilEqual();
   expect(restored.member!.core.raft.term).toBeGreaterThanOrEqual(term);
@@ -59,15 +62,15 @@ test('a member restored from a disk copy that lacks its vote is fenced and does 
 });
 
 test('writes through a restored member are not mistaken for duplicates, even after a full cluster restart', async () => {
-  const cluster = await DamagedCluster.founded(12);
+  const cluster = await DamagedCluster.bootstrap(12);
   const restored = cluster.members[2]!;
-  const copy = await copied(restored);
+  const copy = await takeDiskCopy(restored);
   await cluster.until('the member has a quorum', () => restored.member?.core.hasQuorum === true);
   expect(await cluster.change(restored)).toMatchObject({ type: 'outcome' });
   await cluster.untilEqual();
   for (const sim of cluster.members) sim.stop('kill');
-  await putBack(cluster, restored, copy);
-  await cluster.pass(1_000);
+  await restoreDisk(cluster, restored, copy);
+  await cluster.advance(1_000);
   for (const sim of cluster.members) sim.start();
   await cluster.until('the restored member accepts requests', () => restored.member !== undefined);
   expect(await cluster.change(restored)).toMatchObject({ type: 'outcome' });
@@ -76,12 +79,12 @@ test('writes through a restored member are not mistaken for duplicates, even aft
 });
 
 test('a member that only lost power is never fenced as an old disk copy', async () => {
-  const cluster = await DamagedCluster.founded(13);
+  const cluster = await DamagedCluster.bootstrap(13);
   for (let round = 0; round < 30; round++) {
     const sim = cluster.world.random.pick(cluster.members);
     await cluster.write(cluster.world.random.below(8));
     sim.stop('power');
-    await cluster.pass(cluster.world.random.below(1_500));
+    await cluster.advance(cluster.world.random.below(1_500));
     sim.start();
   }
   await cluster.untilEqual();

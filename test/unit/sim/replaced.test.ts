@@ -11,51 +11,56 @@ import { Cluster } from '../../sim/cluster.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
 
-const CALM = {
+const NO_FAULTS = {
   members: 3,
   tuning: DEFAULT_TUNING,
   raftLimits: RAFT_LIMITS_DEFAULT,
   diskDelayMsMax: 1,
-  network: { floorMs: 0.2, meanMs: 0.4, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 },
+  network: { minDelayMs: 0.2, meanMs: 0.4, loss: 0, repeat: 0, overtake: 0, silentDeath: 0 },
   linksDiffer: false,
 };
 
-test.each([21, 22, 23, 24])('SDK clients switch to a replacement cluster and drop the old instance list (seed %i)', async (seed) => {
-  const world = new World(seed);
-  const cluster = new Cluster(world, { ...drawSwarm(world), ...CALM });
-  const pass = (ms: number): Promise<void> => world.run(ms, () => undefined);
-  const machine = (name: string): Machine =>
-    new Machine({ cluster, name, random: world.stream(name), timeoutMs: 2_000 });
-  const [caller, stays, leaves] = [machine('caller'), machine('stays'), machine('leaves')];
-  for (const member of cluster.members) member.start();
-  await pass(1_500);
-  const view = caller.client.discover('web');
-  const seen: string[] = [];
-  const ours = cluster.history;
-  view.subscribe(({ state, clusterEpoch, instances }) => {
-    const ids = instances.map(({ id }) => id);
-    seen.push(`${state} ${clusterEpoch === ours ? 'ours' : 'other'} ${ids}`);
-  });
-  const both = [stays, leaves].map(({ name, client }) =>
-    client.register('web', { address: '10.0.0.1', port: name.length }, { id: name }),
-  );
-  await pass(1_000);
-  await Promise.all(both);
-  expect(seen.at(-1)).toMatch(/^LIVE ours (stays,leaves|leaves,stays)$/);
+test.each([21, 22, 23, 24])(
+  'SDK clients switch to a replacement cluster and drop the old instance list (seed %i)',
+  async (seed) => {
+    const world = new World(seed);
+    const cluster = new Cluster(world, { ...drawSwarm(world), ...NO_FAULTS });
+    const advance = (ms: number): Promise<void> => world.run(ms, () => undefined);
+    const machine = (name: string): Machine =>
+      new Machine({ cluster, name, random: world.stream(name), timeoutMs: 2_000 });
+    const [caller, survivor, vanishing] = [machine('caller'), machine('stays'), machine('leaves')];
+    for (const member of cluster.members) member.start();
+    await advance(1_500);
+    const view = caller.client.discover('web');
+    const updates: string[] = [];
+    const originalEpoch = cluster.history;
+    view.subscribe(({ state, clusterEpoch, instances }) => {
+      const ids = instances.map(({ id }) => id);
+      updates.push(`${state} ${clusterEpoch === originalEpoch ? 'ours' : 'other'} ${ids}`);
+    });
+    const registrations = [survivor, vanishing].map(({ name, client }) =>
+      client.register('web', { address: '10.0.0.1', port: name.length }, { id: name }),
+    );
+    await advance(1_000);
+    await Promise.all(registrations);
+    expect(updates.at(-1)).toMatch(/^LIVE ours (stays,leaves|leaves,stays)$/);
 
-  cluster.replace('power');
-  leaves.die('vanish');
-  await pass(500 + world.stream('pause').below(4_000));
-  for (const member of cluster.members) {
-    member.start();
-    await pass(world.stream('between').below(600));
-  }
-  await pass(20_000);
-  expect(seen.at(-1)).toBe('LIVE other stays');
-  // Instances known from the old cluster must never appear in the new cluster's instance list.
-  expect(
-    seen.filter((each) => /^(LIVE|CONFIRMED_EMPTY) other/.test(each) && each.includes('leaves')),
-  ).toEqual([]);
-  expect(cluster.history).not.toBe(ours);
-  expect(caller.client.describe().clusterEpoch).toBe(cluster.history);
-});
+    cluster.replace('power');
+    vanishing.die('vanish');
+    await advance(500 + world.stream('pause').below(4_000));
+    for (const member of cluster.members) {
+      member.start();
+      await advance(world.stream('between').below(600));
+    }
+    await advance(20_000);
+    expect(updates.at(-1)).toBe('LIVE other stays');
+    // Instances known from the old cluster must never appear in the new cluster's instance list.
+    expect(
+      updates.filter(
+        (update) => /^(LIVE|CONFIRMED_EMPTY) other/.test(update) && update.includes('leaves'),
+      ),
+    ).toEqual([]);
+    expect(cluster.history).not.toBe(originalEpoch);
+    expect(caller.client.describe().clusterEpoch).toBe(cluster.history);
+  },
+);

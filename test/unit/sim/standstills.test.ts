@@ -8,20 +8,20 @@ import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
 import { clientNetOf } from '../../sim/clients/net/client-net.js';
 import { Cluster } from '../../sim/cluster.js';
-import { Standstills } from '../../sim/standstills.js';
+import { OverloadScenario } from '../../sim/standstills.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
 
-const CALM = { members: 3, tuning: DEFAULT_TUNING, raftLimits: RAFT_LIMITS_DEFAULT };
+const BASE_OPTIONS = { members: 3, tuning: DEFAULT_TUNING, raftLimits: RAFT_LIMITS_DEFAULT };
 
 test('a continuously writing client makes progress whenever a new client does, despite process pauses', async () => {
   const world = new World(1);
-  const cluster = new Cluster(world, { ...drawSwarm(world), ...CALM, diskDelayMsMax: 1 });
+  const cluster = new Cluster(world, { ...drawSwarm(world), ...BASE_OPTIONS, diskDelayMsMax: 1 });
   clientNetOf(cluster);
   cluster.slowDown();
   for (const member of cluster.members) member.start();
   await world.run(1_500);
-  const stop = new Standstills(cluster, world.stream('standstills')).start();
+  const stop = new OverloadScenario(cluster, world.stream('standstills')).start();
   await world.run(12_000);
   stop();
   expect(cluster.problems).toEqual([]);

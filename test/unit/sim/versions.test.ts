@@ -7,21 +7,21 @@ import { expect, test } from 'vitest';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
-import { askUpgrade } from '../../sim/upgrading.js';
+import { requestUpgrade } from '../../sim/upgrading.js';
 import { redact } from '../../support/redact.js';
 
 /** The cluster version that this build supports, and the next one. */
-const [NOW, NEXT] = [MAX_SUPPORTED_VERSION, MAX_SUPPORTED_VERSION + 1];
+const [CURRENT, NEXT] = [MAX_SUPPORTED_VERSION, MAX_SUPPORTED_VERSION + 1];
 const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
 
 /** Starts three members, the last of which runs the older build, and enables automatic upgrades. */
-async function mixed(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
-  const cluster = new DamagedCluster(7, { ...tuning, maxSupportedVersion: NOW });
+async function startMixedCluster(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
+  const cluster = new DamagedCluster(7, { ...tuning, maxSupportedVersion: CURRENT });
   const [one, two, old] = cluster.members as [SimMember, SimMember, SimMember];
   for (const member of [one, two]) member.maxSupportedVersion = NEXT;
   for (const member of cluster.members) member.start();
-  await cluster.pass(3_000);
-  await askUpgrade(cluster, { isAuto: true });
+  await cluster.advance(3_000);
+  await requestUpgrade(cluster, { isAuto: true });
   return [cluster, old];
 }
 
@@ -39,19 +39,21 @@ const versions = ({ members }: DamagedCluster) =>
  * Upgrades the old member just long enough to report the new version, then stops it. The others
  * raise the cluster version and write entries that the old build cannot read.
  */
-async function left(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
-  const [cluster, old] = await mixed(tuning);
+async function leaveOneMemberBehind(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
+  const [cluster, old] = await startMixedCluster(tuning);
   restart(old, NEXT);
-  const said = () => {
+  const hasReportedVersion = () => {
     const core = cluster.leader?.member?.core;
     return (
       cluster.leader !== old &&
       core?.peers.statuses.get(old.id)?.status.maxSupportedVersion === NEXT
     );
   };
-  await cluster.until('the member has reported its supported version', said);
+  await cluster.until('the member has reported its supported version', hasReportedVersion);
   old.stop('kill');
-  await cluster.until('the version is raised while the member is down', () => versions(cluster).includes(NEXT));
+  await cluster.until('the version is raised while the member is down', () =>
+    versions(cluster).includes(NEXT),
+  );
   expect(old.isUp).toBe(false);
   await cluster.write(60);
   return [cluster, old];
@@ -59,11 +61,11 @@ async function left(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {
 
 const VERSIONS = {
   next: new RegExp(`\\b${NEXT}\\b`, 'g'),
-  now: new RegExp(`\\b${NOW}\\b`, 'g'),
+  now: new RegExp(`\\b${CURRENT}\\b`, 'g'),
   index: /\d+/g,
 };
 
-async function untilRefused(cluster: DamagedCluster, old: SimMember): Promise<string> {
+async function waitForVersionFailure(cluster: DamagedCluster, old: SimMember): Promise<string> {
   await cluster.until('the old member has stopped', () => old.failure !== undefined);
   expect(old.failure).toMatchObject({ code: 'NEWER_VERSION' });
   const { message } = old.failure!;
@@ -75,7 +77,7 @@ async function untilRefused(cluster: DamagedCluster, old: SimMember): Promise<st
  * Asserts that the others commit writes without the stopped member, and that it catches up
  * completely once it runs the newer build.
  */
-async function carriesOn(cluster: DamagedCluster, old: SimMember): Promise<void> {
+async function expectRecoversAfterUpgrade(cluster: DamagedCluster, old: SimMember): Promise<void> {
   await cluster.write(20);
   expect(await cluster.change(cluster.leader!)).toMatchObject({ type: 'outcome' });
   restart(old, NEXT);
@@ -85,13 +87,13 @@ async function carriesOn(cluster: DamagedCluster, old: SimMember): Promise<void>
 }
 
 test('the cluster version stays while one member runs an older build, and rises soon after its upgrade', async () => {
-  const [cluster, old] = await mixed();
+  const [cluster, old] = await startMixedCluster();
   await cluster.write(20);
-  expect(versions(cluster)).toEqual([NOW, NOW, NOW]);
+  expect(versions(cluster)).toEqual([CURRENT, CURRENT, CURRENT]);
   restart(old, NEXT);
   await cluster.until(
     'all members are at the next version',
-    () => versions(cluster).every((one) => one === NEXT),
+    () => versions(cluster).every((version) => version === NEXT),
     5_000,
   );
   await cluster.write(20);
@@ -100,34 +102,36 @@ test('the cluster version stays while one member runs an older build, and rises 
 });
 
 test('a member that is too old stops before an entry it cannot read, and continues once upgraded', async () => {
-  const [cluster, old] = await left();
-  restart(old, NOW);
-  const message = await untilRefused(cluster, old);
+  const [cluster, old] = await leaveOneMemberBehind();
+  restart(old, CURRENT);
+  const message = await waitForVersionFailure(cluster, old);
   expect(redact(message, VERSIONS)).toMatchInlineSnapshot(
     `"NEWER_VERSION: entry <index> requires cluster version <next>, but this build supports only up to version <now>"`,
   );
-  await carriesOn(cluster, old);
+  await expectRecoversAfterUpgrade(cluster, old);
 });
 
 test('a member rejects a snapshot of a newer version before installing it, and does not treat it as damage', async () => {
-  const [cluster, old] = await left(SHORT_LOG);
-  restart(old, NOW);
-  const message = await untilRefused(cluster, old);
+  const [cluster, old] = await leaveOneMemberBehind(SHORT_LOG);
+  restart(old, CURRENT);
+  const message = await waitForVersionFailure(cluster, old);
   expect(redact(message, VERSIONS)).toMatchInlineSnapshot(
     `"NEWER_VERSION: the other members' state requires cluster version <next>, but this build supports only up to version <now>"`,
   );
-  await carriesOn(cluster, old);
+  await expectRecoversAfterUpgrade(cluster, old);
 });
 
 test('a member downgraded below the cluster version refuses to start and leaves its disk unchanged', async () => {
   for (const tuning of [{}, SHORT_LOG]) {
-    const cluster = await DamagedCluster.founded(7, { ...tuning, maxSupportedVersion: NEXT });
+    const cluster = await DamagedCluster.bootstrap(7, { ...tuning, maxSupportedVersion: NEXT });
     expect(versions(cluster)).toEqual([NEXT, NEXT, NEXT]);
     await cluster.write(60);
-    const old = cluster.members.find((one) => one !== cluster.leader)!;
-    restart(old, NOW);
-    expect(await untilRefused(cluster, old)).toMatch(`on this disk needs cluster version ${NEXT}`);
+    const old = cluster.members.find((member) => member !== cluster.leader)!;
+    restart(old, CURRENT);
+    expect(await waitForVersionFailure(cluster, old)).toMatch(
+      `on this disk needs cluster version ${NEXT}`,
+    );
     expect(old.isUp).toBe(false);
-    await carriesOn(cluster, old);
+    await expectRecoversAfterUpgrade(cluster, old);
   }
 });

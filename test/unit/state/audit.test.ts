@@ -13,7 +13,7 @@ import { ROOT } from '../../../src/model/path.js';
 import { AuditLog } from '../../../src/state/audit.js';
 import { DirtyTracker } from '../../../src/state/dirty-tracking.js';
 
-class Log {
+class AuditFixture {
   readonly log = new AuditLog(new DirtyTracker());
   #revision = 0;
 
@@ -22,7 +22,7 @@ class Log {
     this.#revision = rows.at(-1)?.revision ?? 0;
   }
 
-  act(actor: string, action: AuditAction = 'drain', times = 1, root = ROOT): void {
+  record(actor: string, action: AuditAction = 'drain', times = 1, root = ROOT): void {
     for (let i = 0; i < times; i++) {
       const revision = asRevision(++this.#revision);
       const subject = qualifyName(root, `${revision}`);
@@ -41,12 +41,13 @@ class Log {
 }
 
 it("the audit log retains other actors' entries and access changes while one token floods it with drains", () => {
-  const log = new Log();
-  log.act('bob as token:web', 'access', 5);
-  log.act('ann as cert:ann', 'memberRemove', 3);
-  log.act('ann as cert:ann', 'drain', 40);
+  const log = new AuditFixture();
+  log.record('bob as token:web', 'access', 5);
+  log.record('ann as cert:ann', 'memberRemove', 3);
+  log.record('ann as cert:ann', 'drain', 40);
   // The actor can choose any display name, so eviction must go by its token.
-  for (let i = 0; i < 12_000; i++) log.act(`name ${i} as token:web`, i % 2 ? 'drain' : 'undrain');
+  for (let i = 0; i < 12_000; i++)
+    log.record(`name ${i} as token:web`, i % 2 ? 'drain' : 'undrain');
   expect(log.log.size).toBe(AUDIT_ENTRIES_MAX);
   expect(log.countOf('bob as token:web', 'access')).toBe(5);
   expect(log.countOf('ann as cert:ann', 'memberRemove', 'drain')).toBe(43);
@@ -54,21 +55,21 @@ it("the audit log retains other actors' entries and access changes while one tok
 });
 
 it("the audit log retains other namespaces' entries while one namespace floods it under many names", () => {
-  const log = new Log();
+  const log = new AuditFixture();
   const [staging, shop] = [toNamespaceRoot('staging'), toNamespaceRoot('shop')];
-  log.act('ann as cert:ann', 'access', 20);
-  log.act('as token:shop/bob', 'access', 20, shop);
-  for (let i = 0; i < 12_000; i++) log.act(`as token:staging/${i}`, 'access', 1, staging);
+  log.record('ann as cert:ann', 'access', 20);
+  log.record('as token:shop/bob', 'access', 20, shop);
+  for (let i = 0; i < 12_000; i++) log.record(`as token:staging/${i}`, 'access', 1, staging);
   expect(log.countOf('ann as cert:ann', 'access')).toBe(20);
   expect(log.countOf('as token:shop/bob', 'access')).toBe(20);
 });
 
 it('the audit log reserves 3000 entries for access and membership changes, shared fairly among actors', () => {
-  const log = new Log();
-  log.act('ann', 'access', 2_000);
-  log.act('bob', 'drain', 8_000);
+  const log = new AuditFixture();
+  log.record('ann', 'access', 2_000);
+  log.record('bob', 'drain', 8_000);
   expect([log.countOf('ann', 'access'), log.countOf('bob', 'drain')]).toEqual([2_000, 8_000]);
-  log.act('carl', 'memberVoters', 2_000);
+  log.record('carl', 'memberVoters', 2_000);
   expect(log.countOf('bob', 'drain')).toBe(7_000);
   expect([log.countOf('ann', 'access'), log.countOf('carl', 'memberVoters')]).toEqual([
     1_500, 1_500,
@@ -77,7 +78,7 @@ it('the audit log reserves 3000 entries for access and membership changes, share
 
 it('an audit log loaded from its rows evicts the same entries as the original', () => {
   const actions: readonly AuditAction[] = ['drain', 'access', 'settings'];
-  const some = fc.array(
+  const actionRuns = fc.array(
     fc.record({
       who: fc.constantFrom('ann', 'bob', 'carl as cert:ann'),
       action: fc.constantFrom(...actions),
@@ -87,15 +88,15 @@ it('an audit log loaded from its rows evicts the same entries as the original', 
     { minLength: 12, maxLength: 24 },
   );
   fc.assert(
-    fc.property(some, some, (before, after) => {
-      const lasting = new Log();
-      for (const { who, action, times, root } of before) lasting.act(who, action, times, root);
-      const loaded = new Log(lasting.rows);
-      for (const log of [lasting, loaded])
-        for (const { who, action, times, root } of after) log.act(who, action, times, root);
-      const kept = ({ rows }: Log) => rows.map(({ revision }) => revision);
-      expect(kept(loaded)).toEqual(kept(lasting));
-      expect(lasting.log.size).toBe(lasting.rows.length);
+    fc.property(actionRuns, actionRuns, (before, after) => {
+      const original = new AuditFixture();
+      for (const { who, action, times, root } of before) original.record(who, action, times, root);
+      const loaded = new AuditFixture(original.rows);
+      for (const log of [original, loaded])
+        for (const { who, action, times, root } of after) log.record(who, action, times, root);
+      const retainedRevisions = ({ rows }: AuditFixture) => rows.map(({ revision }) => revision);
+      expect(retainedRevisions(loaded)).toEqual(retainedRevisions(original));
+      expect(original.log.size).toBe(original.rows.length);
     }),
     { numRuns: 3 },
   );

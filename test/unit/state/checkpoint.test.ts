@@ -30,7 +30,7 @@ import { anyWideScript, type Step } from './scripts.js';
 /**
  * In-memory row store for tests. It applies checkpoint slices and returns all rows in key order.
  */
-class Store {
+class RowStoreFake {
   readonly #rows = new Map<string, Row>();
   deleted = 0;
 
@@ -59,34 +59,35 @@ class Store {
     tree.checkTree();
     const digest = new StoredDigest();
     for (const { key, value } of rows) digest.add(key, value);
-    if (digest.toHex() !== tree.digest()) throw new Error("the digest of the stored rows differs from the loaded tree's digest");
+    if (digest.toHex() !== tree.digest())
+      throw new Error("the digest of the stored rows differs from the loaded tree's digest");
     return tree;
   }
 }
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
-const everything = { limit: 1e6, bytesMax: 1e9 };
+const NO_LIMITS = { limit: 1e6, bytesMax: 1e9 };
 /**
  * Applies the steps and returns results that can be compared across trees. ACL ids are local to
  * each tree, so they are replaced with the ACLs themselves.
  */
-const run = (driver: Driver, steps: readonly Step[]) =>
+const applySteps = (driver: Driver, steps: readonly Step[]) =>
   steps.map(({ body, asking }) => {
     // Departed instances carry node records with tree-specific storage offsets, so only their paths
     // are compared.
     const { events, departures = [], ...result } = driver.apply(body, asking);
-    const shown = events.map((event) => {
+    const comparableEvents = events.map((event) => {
       const { aclId, ...rest } = eventWith(event);
       return { ...rest, acl: driver.tree.acl(aclId) };
     });
     return {
       ...result,
-      events: shown,
+      events: comparableEvents,
       left: departures.map(({ node, departureCause }) => [node.path, departureCause]),
     };
   });
 
-function quiet(tree = new Tree()): Driver {
+function uncheckedDriver(tree = new Tree()): Driver {
   const driver = new Driver(tree);
   driver.checksInvariants = false;
   return driver;
@@ -95,20 +96,22 @@ function quiet(tree = new Tree()): Driver {
 describe('a tree loaded from a checkpoint', () => {
   it("a tree loaded from a checkpoint has the original's digest and applies later entries identically", () => {
     fc.assert(
-      fc.property(anyWideScript, fc.nat(), (script, cut) => {
-        const at = cut % script.length;
-        const saved = quiet();
-        run(saved, script.slice(0, at));
-        const store = new Store();
-        const dirty = saved.tree.takeDirty();
+      fc.property(anyWideScript, fc.nat(), (script, splitSeed) => {
+        const index = splitSeed % script.length;
+        const original = uncheckedDriver();
+        applySteps(original, script.slice(0, index));
+        const store = new RowStoreFake();
+        const dirty = original.tree.takeDirty();
         store.write(dirty);
-        expect(dirty.digest).toBe(saved.tree.digest());
-        const loaded = quiet(store.load(saved.tree.revision));
-        loaded.time = saved.time;
-        expect(loaded.tree.digest()).toBe(saved.tree.digest());
-        expect(loaded.tree.subtree('/', everything)).toEqual(saved.tree.subtree('/', everything));
-        expect(run(loaded, script.slice(at))).toEqual(run(saved, script.slice(at)));
-        expect(loaded.tree.digest()).toBe(saved.tree.digest());
+        expect(dirty.digest).toBe(original.tree.digest());
+        const loaded = uncheckedDriver(store.load(original.tree.revision));
+        loaded.time = original.time;
+        expect(loaded.tree.digest()).toBe(original.tree.digest());
+        expect(loaded.tree.subtree('/', NO_LIMITS)).toEqual(original.tree.subtree('/', NO_LIMITS));
+        expect(applySteps(loaded, script.slice(index))).toEqual(
+          applySteps(original, script.slice(index)),
+        );
+        expect(loaded.tree.digest()).toBe(original.tree.digest());
         loaded.tree.checkTree();
       }),
       { numRuns: propertyRuns(150) },
@@ -118,22 +121,23 @@ describe('a tree loaded from a checkpoint', () => {
   it('a checkpoint written in slices, with entries applied in between, loads to the state of its revision', () => {
     fc.assert(
       fc.property(anyWideScript, fc.array(fc.nat(5), { minLength: 5 }), (script, pauses) => {
-        const driver = quiet();
-        const store = new Store();
-        let saved: DirtyRows | undefined;
+        const driver = uncheckedDriver();
+        const store = new RowStoreFake();
+        let pendingRows: DirtyRows | undefined;
         let i = 0;
-        script.forEach((step, at) => {
-          run(driver, [step]);
-          const slice = saved?.next(1 + pauses[at % pauses.length]!);
+        script.forEach((step, index) => {
+          applySteps(driver, [step]);
+          const slice = pendingRows?.next(1 + pauses[index % pauses.length]!);
           if (slice !== undefined) {
             store.writeSlice(slice);
             return;
           }
-          if (saved !== undefined) expect(store.load(saved.revision).digest()).toBe(saved.digest);
-          if (pauses[i++ % pauses.length]! < 2) saved = driver.tree.takeDirty();
-          else saved = undefined;
+          if (pendingRows !== undefined)
+            expect(store.load(pendingRows.revision).digest()).toBe(pendingRows.digest);
+          if (pauses[i++ % pauses.length]! < 2) pendingRows = driver.tree.takeDirty();
+          else pendingRows = undefined;
         });
-        if (saved !== undefined) store.write(saved);
+        if (pendingRows !== undefined) store.write(pendingRows);
         store.write(driver.tree.takeDirty());
         expect(store.load(driver.tree.revision).digest()).toBe(driver.tree.digest());
         driver.tree.checkTree();
@@ -157,7 +161,7 @@ describe('a tree loaded from a checkpoint', () => {
     expect(events[0]!.data).toBe(NULL_DATA);
     driver.execute(create('/null/child'));
     driver.execute(setAcl('/null', [{ scheme: 'world', id: 'anyone', permissions: 1 }]));
-    const store = new Store();
+    const store = new RowStoreFake();
     store.write(driver.tree.takeDirty());
     const loaded = store.load(driver.tree.revision);
     expect(paths.map((path) => isNull(path))).toEqual([true, false, false, true]);
@@ -165,31 +169,31 @@ describe('a tree loaded from a checkpoint', () => {
   });
 
   it('loading a checkpoint fails when a node is duplicated, out of order, or precedes its parent', () => {
-    const driver = quiet();
+    const driver = uncheckedDriver();
     for (const path of ['/a', '/a/b', '/c']) driver.execute(create(path));
-    const store = new Store();
+    const store = new RowStoreFake();
     store.write(driver.tree.takeDirty());
     const [root, a, b, c] = store.rows() as [Row, Row, Row, Row];
-    const isState = (rows: readonly Row[]) => {
+    const loadsSuccessfully = (rows: readonly Row[]) => {
       const loader = Tree.load(driver.tree.revision);
       loader.add(rows);
       return loader.finish() !== undefined;
     };
-    expect(isState([root, a, b, c])).toBe(true);
-    const bad = [
+    expect(loadsSuccessfully([root, a, b, c])).toBe(true);
+    const invalidOrders = [
       [root, a, a, b, c],
       [root, root, a, b, c],
       [root, a, c, b],
       [root, b, a, c],
       [a, root],
     ];
-    for (const rows of bad) expect(isState(rows)).toBe(false);
+    for (const rows of invalidOrders) expect(loadsSuccessfully(rows)).toBe(false);
   });
 
   it('a tree loaded from a checkpoint reports earlier revisions as compacted', () => {
-    const driver = quiet();
-    run(driver, [{ body: create('/a'), asking: {} }]);
-    const store = new Store();
+    const driver = uncheckedDriver();
+    applySteps(driver, [{ body: create('/a'), asking: {} }]);
+    const store = new RowStoreFake();
     store.write(driver.tree.takeDirty());
     const loaded = store.load(driver.tree.revision);
     expect(loaded.since(asRevision(0), () => true)).toBe('compacted');
@@ -204,7 +208,7 @@ describe('a checkpoint', () => {
   it('a checkpoint contains only the rows that changed since the previous checkpoint', () => {
     const driver = new Driver();
     for (const path of ['/a', '/b', '/c']) driver.execute(create(path));
-    const store = new Store();
+    const store = new RowStoreFake();
     store.write(driver.tree.takeDirty());
     expect(store.rows()).toHaveLength(4);
     driver.execute(set('/b', 'x'));
@@ -230,7 +234,7 @@ describe('a checkpoint', () => {
   it('a checkpoint omits thousands of short-lived nodes and includes the nodes that remain', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
-    const store = new Store();
+    const store = new RowStoreFake();
     for (let i = 0; i < 3_000; i++) {
       driver.execute(create(`/gone-${i}`));
       if (i % 10 === 0) driver.execute(create(`/stays-${i}`));
@@ -243,18 +247,18 @@ describe('a checkpoint', () => {
   });
 
   it('a checkpoint includes a node whose delete was rolled back, whether or not it was saved before', () => {
-    const refused = {
+    const failingTransaction = {
       kind: 'transact',
       guards: [],
       operations: [remove('/a'), create('/a'), remove('/no')],
     } as const;
-    for (const isKnown of [true, false]) {
+    for (const isCheckpointed of [true, false]) {
       const driver = new Driver();
-      const store = new Store();
-      if (!isKnown) store.write(driver.tree.takeDirty());
+      const store = new RowStoreFake();
+      if (!isCheckpointed) store.write(driver.tree.takeDirty());
       driver.execute(create('/a'));
-      if (isKnown) store.write(driver.tree.takeDirty());
-      expect(driver.executeForCode(refused)).toBe('NO_NODE');
+      if (isCheckpointed) store.write(driver.tree.takeDirty());
+      expect(driver.executeForCode(failingTransaction)).toBe('NO_NODE');
       store.write(driver.tree.takeDirty());
       expect(store.load(driver.tree.revision).get('/a')).toEqual(driver.tree.get('/a'));
     }
@@ -262,7 +266,7 @@ describe('a checkpoint', () => {
 
   it('a checkpoint deletes the row of a node that an earlier checkpoint saved', () => {
     const driver = new Driver();
-    const store = new Store();
+    const store = new RowStoreFake();
     driver.execute(create('/a'));
     store.write(driver.tree.takeDirty());
     driver.execute(remove('/a'));
@@ -283,12 +287,12 @@ describe('a checkpoint', () => {
 });
 
 describe('damaged checkpoint rows', () => {
-  const saved = () => {
+  const createSavedRows = () => {
     const driver = new Driver();
     const session = driver.open();
     driver.execute(create('/a'));
     driver.execute(create('/a/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
-    const store = new Store();
+    const store = new RowStoreFake();
     store.write(driver.tree.takeDirty());
     return { rows: store.rows(), driver };
   };
@@ -302,24 +306,24 @@ describe('damaged checkpoint rows', () => {
     ['a node without its parent', 2],
     ['an ephemeral without its session', 0],
   ])('loading a checkpoint fails when it contains %s', (_, missing) => {
-    const { rows } = saved();
+    const { rows } = createSavedRows();
     expect(load(rows)).toBeDefined();
     expect(load(rows.filter((_row, i) => i !== missing))).toBeUndefined();
   });
 
   it('a missing checkpoint row changes the digest of the loaded tree', () => {
-    const { rows, driver } = saved();
+    const { rows, driver } = createSavedRows();
     expect(load(rows)!.digest()).toBe(driver.tree.digest());
     expect(load(rows.slice(0, -1))!.digest()).not.toBe(driver.tree.digest());
   });
 
   it('loading a checkpoint with any byte flipped never throws, and never yields the original digest', () => {
-    const { rows, driver } = saved();
-    rows.forEach((row, at) => {
+    const { rows, driver } = createSavedRows();
+    rows.forEach((row, index) => {
       for (let i = 0; i < row.value.length; i++) {
         const value = row.value.slice();
         value[i]! ^= 0x11;
-        const tree = load(rows.map((r, j) => (j === at ? { key: r.key, value } : r)));
+        const tree = load(rows.map((r, j) => (j === index ? { key: r.key, value } : r)));
         if (tree !== undefined) expect(tree.digest()).not.toBe(driver.tree.digest());
       }
     });
@@ -329,31 +333,31 @@ describe('damaged checkpoint rows', () => {
 describe('the state digest', () => {
   it("the digest is equal for equal states, and changes with a session's sequence number", () => {
     const open = openBody({ secret: 9 });
-    const [one, other] = [new Driver(), new Driver()];
-    for (const driver of [one, other]) {
+    const [first, second] = [new Driver(), new Driver()];
+    for (const driver of [first, second]) {
       driver.execute(open);
       driver.execute(create('/a'));
     }
-    expect(one.tree.digest()).toBe(other.tree.digest());
-    one.execute({ kind: 'skip' }, { session: 1, epoch: 1, seq: 1 });
-    expect(one.tree.digest()).not.toBe(other.tree.digest());
-    other.execute({ kind: 'skip' }, { session: 1, epoch: 1, seq: 1 });
-    expect(one.tree.digest()).toBe(other.tree.digest());
+    expect(first.tree.digest()).toBe(second.tree.digest());
+    first.execute({ kind: 'skip' }, { session: 1, epoch: 1, seq: 1 });
+    expect(first.tree.digest()).not.toBe(second.tree.digest());
+    second.execute({ kind: 'skip' }, { session: 1, epoch: 1, seq: 1 });
+    expect(first.tree.digest()).toBe(second.tree.digest());
   });
 });
 
 it('access rules are restored unchanged from a checkpoint', () => {
   const driver = new Driver();
-  const by = { actor: 'ann', reason: '' };
+  const auditInfo = { actor: 'ann', reason: '' };
   const role = { kind: 'role', grants: ['read web-*'] } as const;
-  driver.execute({ kind: 'setRule', name: 'dev', rule: role, ...by });
+  driver.execute({ kind: 'setRule', name: 'dev', rule: role, ...auditInfo });
   driver.execute({
     kind: 'setRule',
     name: 'cert:ann',
     rule: { kind: 'holder', roles: ['dev'] },
-    ...by,
+    ...auditInfo,
   });
-  const store = new Store();
+  const store = new RowStoreFake();
   store.write(driver.tree.takeDirty());
   const { rbac } = store.load(driver.tree.revision);
   expect(rbac.rules()).toEqual(driver.tree.rbac.rules());
@@ -366,24 +370,24 @@ it('access rules are restored unchanged from a checkpoint', () => {
 it('an audit entry with maximum-length claimed and authenticated actor names survives a checkpoint', () => {
   const driver = new Driver();
   const actor = 'a'.repeat(TEXT_BYTES_MAX);
-  const proven = `cert:${'b'.repeat(TEXT_BYTES_MAX - 'cert:'.length)}`;
+  const authenticatedName = `cert:${'b'.repeat(TEXT_BYTES_MAX - 'cert:'.length)}`;
   const rule = { kind: 'holder', roles: ['caller'] } as const;
   driver.execute(
     { kind: 'setRule', name: 'cert:ann', rule, actor, reason: '' },
-    { identities: [proven] },
+    { identities: [authenticatedName] },
   );
-  const store = new Store();
+  const store = new RowStoreFake();
   store.write(driver.tree.takeDirty());
   const loaded = store.load(driver.tree.revision);
   const { entries } = loaded.audit({ before: asRevision(0), limit: 1 });
-  expect(entries).toMatchObject([{ action: 'access', actor: `${actor} as ${proven}` }]);
+  expect(entries).toMatchObject([{ action: 'access', actor: `${actor} as ${authenticatedName}` }]);
 });
 
 it('namespaces are restored from a checkpoint with their nodes, sessions, quotas and rules', () => {
   const driver = new Driver();
-  const by = { actor: 'ann', reason: '' };
+  const auditInfo = { actor: 'ann', reason: '' };
   const staging = { namespace: 'staging' };
-  driver.execute({ kind: 'createNamespace', name: 'staging', ...by });
+  driver.execute({ kind: 'createNamespace', name: 'staging', ...auditInfo });
   driver.execute(openBody({ secret: 5 }), staging);
   const session = { session: 2, epoch: 1, ...staging };
   driver.execute(register('web', 'a'), session);
@@ -391,8 +395,8 @@ it('namespaces are restored from a checkpoint with their nodes, sessions, quotas
   const override = { kind: 'setOverride', service: 'web', id: 'a', reason: '', until: 0 } as const;
   driver.execute({ ...override, actor: 'ann', action: 'drain' }, staging);
   const rule = { kind: 'holder', roles: ['caller'] } as const;
-  driver.execute({ kind: 'setRule', name: 'cert:ann', rule, ...by }, staging);
-  const store = new Store();
+  driver.execute({ kind: 'setRule', name: 'cert:ann', rule, ...auditInfo }, staging);
+  const store = new RowStoreFake();
   store.write(driver.tree.takeDirty());
   const loaded = store.load(driver.tree.revision);
   loaded.checkTree();

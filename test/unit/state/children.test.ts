@@ -17,8 +17,8 @@ const child = (name: string | number, createRevision = 0): Child => ({
   ordinal: 0,
 });
 
-const child0 = (list: ChildList<Child>): Child => list.cursor().next()!;
-const pathsOf = (names: NameList): string[] => nameListToArray(names).map((name) => `/p/${name}`);
+const firstChild = (list: ChildList<Child>): Child => list.cursor().next()!;
+const toPaths = (names: NameList): string[] => nameListToArray(names).map((name) => `/p/${name}`);
 
 function walk(list: ChildList<Child>, from = ''): string[] {
   const cursor = list.cursor(from);
@@ -36,26 +36,26 @@ describe('ChildList', () => {
         fc.nat(3000),
         (actions, from) => {
           const list = new ChildList<Child>();
-          const twin = new Map<string, Child>();
-          const shown: [NameList, string[]][] = [];
+          const model = new Map<string, Child>();
+          const nameSnapshots: [NameList, string[]][] = [];
           actions.forEach(({ name, isInsert }, i) => {
-            const made = child(name, i);
-            const known = twin.get(made.path);
-            if (isInsert && known === undefined) {
-              list.insert(made);
-              twin.set(made.path, made);
-              if (i % 100 === 0) shown.push([list.names(), [...twin.keys()].sort()]);
-            } else if (!isInsert && known !== undefined) {
-              list.remove(known);
-              twin.delete(made.path);
+            const newChild = child(name, i);
+            const existing = model.get(newChild.path);
+            if (isInsert && existing === undefined) {
+              list.insert(newChild);
+              model.set(newChild.path, newChild);
+              if (i % 100 === 0) nameSnapshots.push([list.names(), [...model.keys()].sort()]);
+            } else if (!isInsert && existing !== undefined) {
+              list.remove(existing);
+              model.delete(newChild.path);
             }
           });
-          const sorted = [...twin.keys()].sort();
+          const sorted = [...model.keys()].sort();
           expect(list.size).toBe(sorted.length);
           expect(nameListToArray(list.names())).toEqual(
             sorted.map((path) => path.slice('/p/'.length)),
           );
-          for (const [names, paths] of shown) expect(pathsOf(names)).toEqual(paths);
+          for (const [names, paths] of nameSnapshots) expect(toPaths(names)).toEqual(paths);
           expect(walk(list)).toEqual(sorted);
           expect(walk(list, `/p/${from}`)).toEqual(sorted.filter((path) => path >= `/p/${from}`));
         },
@@ -66,15 +66,15 @@ describe('ChildList', () => {
 
   it('a child list keeps creation order across later inserts and removals', () => {
     const list = new ChildList<Child>();
-    const made = ['c', 'a', 'b'].map((name, i) => child(name, i + 1));
-    for (const one of made) list.insert(one);
-    const order = () => list.byCreation().map((one) => one.path);
+    const children = ['c', 'a', 'b'].map((name, i) => child(name, i + 1));
+    for (const entry of children) list.insert(entry);
+    const order = () => list.byCreation().map((entry) => entry.path);
     expect(order()).toEqual(['/p/c', '/p/a', '/p/b']);
     list.insert(child('0', 9));
     expect(order()).toEqual(['/p/c', '/p/a', '/p/b', '/p/0']);
-    list.remove(made[1]!);
+    list.remove(children[1]!);
     expect(order()).toEqual(['/p/c', '/p/b', '/p/0']);
-    list.insert(made[1]!);
+    list.insert(children[1]!);
     expect(order()).toEqual(['/p/c', '/p/a', '/p/b', '/p/0']);
   });
 
@@ -97,7 +97,7 @@ describe('ChildList', () => {
     const { parts, size, bytes } = list.names();
     expect([size, bytes]).toEqual([10_000, 50_000]);
     list.insert(child('15000-and-more'));
-    list.remove(child0(list));
+    list.remove(firstChild(list));
     const changed = list.names().parts.filter((part) => !parts.includes(part));
     expect(parts.length).toBeGreaterThan(10);
     expect(changed.length).toBeLessThanOrEqual(3);
@@ -106,14 +106,14 @@ describe('ChildList', () => {
   it('a child list stays correct after 5,000 sorted inserts and mass removal from either end', () => {
     for (const order of ['up', 'down'] as const) {
       const list = new ChildList<Child>();
-      const made = Array.from({ length: 5000 }, (_, i) => child(String(i).padStart(6, '0')));
-      for (const one of made) list.insert(one);
-      if (order === 'down') made.reverse();
-      for (const one of made.slice(0, 4990)) list.remove(one);
+      const children = Array.from({ length: 5000 }, (_, i) => child(String(i).padStart(6, '0')));
+      for (const entry of children) list.insert(entry);
+      if (order === 'down') children.reverse();
+      for (const entry of children.slice(0, 4990)) list.remove(entry);
       expect(walk(list)).toEqual(
-        made
+        children
           .slice(4990)
-          .map((one) => one.path)
+          .map((entry) => entry.path)
           .sort(),
       );
     }

@@ -19,7 +19,7 @@ import {
 
 const PATH = '/services/web/a';
 
-function withHolder(options: Partial<Register> = {}) {
+function createRegistered(options: Partial<Register> = {}) {
   const driver = new Driver();
   const holder = driver.open({ secret: 1, graceMs: 1000 });
   const other = driver.open({ secret: 2 });
@@ -64,59 +64,71 @@ describe('a first registration', () => {
     const session = driver.open();
     driver.execute(create('/services', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
     const before = driver.names('/');
-    const asking = { session, epoch: 1 };
-    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('NO_CHILDREN_FOR_EPHEMERALS');
+    const sender = { session, epoch: 1 };
+    expect(driver.executeForCode(register('web', 'a'), sender)).toBe('NO_CHILDREN_FOR_EPHEMERALS');
     expect(driver.names('/')).toEqual(before);
   });
 });
 
 describe('an instance id that is already registered', () => {
-  type Holder = ReturnType<typeof withHolder>;
-  const detach = ({ driver, holder }: Holder) =>
+  type Fixture = ReturnType<typeof createRegistered>;
+  const detach = ({ driver, holder }: Fixture) =>
     void driver.execute({ kind: 'detachSession', session: holder, epoch: 1, term: asTerm(1) });
-  const nothing = () => {};
-  const elsewhere = { address: '10.9.9.9', port: 9 };
-  const rows: [string, (h: Holder) => void, 'holder' | 'other', Partial<Register>, string][] = [
-    ['from another address', nothing, 'other', elsewhere, 'ID_IN_USE'],
-    ['from the same address but another port', nothing, 'other', { port: 81 }, 'ID_IN_USE'],
-    ['from the same address and port', nothing, 'other', {}, 'registered'],
-    ['from the session that owns it', nothing, 'holder', elsewhere, 'registered'],
+  const noPreparation = () => {};
+  const otherAddress = { address: '10.9.9.9', port: 9 };
+  const rows: [string, (h: Fixture) => void, 'holder' | 'other', Partial<Register>, string][] = [
+    ['from another address', noPreparation, 'other', otherAddress, 'ID_IN_USE'],
+    ['from the same address but another port', noPreparation, 'other', { port: 81 }, 'ID_IN_USE'],
+    ['from the same address and port', noPreparation, 'other', {}, 'registered'],
+    ['from the session that owns it', noPreparation, 'holder', otherAddress, 'registered'],
     [
       "from another address after its owner's connection was lost",
       detach,
       'other',
-      elsewhere,
+      otherAddress,
       'registered',
     ],
-    ['from another address with takeover', nothing, 'other', { ...elsewhere, takeover: true }, 'registered'],
+    [
+      'from another address with takeover',
+      noPreparation,
+      'other',
+      { ...otherAddress, takeover: true },
+      'registered',
+    ],
   ];
-  it.each(rows)('registering an id that is in use %s gives the expected result, which the preview predicts', (_, prepare, who, options, answer) => {
-    const held = withHolder();
-    prepare(held);
-    const body = register('web', 'a', options);
-    if (who === 'other') {
-      const sender = { kind: body.kind, session: asSessionId(0), epoch: 0, seq: 0, ackedSeq: 0 };
-      const { tree } = held.driver;
-      const before = tree.digest();
-      const preview = tree.previewRegister(body, { ...sender, identities: [] }, START_TIME_MS);
-      const refused = preview.type === 'refused' ? preview.code : undefined;
-      expect(refused ?? 'registered').toBe(answer);
-      expect(tree.digest()).toBe(before);
-    }
-    const asking = { session: held[who], epoch: 1 };
-    expect(held.driver.executeForCode(body, asking)).toBe(answer);
-    const { stat } = held.driver.tree.get(PATH)!;
-    expect(stat.owner).toBe(answer === 'registered' ? held[who] : held.holder);
-  });
+  it.each(rows)(
+    'registering an id that is in use %s gives the expected result, which the preview predicts',
+    (_, prepare, who, options, expectedResult) => {
+      const fixture = createRegistered();
+      prepare(fixture);
+      const body = register('web', 'a', options);
+      if (who === 'other') {
+        const sender = { kind: body.kind, session: asSessionId(0), epoch: 0, seq: 0, ackedSeq: 0 };
+        const { tree } = fixture.driver;
+        const before = tree.digest();
+        const preview = tree.previewRegister(body, { ...sender, identities: [] }, START_TIME_MS);
+        const rejectionCode = preview.type === 'refused' ? preview.code : undefined;
+        expect(rejectionCode ?? 'registered').toBe(expectedResult);
+        expect(tree.digest()).toBe(before);
+      }
+      const sender = { session: fixture[who], epoch: 1 };
+      expect(fixture.driver.executeForCode(body, sender)).toBe(expectedResult);
+      const { stat } = fixture.driver.tree.get(PATH)!;
+      expect(stat.owner).toBe(expectedResult === 'registered' ? fixture[who] : fixture.holder);
+    },
+  );
 
   it('the ID_IN_USE error names the address of the instance that has the id', () => {
-    const { driver, other } = withHolder();
-    const outcome = driver.execute(register('web', 'a', elsewhere), { session: other, epoch: 1 });
+    const { driver, other } = createRegistered();
+    const outcome = driver.execute(register('web', 'a', otherAddress), {
+      session: other,
+      epoch: 1,
+    });
     expect(outcome).toMatchObject({ code: 'ID_IN_USE', detail: '10.0.0.1:8080' });
   });
 
   it('a takeover keeps the instance\'s position in the list and emits a single "changed" event', () => {
-    const { driver, other, holder, stat } = withHolder();
+    const { driver, other, holder, stat } = createRegistered();
     driver.execute(register('web', 'b'), { session: holder, epoch: 1 });
     const result = driver.apply(register('web', 'a'), { session: other, epoch: 1 });
     expect(result.events.map((e) => [e.type, e.path, e.cause])).toEqual([
@@ -138,7 +150,7 @@ describe('an instance id that is already registered', () => {
   });
 
   it('an instance that was taken over survives the end of its previous session', () => {
-    const { driver, other, holder } = withHolder();
+    const { driver, other, holder } = createRegistered();
     driver.execute(register('web', 'a'), { session: other, epoch: 1 });
     expect(driver.apply({ kind: 'closeSession' }, { session: holder, epoch: 1 }).events).toEqual(
       [],
@@ -147,7 +159,7 @@ describe('an instance id that is already registered', () => {
   });
 
   it('re-registering can switch an instance between static and ephemeral', () => {
-    const { driver, holder } = withHolder();
+    const { driver, holder } = createRegistered();
     driver.execute(register('web', 'a', { isStatic: true }));
     expect(driver.tree.get(PATH)!.stat).toMatchObject({ owner: 0, kind: 'persistent' });
     driver.execute(register('web', 'a'), { session: holder, epoch: 1 });
@@ -166,8 +178,8 @@ describe('an instance id that is already registered', () => {
 });
 
 describe('updating or deregistering an instance', () => {
-  type Who = 'holder' | 'other' | 'operator';
-  const rows: [Who, 'current' | 'old' | 'any', string, string, string][] = [
+  type Requester = 'holder' | 'other' | 'operator';
+  const rows: [Requester, 'current' | 'old' | 'any', string, string, string][] = [
     ['holder', 'current', 'set', 'deleted', 'it owns the instance'],
     ['holder', 'old', 'REPLACED', 'REPLACED', 'a newer registration exists'],
     ['holder', 'any', 'REPLACED', 'deleted', 'it owns the current registration'],
@@ -176,20 +188,25 @@ describe('updating or deregistering an instance', () => {
     ['operator', 'current', 'set', 'deleted', 'an operator may do both'],
     ['operator', 'any', 'REPLACED', 'deleted', 'an operator may deregister any incarnation'],
   ];
-  it.each(rows)('as %s with the %s incarnation, updating an instance gives %s and deregistering it gives %s (%s)', (who, which, updated, ended) => {
-    const { driver, holder, other, stat } = withHolder();
-    const sessions = { holder, other, operator: 0 };
-    const asking = { session: sessions[who], epoch: who === 'operator' ? 0 : 1 };
-    const incarnation = { current: stat.incarnation, old: asRevision(1), any: asRevision(0) }[
-      which
-    ];
-    const target = { ...INSTANCE_A, incarnation };
-    const data = bytes('{}');
-    expect(driver.executeForCode({ kind: 'updateInstance', ...target, data }, asking)).toBe(
-      updated,
-    );
-    expect(driver.executeForCode({ kind: 'deregister', ...target }, asking)).toBe(ended);
-  });
+  it.each(rows)(
+    'as %s with the %s incarnation, updating an instance gives %s and deregistering it gives %s (%s)',
+    (who, incarnationChoice, updateResult, deregisterResult) => {
+      const { driver, holder, other, stat } = createRegistered();
+      const sessions = { holder, other, operator: 0 };
+      const sender = { session: sessions[who], epoch: who === 'operator' ? 0 : 1 };
+      const incarnation = { current: stat.incarnation, old: asRevision(1), any: asRevision(0) }[
+        incarnationChoice
+      ];
+      const target = { ...INSTANCE_A, incarnation };
+      const data = bytes('{}');
+      expect(driver.executeForCode({ kind: 'updateInstance', ...target, data }, sender)).toBe(
+        updateResult,
+      );
+      expect(driver.executeForCode({ kind: 'deregister', ...target }, sender)).toBe(
+        deregisterResult,
+      );
+    },
+  );
 
   it('updating or deregistering an unknown instance fails with NO_NODE', () => {
     const target = { service: 'web', id: 'x', incarnation: asRevision(1), actor: '', reason: '' };
@@ -207,7 +224,7 @@ describe('updating or deregistering an instance', () => {
       [2, 'ann', 'operator'],
       [0, '', 'client'],
     ] as const) {
-      const { driver, stat } = withHolder();
+      const { driver, stat } = createRegistered();
       const { incarnation } = stat;
       const body = { kind: 'deregister', ...INSTANCE_A, incarnation, actor: who } as const;
       const { events } = driver.apply(body, { session, epoch: session === 0 ? 0 : 1 });
@@ -216,7 +233,7 @@ describe('updating or deregistering an instance', () => {
   });
 
   it('deleting an instance does not reset the sequence counter of its service', () => {
-    const { driver, holder } = withHolder();
+    const { driver, holder } = createRegistered();
     driver.execute(remove(PATH));
     driver.execute(register('web', 'a'), { session: holder, epoch: 1 });
     expect(driver.tree.get(PATH)!.stat.sequence).toBe(1);
@@ -239,7 +256,7 @@ describe('an operator’s override', () => {
   });
 
   it('a drain override emits one event and puts the instance into the DRAINING state', () => {
-    const { driver } = withHolder();
+    const { driver } = createRegistered();
     const { events } = driver.apply(override('drain'));
     expect(events).toMatchObject([
       { type: 'overridden', path: PATH, cause: 'operator', override: { action: 'drain' } },
@@ -249,7 +266,7 @@ describe('an operator’s override', () => {
   });
 
   it('a drain override still applies after its instance registers again', () => {
-    const { driver, holder } = withHolder();
+    const { driver, holder } = createRegistered();
     driver.execute(override('drain'));
     driver.execute(remove(PATH));
     const { events } = driver.apply(register('web', 'a'), { session: holder, epoch: 1 });
@@ -258,7 +275,7 @@ describe('an operator’s override', () => {
   });
 
   it('removing an override emits one event, and removing a missing override emits none', () => {
-    const { driver } = withHolder();
+    const { driver } = createRegistered();
     driver.execute(override('drain'));
     const { events } = driver.apply(override('lift'));
     expect(events).toMatchObject([{ type: 'overridden', path: PATH }]);
@@ -268,14 +285,14 @@ describe('an operator’s override', () => {
   });
 
   it('a deregister override deletes the instance and blocks its id until the override is removed', () => {
-    const { driver, holder } = withHolder();
-    const asking = { session: holder, epoch: 1 };
+    const { driver, holder } = createRegistered();
+    const sender = { session: holder, epoch: 1 };
     const { events } = driver.apply(override('deregister'));
     expect(events.map((e) => [e.type, e.cause])).toEqual([['deleted', 'operator']]);
-    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('DENIED');
-    expect(driver.executeForCode(register('web', 'a', { takeover: true }), asking)).toBe('DENIED');
+    expect(driver.executeForCode(register('web', 'a'), sender)).toBe('DENIED');
+    expect(driver.executeForCode(register('web', 'a', { takeover: true }), sender)).toBe('DENIED');
     driver.execute(override('lift'));
-    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('registered');
+    expect(driver.executeForCode(register('web', 'a'), sender)).toBe('registered');
   });
 
   it('a new override beyond OVERRIDES_MAX is rejected, but an existing one can be replaced', () => {
@@ -287,12 +304,12 @@ describe('an operator’s override', () => {
   });
 
   it('a deregister override stops blocking the id at its expiry time', () => {
-    const { driver, holder } = withHolder();
+    const { driver, holder } = createRegistered();
     driver.execute(override('deregister', { until: START_TIME_MS + 60_000 }));
-    const asking = { session: holder, epoch: 1 };
-    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('DENIED');
+    const sender = { session: holder, epoch: 1 };
+    expect(driver.executeForCode(register('web', 'a'), sender)).toBe('DENIED');
     driver.time = START_TIME_MS + 60_000;
-    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('registered');
+    expect(driver.executeForCode(register('web', 'a'), sender)).toBe('registered');
   });
 
   it('an override can be set for an instance that is not registered', () => {

@@ -25,13 +25,13 @@ function withInstance(options: { isStatic?: boolean } = {}) {
   const other = driver.open({ secret: 2 });
   driver.execute(register('web', 'a', { port: 81, ...options }), { session: holder, epoch: 1 });
   const { stat } = driver.tree.get(PATH)!;
-  return { driver, holder, other, stat, own: { session: holder, epoch: 1 } };
+  return { driver, holder, other, stat, ownerSender: { session: holder, epoch: 1 } };
 }
 
 describe('a departure record', () => {
   const term = 1 as never;
   const lastRevision = rev(1e9);
-  const end = {
+  const expireCommand = {
     kind: 'expireSession',
     session: sid(1),
     epoch: 1,
@@ -40,8 +40,8 @@ describe('a departure record', () => {
     suspects: 'none',
   } as const;
   const detach = { kind: 'detachSession', session: sid(1), epoch: 1, term } as const;
-  const none = { incarnation: rev(0), ...INSTANCE_A };
-  const deregister = { kind: 'deregister', ...none } as const;
+  const anyIncarnation = { incarnation: rev(0), ...INSTANCE_A };
+  const deregister = { kind: 'deregister', ...anyIncarnation } as const;
   const override = {
     kind: 'setOverride',
     service: 'web',
@@ -75,44 +75,51 @@ describe('a departure record', () => {
       { reason: 'deregistered', actor: 'ann', actorReason: 'disk' },
     ],
     ['its session is closed', [{ kind: 'closeSession' }], { reason: 'closed' }, true],
-    ['its session expires', [{ ...end, cause: 'expiry' }], { reason: 'expired' }],
-    ['its connection is lost', [detach, { ...end, cause: 'grace' }], { reason: 'disconnected' }],
+    ['its session expires', [{ ...expireCommand, cause: 'expiry' }], { reason: 'expired' }],
+    [
+      'its connection is lost',
+      [detach, { ...expireCommand, cause: 'grace' }],
+      { reason: 'disconnected' },
+    ],
     [
       'its session is revoked',
       [{ kind: 'revokeSession', session: sid(1), actor: 'ann', reason: 'rogue' }],
       { reason: 'revoked', actor: 'ann', actorReason: 'rogue' },
     ],
   ];
-  it.each(rows)("an instance's departure is recorded with the right reason when %s", (_, bodies, expected, isOwn) => {
-    const { driver, stat, own } = withInstance();
-    for (const body of bodies) driver.execute(body, isOwn === true ? own : {});
-    expect(driver.tree.get(PATH)).toBeUndefined();
-    expect(driver.tree.departures('web')).toEqual([
-      {
-        service: 'web',
-        id: 'a',
-        revision: driver.tree.revision,
-        time: driver.time,
-        address: '10.0.0.1',
-        port: 81,
-        sequence: 0,
-        createRevision: stat.createRevision,
-        incarnation: stat.incarnation,
-        session: sid(1),
-        timeoutMs: 9000,
-        graceMs: 1000,
-        member: MEMBER,
-        actor: '',
-        actorReason: '',
-        ...expected,
-      },
-    ]);
-  });
+  it.each(rows)(
+    "an instance's departure is recorded with the right reason when %s",
+    (_, bodies, expected, isSentByOwner) => {
+      const { driver, stat, ownerSender } = withInstance();
+      for (const body of bodies) driver.execute(body, isSentByOwner === true ? ownerSender : {});
+      expect(driver.tree.get(PATH)).toBeUndefined();
+      expect(driver.tree.departures('web')).toEqual([
+        {
+          service: 'web',
+          id: 'a',
+          revision: driver.tree.revision,
+          time: driver.time,
+          address: '10.0.0.1',
+          port: 81,
+          sequence: 0,
+          createRevision: stat.createRevision,
+          incarnation: stat.incarnation,
+          session: sid(1),
+          timeoutMs: 9000,
+          graceMs: 1000,
+          member: MEMBER,
+          actor: '',
+          actorReason: '',
+          ...expected,
+        },
+      ]);
+    },
+  );
 
   it('a takeover by another session records a "replaced" departure, but a re-registration does not', () => {
     const { driver, other, stat } = withInstance();
-    const asking = { session: other, epoch: 1 };
-    driver.execute(register('web', 'a', { address: '::1', port: 82, takeover: true }), asking);
+    const sender = { session: other, epoch: 1 };
+    driver.execute(register('web', 'a', { address: '::1', port: 82, takeover: true }), sender);
     expect(driver.tree.departures('web')).toMatchObject([
       {
         reason: 'replaced',
@@ -122,15 +129,15 @@ describe('a departure record', () => {
         incarnation: stat.incarnation,
       },
     ]);
-    driver.execute(register('web', 'a', { port: 82 }), asking);
+    driver.execute(register('web', 'a', { port: 82 }), sender);
     expect(driver.tree.departures('web')).toHaveLength(1);
   });
 
   it('the departure record of a static instance has no session', () => {
     const { driver } = withInstance({ isStatic: true });
     driver.execute(remove(PATH));
-    const none = { session: 0, timeoutMs: 0, graceMs: 0, member: '' };
-    expect(driver.tree.departures('web')).toMatchObject([{ ...none, port: 81 }]);
+    const noSession = { session: 0, timeoutMs: 0, graceMs: 0, member: '' };
+    expect(driver.tree.departures('web')).toMatchObject([{ ...noSession, port: 81 }]);
   });
 
   it('the departure record of a node without instance data has no address', () => {
@@ -207,7 +214,7 @@ describe('retention of departure records', () => {
   it('the total number of departure records is bounded, and the oldest of any service are dropped first', () => {
     const driver = new Driver();
     driver.checksInvariants = false;
-    const many = (from: number, to: number) => {
+    const churnServices = (from: number, to: number) => {
       for (let service = from; service < to; service++) {
         const ids = Array.from({ length: 40 }, (_, i) => `/services/s${service}/${i}`);
         const data = bytes('{"address":"h","port":1}');
@@ -220,9 +227,9 @@ describe('retention of departure records', () => {
       }
     };
     driver.execute(create('/services'));
-    many(0, 500);
+    churnServices(0, 500);
     expect(driver.tree.departures('s0')).toHaveLength(40);
-    many(500, 502);
+    churnServices(500, 502);
     expect(driver.tree.departures('s0')).toEqual([]);
     expect(driver.tree.departures('s1')).toEqual([]);
     expect(driver.tree.departures('s2')).toHaveLength(40);
@@ -237,9 +244,13 @@ describe('retention of departure records', () => {
     const name = (i: number) => `i${String(i).padStart(5, '0')}`;
     for (let i = 0; i < 2000; i++) driver.execute(register('web', name(i)), { session, epoch: 1 });
     driver.execute({ kind: 'closeSession' }, { session, epoch: 1 });
-    const left = driver.tree.departures('web');
-    expect(left).toHaveLength(50);
-    expect(left.at(-1)).toMatchObject({ id: name(1999), address: '10.0.0.1', reason: 'closed' });
+    const departures = driver.tree.departures('web');
+    expect(departures).toHaveLength(50);
+    expect(departures.at(-1)).toMatchObject({
+      id: name(1999),
+      address: '10.0.0.1',
+      reason: 'closed',
+    });
     driver.tree.checkTree();
   });
 

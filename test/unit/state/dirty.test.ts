@@ -11,7 +11,7 @@ function drain(tracker: DirtyTracker): void {
 }
 
 /** Creates and removes a row in a separate function, so that no V8 register keeps the row alive. */
-function comeAndGo(tracker: DirtyTracker): WeakRef<QuotaRecord> {
+function createAndRemoveRow(tracker: DirtyTracker): WeakRef<QuotaRecord> {
   const row = new QuotaRecord('q/gone', {
     table: 'quota',
     path: '/gone',
@@ -26,10 +26,10 @@ function comeAndGo(tracker: DirtyTracker): WeakRef<QuotaRecord> {
 
 it('a removed row can be garbage-collected right after the checkpoint that records its removal', async () => {
   const tracker = new DirtyTracker();
-  const gone = comeAndGo(tracker);
+  const removedRow = createAndRemoveRow(tracker);
   // The target of a new WeakRef stays alive until the current event-loop iteration ends.
   await new Promise((resolve) => setImmediate(resolve));
   collectGarbage();
-  expect(gone.deref()).toBeUndefined();
+  expect(removedRow.deref()).toBeUndefined();
   expect(tracker.dirtyCount).toBe(0);
 });

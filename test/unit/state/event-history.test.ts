@@ -12,10 +12,10 @@ import { eventWith } from '../../support/event-with.js';
 import { bytes, create, Driver, remove, rev, set } from '../../support/state/driver.js';
 import { anyWideScript } from './scripts.js';
 
-const all = () => true;
-const below = (prefix: string) => (event: TreeEvent) => event.path.startsWith(prefix);
+const matchAll = () => true;
+const matchPrefix = (prefix: string) => (event: TreeEvent) => event.path.startsWith(prefix);
 
-function pathsSince(tree: Tree, revision: number, matches = all as (e: TreeEvent) => boolean) {
+function pathsSince(tree: Tree, revision: number, matches = matchAll as (e: TreeEvent) => boolean) {
   const page = tree.since(asRevision(revision), matches);
   if (page === 'compacted') return page;
   return page.batches.map((batch) => [batch.revision, ...batch.events.map((e) => e.path)]);
@@ -43,19 +43,22 @@ describe('event history', () => {
   it('the event history filters batches, and shares the batch object when all of its events match', () => {
     const driver = new Driver();
     driver.execute({ kind: 'transact', guards: [], operations: [create('/a'), create('/b')] });
-    expect(pathsSince(driver.tree, 0, below('/b'))).toEqual([[1, '/b']]);
-    const [one, two] = [driver.tree.since(rev(0), all), driver.tree.since(rev(0), all)];
-    if (one === 'compacted' || two === 'compacted') throw new Error('compacted');
-    expect(one.batches[0]).toBe(two.batches[0]);
+    expect(pathsSince(driver.tree, 0, matchPrefix('/b'))).toEqual([[1, '/b']]);
+    const [firstPage, secondPage] = [
+      driver.tree.since(rev(0), matchAll),
+      driver.tree.since(rev(0), matchAll),
+    ];
+    if (firstPage === 'compacted' || secondPage === 'compacted') throw new Error('compacted');
+    expect(firstPage.batches[0]).toBe(secondPage.batches[0]);
   });
 
   it('the event history is read in bounded pages, each with the last revision that it covers', () => {
     const driver = new Driver();
     for (const path of ['/a', '/b', '/c']) driver.execute(create(path));
     driver.tree.advance(rev(9));
-    const first = driver.tree.since(rev(0), below('/c'), 2);
+    const first = driver.tree.since(rev(0), matchPrefix('/c'), 2);
     expect(first).toEqual({ batches: [], through: 2 });
-    const next = driver.tree.since(rev(2), below('/c'), 2);
+    const next = driver.tree.since(rev(2), matchPrefix('/c'), 2);
     expect(next).toMatchObject({ batches: [{ revision: 3 }], through: 9 });
   });
 
@@ -84,15 +87,15 @@ describe('event history', () => {
       fc.property(anyWideScript, (script) => {
         const driver = new Driver();
         driver.checksInvariants = false;
-        const told: TreeEvent[][] = [];
+        const emitted: TreeEvent[][] = [];
         for (const { body, asking } of script) {
           const events = driver.apply(body, asking).events.map((event) => eventWith(event));
-          if (events.length > 0) told.push(events);
+          if (events.length > 0) emitted.push(events);
         }
-        const page = driver.tree.since(rev(0), all);
+        const page = driver.tree.since(rev(0), matchAll);
         if (page === 'compacted') throw new Error('compacted');
         expect(page.batches.map(({ events }) => events.map((event) => eventWith(event)))).toEqual(
-          told,
+          emitted,
         );
       }),
       { numRuns: 100 },
@@ -105,13 +108,13 @@ describe('event history', () => {
     const large = new Uint8Array(5_000).fill(7);
     for (let i = 0; i < 10_000; i++)
       driver.execute(create(`/n-${i}`, { data: i % 100 === 0 ? large : bytes(`${i}`) }));
-    const page = driver.tree.since(rev(7_000), all);
+    const page = driver.tree.since(rev(7_000), matchAll);
     if (page === 'compacted') throw new Error('compacted');
-    const seen = page.batches.flatMap(({ events }) => events);
-    expect(seen.map(({ path }) => path)).toEqual(
+    const replayed = page.batches.flatMap(({ events }) => events);
+    expect(replayed.map(({ path }) => path)).toEqual(
       Array.from({ length: 3_000 }, (_, i) => `/n-${7_000 + i}`),
     );
-    expect(seen.every(({ data }, i) => data.length === (i % 100 === 0 ? 5_000 : 4))).toBe(true);
+    expect(replayed.every(({ data }, i) => data.length === (i % 100 === 0 ? 5_000 : 4))).toBe(true);
   });
 
   it('the event history stays within its limit and retains everything above the compact revision', () => {
@@ -124,7 +127,7 @@ describe('event history', () => {
     }
     expect(history.events).toBe(50);
     expect(history.compactRevision).toBe(9950);
-    const page = history.since(rev(9950), all, { now: rev(10_000), scanMax: 1000 });
+    const page = history.since(rev(9950), matchAll, { now: rev(10_000), scanMax: 1000 });
     expect(page).toMatchObject({ through: 10_000 });
     expect(page === 'compacted' ? [] : page.batches).toHaveLength(50);
   });
@@ -143,15 +146,17 @@ describe('an event', () => {
     driver.execute(create('/a', { data: bytes('one') }));
     driver.execute(set('/a', 'two'));
     const { events } = driver.apply(remove('/a'));
-    const page = driver.tree.since(rev(0), all);
+    const page = driver.tree.since(rev(0), matchAll);
     if (page === 'compacted') throw new Error('compacted');
-    const seen = page.batches.flatMap((batch) => batch.events);
-    expect(seen.map((e) => [e.type, new TextDecoder().decode(e.data), e.stat.version])).toEqual([
-      ['created', 'one', 0],
-      ['changed', 'two', 1],
-      ['deleted', 'two', 1],
-    ]);
-    expect(eventWith(seen[2]!)).toEqual(eventWith(events[0]!));
+    const replayed = page.batches.flatMap((batch) => batch.events);
+    expect(replayed.map((e) => [e.type, new TextDecoder().decode(e.data), e.stat.version])).toEqual(
+      [
+        ['created', 'one', 0],
+        ['changed', 'two', 1],
+        ['deleted', 'two', 1],
+      ],
+    );
+    expect(eventWith(replayed[2]!)).toEqual(eventWith(events[0]!));
   });
 
   it('an event refers to the ACL that controls who may receive it', () => {

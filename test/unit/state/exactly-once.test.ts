@@ -16,13 +16,17 @@ import {
 } from '../../support/state/driver.js';
 
 describe('requests forwarded by a member', () => {
-  const steps = (driver: Driver, askings: EnvelopeOptions[]) =>
-    askings.map((asking, i) => driver.apply(create(`/n${i}`), asking).applied !== undefined);
+  const applyEach = (driver: Driver, senders: EnvelopeOptions[]) =>
+    senders.map((sender, i) => driver.apply(create(`/n${i}`), sender).applied !== undefined);
 
   const rows: [string, EnvelopeOptions[], boolean[]][] = [
     ['are applied in order', [{ number: 1 }, { number: 2 }, { number: 3 }], [true, true, true]],
     ['are applied only once', [{ number: 1 }, { number: 1 }, { number: 2 }], [true, false, true]],
-    ['are skipped after a gap in their numbers', [{ number: 1 }, { number: 3 }, { number: 2 }], [true, false, true]],
+    [
+      'are skipped after a gap in their numbers',
+      [{ number: 1 }, { number: 3 }, { number: 2 }],
+      [true, false, true],
+    ],
     ['are numbered starting at 1', [{ number: 2 }, { number: 1 }], [false, true]],
     [
       'are numbered from 1 again after the member restarts',
@@ -43,10 +47,14 @@ describe('requests forwarded by a member', () => {
       [{ number: 1 }, { number: 1, member: '00000000000000bb' }, { number: 2 }],
       [true, true, true],
     ],
-    ["with number 0 (the leader's own) are not deduplicated", [{ number: 0 }, { number: 0 }], [true, true]],
+    [
+      "with number 0 (the leader's own) are not deduplicated",
+      [{ number: 0 }, { number: 0 }],
+      [true, true],
+    ],
   ];
-  it.each(rows)('forwarded requests %s', (_, askings, expected) => {
-    expect(steps(new Driver(), askings)).toEqual(expected);
+  it.each(rows)('forwarded requests %s', (_, senders, expected) => {
+    expect(applyEach(new Driver(), senders)).toEqual(expected);
   });
 
   it('a duplicate forwarded request changes nothing and produces no outcome', () => {
@@ -78,7 +86,7 @@ describe('requests forwarded by a member', () => {
 });
 
 describe('an undecodable log entry', () => {
-  const at = (driver: Driver) => ({
+  const nextEntryContext = (driver: Driver) => ({
     revision: asRevision(driver.tree.revision + 1),
     term: asTerm(1),
     time: 1,
@@ -86,7 +94,7 @@ describe('an undecodable log entry', () => {
 
   it('an undecodable entry is a no-op that consumes a revision', () => {
     const driver = new Driver();
-    expect(driver.tree.applyUndecodable(at(driver)).applied).toBeUndefined();
+    expect(driver.tree.applyUndecodable(nextEntryContext(driver)).applied).toBeUndefined();
     expect(driver.tree.revision).toBe(1);
   });
 
@@ -94,7 +102,7 @@ describe('an undecodable log entry', () => {
     const driver = new Driver();
     const session = driver.open();
     const { envelope } = toCommand(create('/x'), { session, epoch: 1, seq: 1, number: 1 });
-    const { applied } = driver.tree.applyUndecodable(at(driver), envelope);
+    const { applied } = driver.tree.applyUndecodable(nextEntryContext(driver), envelope);
     expect(applied!.outcome).toMatchObject({ code: 'INVALID_ARGUMENT' });
     expect(driver.executeForCode(create('/a'), { session, epoch: 1, seq: 2, number: 2 })).toBe(
       'created',
@@ -104,129 +112,140 @@ describe('an undecodable log entry', () => {
 });
 
 describe('a session’s request', () => {
-  const started = () => {
+  const openSession = () => {
     const driver = new Driver();
     const session = driver.open({ secret: 5 });
-    return { driver, as: (seq: number, ackedSeq = 0) => ({ session, epoch: 1, seq, ackedSeq }) };
+    return {
+      driver,
+      sessionRequest: (seq: number, ackedSeq = 0) => ({ session, epoch: 1, seq, ackedSeq }),
+    };
   };
 
   it('a resent session request gets its original outcome and revision, and changes nothing', () => {
-    const { driver, as } = started();
-    const first = driver.apply(create('/q-', { sequential: true }), as(1));
-    driver.execute(create('/q-', { sequential: true }), as(2));
-    const again = driver.apply(create('/q-', { sequential: true }), as(1));
-    expect(again.applied).toEqual(first.applied);
-    expect(again.events).toEqual([]);
+    const { driver, sessionRequest } = openSession();
+    const first = driver.apply(create('/q-', { sequential: true }), sessionRequest(1));
+    driver.execute(create('/q-', { sequential: true }), sessionRequest(2));
+    const repeated = driver.apply(create('/q-', { sequential: true }), sessionRequest(1));
+    expect(repeated.applied).toEqual(first.applied);
+    expect(repeated.events).toEqual([]);
     expect(driver.names('/')).toEqual(['q-0000000000', 'q-0000000001']);
   });
 
   it('a rejected session request gets the same rejection when it is resent', () => {
-    const { driver, as } = started();
-    const first = driver.apply(set('/a'), as(1));
-    driver.execute(create('/a'), as(2));
-    expect(driver.apply(set('/a'), as(1)).applied).toEqual(first.applied);
+    const { driver, sessionRequest } = openSession();
+    const first = driver.apply(set('/a'), sessionRequest(1));
+    driver.execute(create('/a'), sessionRequest(2));
+    expect(driver.apply(set('/a'), sessionRequest(1)).applied).toEqual(first.applied);
   });
 
   it('a session request that reuses the seq of a different request fails with SEQ_REUSED', () => {
-    const { driver, as } = started();
-    driver.execute(create('/a'), as(1));
-    expect(driver.executeForCode(create('/b'), as(1))).toBe('SEQ_REUSED');
+    const { driver, sessionRequest } = openSession();
+    driver.execute(create('/a'), sessionRequest(1));
+    expect(driver.executeForCode(create('/b'), sessionRequest(1))).toBe('SEQ_REUSED');
     expect(driver.tree.get('/b')).toBeUndefined();
   });
 
   it('a session request after a seq gap fails with SEQ_GAP, and succeeds once the gap is filled', () => {
-    const { driver, as } = started();
-    expect(driver.executeForCode(create('/b'), as(2))).toBe('SEQ_GAP');
-    expect(driver.executeForCode(create('/a'), as(1))).toBe('created');
-    expect(driver.executeForCode(create('/b'), as(2))).toBe('created');
+    const { driver, sessionRequest } = openSession();
+    expect(driver.executeForCode(create('/b'), sessionRequest(2))).toBe('SEQ_GAP');
+    expect(driver.executeForCode(create('/a'), sessionRequest(1))).toBe('created');
+    expect(driver.executeForCode(create('/b'), sessionRequest(2))).toBe('created');
   });
 
   it('resending a session request whose result was acknowledged fails with RESULT_DROPPED', () => {
-    const { driver, as } = started();
-    for (let seq = 1; seq <= 4; seq++) driver.execute(create(`/n${seq}`), as(seq));
-    driver.execute(create('/n5'), as(5, 4));
-    expect(driver.executeForCode(create('/n3'), as(3, 4))).toBe('RESULT_DROPPED');
-    expect(driver.executeForCode(create('/n4'), as(4, 4))).toBe('created');
-    expect(driver.executeForCode(create('/n4'), as(4, 1))).toBe('created');
+    const { driver, sessionRequest } = openSession();
+    for (let seq = 1; seq <= 4; seq++) driver.execute(create(`/n${seq}`), sessionRequest(seq));
+    driver.execute(create('/n5'), sessionRequest(5, 4));
+    expect(driver.executeForCode(create('/n3'), sessionRequest(3, 4))).toBe('RESULT_DROPPED');
+    expect(driver.executeForCode(create('/n4'), sessionRequest(4, 4))).toBe('created');
+    expect(driver.executeForCode(create('/n4'), sessionRequest(4, 1))).toBe('created');
   });
 
   it('a resent session request finds its stored result while the result window slides', () => {
-    const { driver, as } = started();
+    const { driver, sessionRequest } = openSession();
     for (let seq = 1; seq <= 200; seq++) {
-      driver.execute(create(`/n${seq}`), as(seq, Math.max(0, seq - 10)));
+      driver.execute(create(`/n${seq}`), sessionRequest(seq, Math.max(0, seq - 10)));
       if (seq % 7 === 0)
-        expect(driver.executeForCode(create(`/n${seq - 5}`), as(seq - 5))).toBe('created');
+        expect(driver.executeForCode(create(`/n${seq - 5}`), sessionRequest(seq - 5))).toBe(
+          'created',
+        );
     }
-    expect(driver.tree.session(as(0).session)!.lastSeq).toBe(200);
+    expect(driver.tree.session(sessionRequest(0).session)!.lastSeq).toBe(200);
   });
 
   it('a session request may acknowledge a seq that has not been used yet', () => {
-    const { driver, as } = started();
-    driver.execute(create('/a'), as(1));
-    expect(driver.executeForCode(create('/b'), as(2, 1_000_000))).toBe('created');
-    expect(driver.executeForCode(create('/c'), as(3))).toBe('created');
+    const { driver, sessionRequest } = openSession();
+    driver.execute(create('/a'), sessionRequest(1));
+    expect(driver.executeForCode(create('/b'), sessionRequest(2, 1_000_000))).toBe('created');
+    expect(driver.executeForCode(create('/c'), sessionRequest(3))).toBe('created');
   });
 
   it('a skip command consumes its session seq', () => {
-    const { driver, as } = started();
-    expect(driver.executeForCode({ kind: 'skip' }, as(1))).toBe('done');
-    expect(driver.executeForCode(create('/b'), as(2))).toBe('created');
+    const { driver, sessionRequest } = openSession();
+    expect(driver.executeForCode({ kind: 'skip' }, sessionRequest(1))).toBe('done');
+    expect(driver.executeForCode(create('/b'), sessionRequest(2))).toBe('created');
   });
 
   it('a session request beyond the result window fails with WINDOW_FULL and does not consume its seq', () => {
-    const { driver, as } = started();
+    const { driver, sessionRequest } = openSession();
     driver.checksInvariants = false;
-    for (let seq = 1; seq <= 1024; seq++) driver.execute({ kind: 'skip' }, as(seq, 1));
-    expect(driver.executeForCode({ kind: 'skip' }, as(1025, 1))).toBe('WINDOW_FULL');
-    expect(driver.executeForCode({ kind: 'skip' }, as(1, 1))).toBe('done');
-    expect(driver.executeForCode({ kind: 'skip' }, as(1025, 2))).toBe('done');
+    for (let seq = 1; seq <= 1024; seq++) driver.execute({ kind: 'skip' }, sessionRequest(seq, 1));
+    expect(driver.executeForCode({ kind: 'skip' }, sessionRequest(1025, 1))).toBe('WINDOW_FULL');
+    expect(driver.executeForCode({ kind: 'skip' }, sessionRequest(1, 1))).toBe('done');
+    expect(driver.executeForCode({ kind: 'skip' }, sessionRequest(1025, 2))).toBe('done');
     driver.tree.checkTree();
   });
 
   it("a session request beyond the result window's byte limit fails with WINDOW_FULL", () => {
-    const { driver, as } = started();
+    const { driver, sessionRequest } = openSession();
     driver.checksInvariants = false;
     const path = `/${'x'.repeat(4000)}`;
     let seq = 1;
-    while (driver.executeForCode(set(path), as(seq, 1)) === 'NO_NODE') seq++;
+    while (driver.executeForCode(set(path), sessionRequest(seq, 1)) === 'NO_NODE') seq++;
     expect(seq).toBeGreaterThan(100);
     expect(seq).toBeLessThan(200);
-    expect(driver.executeForCode(set(path), as(seq, 1))).toBe('WINDOW_FULL');
-    expect(driver.executeForCode(set(path), as(seq, seq))).toBe('NO_NODE');
+    expect(driver.executeForCode(set(path), sessionRequest(seq, 1))).toBe('WINDOW_FULL');
+    expect(driver.executeForCode(set(path), sessionRequest(seq, seq))).toBe('NO_NODE');
   });
 
   it('a request from an older attachment gets MOVED, and one from a closed session SESSION_EXPIRED', () => {
-    const { driver, as } = started();
-    driver.execute(create('/a'), as(1));
-    const again = driver.execute({
+    const { driver, sessionRequest } = openSession();
+    driver.execute(create('/a'), sessionRequest(1));
+    const repeated = driver.execute({
       kind: 'attachSession',
-      session: as(0).session,
+      session: sessionRequest(0).session,
       secretHash: secretHash(5),
     });
-    expect(again).toMatchObject({ type: 'attached', epoch: 2, lastSeq: 1 });
-    expect(driver.executeForCode(create('/b'), as(2))).toBe('MOVED');
-    expect(driver.executeForCode(create('/b'), { ...as(2), epoch: 3 })).toBe('MOVED');
-    expect(driver.executeForCode(create('/a'), { ...as(1), epoch: 2 })).toBe('created');
-    expect(driver.executeForCode({ kind: 'closeSession' }, { ...as(2), epoch: 2 })).toBe('done');
-    expect(driver.executeForCode(create('/b'), { ...as(3), epoch: 2 })).toBe('SESSION_EXPIRED');
+    expect(repeated).toMatchObject({ type: 'attached', epoch: 2, lastSeq: 1 });
+    expect(driver.executeForCode(create('/b'), sessionRequest(2))).toBe('MOVED');
+    expect(driver.executeForCode(create('/b'), { ...sessionRequest(2), epoch: 3 })).toBe('MOVED');
+    expect(driver.executeForCode(create('/a'), { ...sessionRequest(1), epoch: 2 })).toBe('created');
+    expect(
+      driver.executeForCode({ kind: 'closeSession' }, { ...sessionRequest(2), epoch: 2 }),
+    ).toBe('done');
+    expect(driver.executeForCode(create('/b'), { ...sessionRequest(3), epoch: 2 })).toBe(
+      'SESSION_EXPIRED',
+    );
     expect(driver.tree.get('/b')).toBeUndefined();
   });
 
   it('a session request without a seq runs in the session but is not deduplicated', () => {
-    const { driver, as } = started();
-    expect(driver.executeForCode(create('/e', { nodeKind: 'ephemeral' }), as(0))).toBe('created');
-    expect(driver.executeForCode(create('/e', { nodeKind: 'ephemeral' }), as(0))).toBe(
+    const { driver, sessionRequest } = openSession();
+    expect(driver.executeForCode(create('/e', { nodeKind: 'ephemeral' }), sessionRequest(0))).toBe(
+      'created',
+    );
+    expect(driver.executeForCode(create('/e', { nodeKind: 'ephemeral' }), sessionRequest(0))).toBe(
       'NODE_EXISTS',
     );
-    expect(driver.executeForCode(create('/a'), as(1))).toBe('created');
+    expect(driver.executeForCode(create('/a'), sessionRequest(1))).toBe('created');
   });
 
   it("a session's lastRevision advances with each request from its current attachment only", () => {
-    const { driver, as } = started();
-    driver.execute(create('/a'), as(1));
-    driver.execute(create('/a'), as(1));
-    expect(driver.tree.session(as(0).session)!.lastRevision).toBe(3);
-    driver.execute(create('/b'), { ...as(2), epoch: 7 });
-    expect(driver.tree.session(as(0).session)!.lastRevision).toBe(3);
+    const { driver, sessionRequest } = openSession();
+    driver.execute(create('/a'), sessionRequest(1));
+    driver.execute(create('/a'), sessionRequest(1));
+    expect(driver.tree.session(sessionRequest(0).session)!.lastRevision).toBe(3);
+    driver.execute(create('/b'), { ...sessionRequest(2), epoch: 7 });
+    expect(driver.tree.session(sessionRequest(0).session)!.lastRevision).toBe(3);
   });
 });

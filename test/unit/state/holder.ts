@@ -1,7 +1,7 @@
 /** Minimal `RowHolder` for row store tests: it references a row and has no other state. */
 import { NO_SLAB, type RowOwner } from '../../../src/state/row-store.js';
 
-export class Holder implements RowOwner {
+export class FakeRowHolder implements RowOwner {
   slab = NO_SLAB;
   offset = 0;
   large: Uint8Array | undefined = undefined;
@@ -13,4 +13,4 @@ export class Holder implements RowOwner {
 }
 
 /** Header bytes that precede a row's data. The row store treats them as opaque. */
-export const HEAD = new Uint8Array(40).fill(0xee);
+export const ROW_HEADER = new Uint8Array(40).fill(0xee);

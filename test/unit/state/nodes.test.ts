@@ -6,15 +6,15 @@ import type { CommandBody } from '../../../src/model/command.js';
 import { bytes, create, Driver, remove, set } from '../../support/state/driver.js';
 
 /** Creates a small tree: /a with the child /a/b, the ephemeral node /e, and /empty. */
-function planted() {
+function createTree() {
   const driver = new Driver();
   const session = driver.open();
-  const own = { session, epoch: 1 };
+  const sender = { session, epoch: 1 };
   driver.execute(create('/a', { data: bytes('one') }));
   driver.execute(create('/a/b'));
-  driver.execute(create('/e', { nodeKind: 'ephemeral' }), own);
+  driver.execute(create('/e', { nodeKind: 'ephemeral' }), sender);
   driver.execute(create('/empty'));
-  return { driver, own };
+  return { driver, own: sender };
 }
 
 describe('rejected writes', () => {
@@ -23,11 +23,7 @@ describe('rejected writes', () => {
     [create('/a'), 'NODE_EXISTS', 'paths are unique'],
     [create('/'), 'NODE_EXISTS', 'the root always exists'],
     [create('/e/x'), 'NO_CHILDREN_FOR_EPHEMERALS', 'an ephemeral node can vanish at any time'],
-    [
-      create('/n', { nodeKind: 'ephemeral' }),
-      'NO_SESSION',
-      'an ephemeral node needs a session',
-    ],
+    [create('/n', { nodeKind: 'ephemeral' }), 'NO_SESSION', 'an ephemeral node needs a session'],
     [set('/x'), 'NO_NODE', 'set does not create'],
     [set('/a', '', 1), 'BAD_VERSION', 'the version is 0 after creation'],
     [remove('/x'), 'NO_NODE', 'nothing to delete'],
@@ -36,7 +32,7 @@ describe('rejected writes', () => {
     [remove('/'), 'INVALID_ARGUMENT', 'the root cannot be deleted'],
   ];
   it.each(rows)('the write %j is rejected with %s: %s', (body, code) => {
-    const { driver } = planted();
+    const { driver } = createTree();
     const before = driver.tree.digest();
     expect(driver.executeForCode(body)).toBe(code);
     expect(driver.tree.digest()).toBe(before);
@@ -55,7 +51,7 @@ describe('successful writes', () => {
     [remove('/e'), 'deleted', 'any client may delete an ephemeral node'],
   ];
   it.each(rows)('the write %j succeeds with the outcome %s: %s', (body, type) => {
-    const { driver } = planted();
+    const { driver } = createTree();
     expect(driver.executeForCode(body)).toBe(type);
   });
 });
@@ -84,8 +80,8 @@ describe('node stats', () => {
       incarnation: 0,
     });
     driver.execute(set('/a', 'sixsix'));
-    const later = { version: 1, modifyRevision: 2, modifyTime: driver.time, dataLength: 6 };
-    expect(driver.tree.get('/a')!.stat).toEqual({ ...created, ...later });
+    const changedFields = { version: 1, modifyRevision: 2, modifyTime: driver.time, dataLength: 6 };
+    expect(driver.tree.get('/a')!.stat).toEqual({ ...created, ...changedFields });
   });
 
   it("a parent's stat tracks its create count, child count and the revision of the last child change", () => {

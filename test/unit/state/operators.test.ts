@@ -20,19 +20,19 @@ import {
   sid,
 } from '../../support/state/driver.js';
 
-const newest = { before: rev(0), limit: 100 };
-const acts = (driver: Driver) =>
+const NEWEST_PAGE = { before: rev(0), limit: 100 };
+const auditEntries = (driver: Driver) =>
   driver.tree
-    .audit(newest)
+    .audit(NEWEST_PAGE)
     .entries.map(({ action, subject, actor, reason }) => [action, subject, actor, reason]);
 
 describe('revoking a session', () => {
   it('revoking a session deletes it and its nodes in one revision, and records the actor', () => {
     const driver = new Driver();
     const session = driver.open({ secret: 1 });
-    const own = { session, epoch: 1 };
-    driver.execute(create('/e', { nodeKind: 'ephemeral' }), own);
-    driver.execute(register('web', 'a'), own);
+    const sender = { session, epoch: 1 };
+    driver.execute(create('/e', { nodeKind: 'ephemeral' }), sender);
+    driver.execute(register('web', 'a'), sender);
     const body = { kind: 'revokeSession', session, actor: 'ann', reason: 'rogue' } as const;
     const { applied, events, session: change } = driver.apply(body);
     expect(applied!.outcome).toEqual({ type: 'removed', nodes: 2 });
@@ -41,15 +41,15 @@ describe('revoking a session', () => {
       ['deleted', '/services/web/a', 'revoke'],
     ]);
     expect(change).toEqual({ type: 'ended', session, cause: 'revoke' });
-    expect(acts(driver)).toEqual([['revoke', `${session}`, 'ann', 'rogue']]);
-    expect(driver.executeForCode(create('/f'), own)).toBe('SESSION_EXPIRED');
+    expect(auditEntries(driver)).toEqual([['revoke', `${session}`, 'ann', 'rogue']]);
+    expect(driver.executeForCode(create('/f'), sender)).toBe('SESSION_EXPIRED');
   });
 
   it('revoking an unknown session is rejected and adds no audit entry', () => {
     const driver = new Driver();
     const body = { kind: 'revokeSession', session: sid(7), actor: 'ann', reason: '' } as const;
     expect(driver.executeForCode(body)).toBe('SESSION_EXPIRED');
-    expect(acts(driver)).toEqual([]);
+    expect(auditEntries(driver)).toEqual([]);
   });
 
   it('a session can revoke itself', () => {
@@ -62,8 +62,8 @@ describe('revoking a session', () => {
 });
 
 describe('the settings of a service', () => {
-  const some = { policy: 'p2c', minimumHealthy: 50, fields: { team: 'search' } };
-  const settings = (version: number, data = encodeSettings(some)): SetSettings => ({
+  const serviceSettings = { policy: 'p2c', minimumHealthy: 50, fields: { team: 'search' } };
+  const settings = (version: number, data = encodeSettings(serviceSettings)): SetSettings => ({
     kind: 'setSettings',
     service: 'web',
     data,
@@ -84,8 +84,12 @@ describe('the settings of a service', () => {
       ['created', '/services/web'],
     ]);
     const { revision } = driver.tree;
-    expect(driver.tree.settings('web')).toEqual({ settings: some, version: 0, revision });
-    expect(acts(driver)).toEqual([['settings', 'web', 'ann', 'launch']]);
+    expect(driver.tree.settings('web')).toEqual({
+      settings: serviceSettings,
+      version: 0,
+      revision,
+    });
+    expect(auditEntries(driver)).toEqual([['settings', 'web', 'ann', 'launch']]);
   });
 
   it.each([
@@ -95,15 +99,17 @@ describe('the settings of a service', () => {
     [2, 'BAD_VERSION', 'BAD_VERSION'],
   ])(
     'setSettings with expected version %i gives %s for unset settings and %s for changed settings',
-    (version, fresh, changed) => {
-      expect(new Driver().executeForCode(settings(version))).toBe(fresh);
+    (version, resultWhenUnset, resultWhenSet) => {
+      expect(new Driver().executeForCode(settings(version))).toBe(resultWhenUnset);
       const driver = new Driver();
       driver.execute(register('web', 'a', { isStatic: true }));
-      expect(driver.executeForCode(settings(version))).toBe(version === 1 ? 'BAD_VERSION' : fresh);
+      expect(driver.executeForCode(settings(version))).toBe(
+        version === 1 ? 'BAD_VERSION' : resultWhenUnset,
+      );
       const other = new Driver();
       other.execute(register('web', 'a', { isStatic: true }));
       other.execute(settings(0));
-      expect(other.executeForCode(settings(version))).toBe(changed);
+      expect(other.executeForCode(settings(version))).toBe(resultWhenSet);
     },
   );
 
@@ -121,7 +127,7 @@ describe('the settings of a service', () => {
   it('a rejected settings change adds no audit entry and creates no service', () => {
     const driver = new Driver();
     driver.execute(settings(3));
-    expect(acts(driver)).toEqual([]);
+    expect(auditEntries(driver)).toEqual([]);
     expect(driver.tree.get('/services')).toBeUndefined();
   });
 });
@@ -142,13 +148,13 @@ describe('an override with an expiry time', () => {
     const driver = new Driver();
     driver.execute(override());
     driver.execute(override({ id: 'b', until: 0 }));
-    const timed = () => [...driver.tree.expiringOverrides()].map(({ id }) => id);
-    expect(timed()).toEqual(['a']);
+    const timedOverrideIds = () => [...driver.tree.expiringOverrides()].map(({ id }) => id);
+    expect(timedOverrideIds()).toEqual(['a']);
     driver.execute(override({ until: 0 }));
-    expect(timed()).toEqual([]);
+    expect(timedOverrideIds()).toEqual([]);
     driver.execute(override());
     driver.execute(override({ action: 'lift' }));
-    expect(timed()).toEqual([]);
+    expect(timedOverrideIds()).toEqual([]);
   });
 
   it('an override expires exactly once, and not if it was set again in the meantime', () => {
@@ -164,21 +170,21 @@ describe('an override with an expiry time', () => {
     expect(expire(second).events).toMatchObject([{ type: 'overridden', cause: 'operator' }]);
     expect(expire(second).events).toEqual([]);
     expect(driver.tree.get('/services/web/a')).not.toHaveProperty('override');
-    expect(acts(driver)[0]).toEqual(['overrideExpired', 'web/a', 'ann', 'still']);
-    expect(acts(driver)).toHaveLength(3);
+    expect(auditEntries(driver)[0]).toEqual(['overrideExpired', 'web/a', 'ann', 'still']);
+    expect(auditEntries(driver)).toHaveLength(3);
   });
 
   it('a registration blocked by an override gets an error with the actor, reason and remaining time', () => {
     const driver = new Driver();
     const session = driver.open();
-    const answer = () => driver.execute(register('web', 'a'), { session, epoch: 1 });
+    const tryRegister = () => driver.execute(register('web', 'a'), { session, epoch: 1 });
     driver.execute(override({ action: 'deregister', until: driver.time + 62_000 }));
-    expect(answer()).toMatchObject({
+    expect(tryRegister()).toMatchObject({
       code: 'DENIED',
       detail: mentioning('/services/web/a', 'ann', 'disk', '60'),
     });
     driver.execute(override({ action: 'deregister', until: 0, actor: '', reason: '' }));
-    expect((answer() as { detail?: string }).detail).toMatchInlineSnapshot(
+    expect((tryRegister() as { detail?: string }).detail).toMatchInlineSnapshot(
       `"/services/web/a was deregistered by an operator, until that is lifted"`,
     );
   });
@@ -194,7 +200,7 @@ describe('an override with an expiry time', () => {
       driver.execute(override({ service, id }));
     const page = (service: string, after: string, limit: number) => {
       const { overrides, more } = driver.tree.overridesPage({ service, after, limit });
-      return [...overrides.map((each) => `${each.service}/${each.id}`), more];
+      return [...overrides.map((entry) => `${entry.service}/${entry.id}`), more];
     };
     expect(page('', '', 3)).toEqual(['api/z', 'db/x', 'web/a', true]);
     expect(page('', 'web/a', 3)).toEqual(['web/b', false]);
@@ -220,7 +226,7 @@ describe('the audit log', () => {
       reason: 'w',
     });
     driver.execute({ kind: 'setOverride', ...target, action: 'deregister' });
-    expect(acts(driver)).toEqual([
+    expect(auditEntries(driver)).toEqual([
       ['deregister', 'web/a', 'ann', 'r'],
       ['deregister', 'web/a', 'bob', 'w'],
       ['undrain', 'web/a', 'ann', 'r'],
@@ -258,20 +264,20 @@ describe('session information for operators', () => {
   it('session info includes the label, the opening time and the member it is attached to', () => {
     const driver = new Driver();
     const session = driver.open({ secret: 1, label: 'web on host-1, pid 7' });
-    const opened = driver.time;
-    const elsewhere = '00000000000000bb';
+    const openedAt = driver.time;
+    const otherMember = '00000000000000bb';
     expect(driver.tree.sessionInfo(session)).toMatchObject({
       label: 'web on host-1, pid 7',
-      openedTime: opened,
+      openedTime: openedAt,
       member: MEMBER,
       ephemeralCount: 0,
     });
     const secretHash = new Uint8Array(32);
     secretHash[3] = 1;
-    driver.execute({ kind: 'attachSession', session, secretHash }, { member: elsewhere });
+    driver.execute({ kind: 'attachSession', session, secretHash }, { member: otherMember });
     expect(driver.tree.sessionInfo(session)).toMatchObject({
-      member: elsewhere,
-      openedTime: opened,
+      member: otherMember,
+      openedTime: openedAt,
     });
     expect(driver.tree.sessionInfo(sid(99))).toBeUndefined();
   });

@@ -60,11 +60,11 @@ describe('built-in roles', () => {
     ['(none)', []],
   ];
   it.each(rows)('the built-in role %s allows exactly the expected operations', (role, allowed) => {
-    const some = role === '(none)' ? {} : { 'cert:me': roleBinding(role) };
-    const found = Object.entries(OPERATIONS)
-      .filter(([, body]) => createEnforcingDriver(some).executeAs('cert:me', body) !== 'DENIED')
+    const rules = role === '(none)' ? {} : { 'cert:me': roleBinding(role) };
+    const permitted = Object.entries(OPERATIONS)
+      .filter(([, body]) => createEnforcingDriver(rules).executeAs('cert:me', body) !== 'DENIED')
       .map(([name]) => name);
-    expect(found).toEqual(allowed);
+    expect(permitted).toEqual(allowed);
   });
 });
 
@@ -91,11 +91,14 @@ describe('grants', () => {
     ['admin web', override, true],
     ['admin web', create('/x'), false],
   ];
-  it.each(rows)('the grant "%s" allows or denies the command %j as expected', (grant, body, isAllowed) => {
-    const role: Rule = { kind: 'role', grants: [grant] };
-    const driver = createEnforcingDriver({ mine: role, 'cert:me': roleBinding('mine') });
-    expect(driver.executeAs('cert:me', body) !== 'DENIED').toBe(isAllowed);
-  });
+  it.each(rows)(
+    'the grant "%s" allows or denies the command %j as expected',
+    (grant, body, isAllowed) => {
+      const role: Rule = { kind: 'role', grants: [grant] };
+      const driver = createEnforcingDriver({ mine: role, 'cert:me': roleBinding('mine') });
+      expect(driver.executeAs('cert:me', body) !== 'DENIED').toBe(isAllowed);
+    },
+  );
 });
 
 describe('role assignment', () => {
@@ -181,113 +184,118 @@ describe('a client with only the register grant', () => {
    * Creates a cluster in which `cert:me` has only the grant `register web-*`, with one session for
    * that client and one for another.
    */
-  function registrant(): {
+  function createRegistrant(): {
     readonly driver: RbacDriver;
-    readonly own: number;
-    readonly others: number;
+    readonly ownSession: number;
+    readonly otherSession: number;
   } {
     const role: Rule = { kind: 'role', grants: ['register web-*'] };
     const driver = createEnforcingDriver({ mine: role, 'cert:me': roleBinding('mine') });
-    const [own, others] = [driver.open({ secret: 1 }), driver.open({ secret: 2 })];
+    const [ownSession, otherSession] = [driver.open({ secret: 1 }), driver.open({ secret: 2 })];
     driver.execute(register('web-b', 'static', { isStatic: true }));
-    driver.execute(register('web-b', 'others'), { session: others, epoch: 1 });
-    return { driver, own, others };
+    driver.execute(register('web-b', 'others'), { session: otherSession, epoch: 1 });
+    return { driver, ownSession, otherSession };
   }
 
   it('the register grant allows creating, updating and deleting an own ephemeral node, as in ZooKeeper', () => {
-    const { driver, own } = registrant();
+    const { driver, ownSession } = createRegistrant();
     expect(driver.executeAs('cert:me', container('/services/web-a'))).toBe('created');
-    expect(driver.executeAs('cert:me', ephemeral('/services/web-a/a'), own)).toBe('created');
-    expect(driver.executeAs('cert:me', set('/services/web-a/a', '[]'), own)).toBe('set');
-    expect(driver.executeAs('cert:me', remove('/services/web-a/a'), own)).toBe('deleted');
+    expect(driver.executeAs('cert:me', ephemeral('/services/web-a/a'), ownSession)).toBe('created');
+    expect(driver.executeAs('cert:me', set('/services/web-a/a', '[]'), ownSession)).toBe('set');
+    expect(driver.executeAs('cert:me', remove('/services/web-a/a'), ownSession)).toBe('deleted');
   });
 
   it('a register grant for one instance id does not allow sequential nodes with that id as a prefix', () => {
     const role: Rule = { kind: 'role', grants: ['register /services/web-b/a'] };
     const driver = createEnforcingDriver({ mine: role, 'cert:me': roleBinding('mine') });
-    const own = driver.open({ secret: 1 });
+    const ownSession = driver.open({ secret: 1 });
     driver.execute(create('/services'));
     driver.execute(create('/services/web-b'));
-    const numbered = { ...ephemeral('/services/web-b/a'), sequential: true };
-    expect(driver.executeAs('cert:me', numbered, own)).toBe('DENIED');
-    expect(driver.executeAs('cert:me', ephemeral('/services/web-b/a'), own)).toBe('created');
+    const sequentialCreate = { ...ephemeral('/services/web-b/a'), sequential: true };
+    expect(driver.executeAs('cert:me', sequentialCreate, ownSession)).toBe('DENIED');
+    expect(driver.executeAs('cert:me', ephemeral('/services/web-b/a'), ownSession)).toBe('created');
   });
 
   it('the register grant does not allow an instance node with an ACL that hides it from others', () => {
-    const { driver, own } = registrant();
+    const { driver, ownSession } = createRegistrant();
     const hidden = { ...ephemeral('/services/web-b/hidden'), acl };
-    expect(driver.executeAs('cert:me', hidden, own)).toBe('DENIED');
+    expect(driver.executeAs('cert:me', hidden, ownSession)).toBe('DENIED');
   });
 
   it("the register grant allows a guarded delete only of the client's own instance", () => {
-    const { driver, own, others } = registrant();
-    driver.executeAs('cert:me', register('web-b', 'a'), own);
-    const takeBack = (id: string, owner: number) => {
+    const { driver, ownSession, otherSession } = createRegistrant();
+    driver.executeAs('cert:me', register('web-b', 'a'), ownSession);
+    const guardedDelete = (id: string, owner: number) => {
       const path = `/services/web-b/${id}`;
       const guards = [{ path, owner: sid(owner) }];
       const body = { kind: 'transact', guards, operations: [remove(path)] } as const;
-      return driver.executeAs('cert:me', body, own);
+      return driver.executeAs('cert:me', body, ownSession);
     };
-    expect(takeBack('others', others)).toBe('DENIED');
-    expect(takeBack('a', own)).toBe('transacted');
+    expect(guardedDelete('others', otherSession)).toBe('DENIED');
+    expect(guardedDelete('a', ownSession)).toBe('transacted');
   });
 
   it('the register grant allows creating a missing /services node, but only without data', () => {
-    const { driver } = registrant();
+    const { driver } = createRegistrant();
     driver.execute({ kind: 'deleteTree', path: '/services' });
     expect(driver.executeAs('cert:me', create('/services', { data: bytes('x') }))).toBe('DENIED');
     expect(driver.executeAs('cert:me', create('/services'))).toBe('created');
   });
 
   const STATIC = { service: 'web-b', id: 'static', incarnation: rev(0) };
-  const takenOver = { takeover: true, port: 81 };
-  const refusals: [string, CommandBody][] = [
+  const takeoverOptions = { takeover: true, port: 81 };
+  const deniedCases: [string, CommandBody][] = [
     ['creating a service with a restrictive ACL', create('/services/web-a', { acl })],
     ['creating a service with settings', create('/services/web-a', { data: bytes('{}') })],
     ['creating a sequential service node', create('/services/web-', { sequential: true })],
-    ['creating a persistent node in a service', create('/services/web-b/left', { data: bytes('{}') })],
+    [
+      'creating a persistent node in a service',
+      create('/services/web-b/left', { data: bytes('{}') }),
+    ],
     ['creating an ephemeral node below an instance', ephemeral('/services/web-b/static/below')],
     ['creating an empty node below an instance', create('/services/web-b/static/below')],
     ['creating a node outside /services', create('/elsewhere')],
     ['registering a static instance', register('web-b', 'left', { isStatic: true })],
     ['deregistering a static instance', { kind: 'deregister', ...STATIC, actor: '', reason: '' }],
     ['updating a static instance', { kind: 'updateInstance', ...STATIC, data: bytes('{}') }],
-    ['taking over a static instance by force', register('web-b', 'static', takenOver)],
+    ['taking over a static instance by force', register('web-b', 'static', takeoverOptions)],
     ['taking over a static instance from the same address', register('web-b', 'static')],
     ["deleting another session's node", remove('/services/web-b/others')],
     ['registering in a service outside the grant', register('db', 'a')],
   ];
-  it.each(refusals)('the register grant does not allow %s', (_, body) => {
-    const { driver, own } = registrant();
+  it.each(deniedCases)('the register grant does not allow %s', (_, body) => {
+    const { driver, ownSession } = createRegistrant();
     const { incarnation } = driver.tree.stat('/services/web-b/static')!;
-    const asked = 'incarnation' in body ? { ...body, incarnation } : body;
-    expect(driver.executeAs('cert:me', asked, own)).toBe('DENIED');
+    const command = 'incarnation' in body ? { ...body, incarnation } : body;
+    expect(driver.executeAs('cert:me', command, ownSession)).toBe('DENIED');
   });
 
   it('with the register grant, an id in use gives ID_IN_USE, and an ephemeral one can be taken over', () => {
-    const { driver, own } = registrant();
-    const taking = (id: string, options: object) =>
-      driver.executeAs('cert:me', register('web-b', id, { port: 81, ...options }), own);
-    expect(taking('others', {})).toBe('ID_IN_USE');
-    expect(taking('static', {})).toBe('ID_IN_USE');
-    expect(taking('others', { takeover: true })).toBe('registered');
+    const { driver, ownSession } = createRegistrant();
+    const registerId = (id: string, options: object) =>
+      driver.executeAs('cert:me', register('web-b', id, { port: 81, ...options }), ownSession);
+    expect(registerId('others', {})).toBe('ID_IN_USE');
+    expect(registerId('static', {})).toBe('ID_IN_USE');
+    expect(registerId('others', { takeover: true })).toBe('registered');
   });
 });
 
 it('a client without the grant gets the same denial whether or not the node exists', () => {
   const driver = createEnforcingDriver({ 'cert:me': roleBinding('caller') });
-  const asked = (path: string) =>
+  const trySet = (path: string) =>
     driver.apply(set(path, 'y'), { identities: ['cert:me'], number: path === '/config' ? 1 : 2 });
-  const [there, absent] = [asked('/config'), asked('/konfig')].map(
+  const [existingOutcome, missingOutcome] = [trySet('/config'), trySet('/konfig')].map(
     ({ applied }) => applied?.outcome,
   );
-  expect(there).toEqual({
+  expect(existingOutcome).toEqual({
     type: 'refused',
     code: 'DENIED',
     position: 0,
     detail: mentioning('cert:me', 'write /config'),
   });
-  expect(JSON.stringify(absent)).toBe(JSON.stringify(there).replace('/config', '/konfig'));
+  expect(JSON.stringify(missingOutcome)).toBe(
+    JSON.stringify(existingOutcome).replace('/config', '/konfig'),
+  );
 });
 
 it('a transaction is denied at the operation that lacks a grant, and has no effect', () => {
@@ -366,28 +374,28 @@ it("the service role can deregister its own instance, but not another session's 
     'cert:me': roleBinding('service'),
     'cert:op': roleBinding('operator'),
   });
-  const [own, others] = [driver.open({ secret: 1 }), driver.open({ secret: 2 })];
+  const [ownSession, otherSession] = [driver.open({ secret: 1 }), driver.open({ secret: 2 })];
   const claim = (id: string, session: number, isStatic = false) =>
     driver.execute(register('web', id, { isStatic }), { session, epoch: 1 });
-  claim('mine', own);
-  claim('theirs', others);
-  claim('static', own, true);
+  claim('mine', ownSession);
+  claim('theirs', otherSession);
+  claim('static', ownSession, true);
   // Any client that may read the catalog can read an instance's incarnation, so knowing it proves
   // nothing.
-  const numberOf = (id: string) => driver.tree.get(`/services/web/${id}`)!.stat.incarnation;
+  const incarnationOf = (id: string) => driver.tree.get(`/services/web/${id}`)!.stat.incarnation;
   const { data } = register('web', 'theirs');
   const update = { kind: 'updateInstance', service: 'web', id: 'theirs', data } as const;
-  const off = (id: string) =>
-    ({ ...INSTANCE_A, kind: 'deregister', id, incarnation: numberOf(id) }) as const;
-  expect(driver.executeAs('cert:me', off('theirs'))).toBe('DENIED');
-  expect(driver.executeAs('cert:me', off('theirs'), own)).toBe('DENIED');
-  expect(driver.executeAs('cert:me', { ...update, incarnation: numberOf('theirs') })).toBe(
+  const deregisterCommand = (id: string) =>
+    ({ ...INSTANCE_A, kind: 'deregister', id, incarnation: incarnationOf(id) }) as const;
+  expect(driver.executeAs('cert:me', deregisterCommand('theirs'))).toBe('DENIED');
+  expect(driver.executeAs('cert:me', deregisterCommand('theirs'), ownSession)).toBe('DENIED');
+  expect(driver.executeAs('cert:me', { ...update, incarnation: incarnationOf('theirs') })).toBe(
     'DENIED',
   );
-  expect(driver.executeAs('cert:me', off('mine'), own)).toBe('deleted');
-  expect(driver.executeAs('cert:me', off('static'))).toBe('DENIED');
-  expect(driver.executeAs('cert:op', off('static'))).toBe('deleted');
-  expect(driver.executeAs('cert:op', off('theirs'))).toBe('deleted');
+  expect(driver.executeAs('cert:me', deregisterCommand('mine'), ownSession)).toBe('deleted');
+  expect(driver.executeAs('cert:me', deregisterCommand('static'))).toBe('DENIED');
+  expect(driver.executeAs('cert:op', deregisterCommand('static'))).toBe('deleted');
+  expect(driver.executeAs('cert:op', deregisterCommand('theirs'))).toBe('deleted');
 });
 
 it('one namespace may use at most 80% of the rule limit, so that others can still add rules', () => {

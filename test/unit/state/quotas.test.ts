@@ -45,12 +45,27 @@ describe('a quota', () => {
     ['accepts the last node within the limit', { nodes: 4 }, create('/q/c'), 'created'],
     ['ignores a node outside its subtree', { nodes: 3 }, create('/r'), 'created'],
     ['ignores a sibling whose name starts with its path', { nodes: 3 }, create('/qq'), 'created'],
-    ['rejects a set that exceeds the byte limit', { bytes: 5 }, set('/q/a', '1234'), 'QUOTA_EXCEEDED'],
-    ['rejects a set on its root that exceeds the byte limit', { bytes: 5 }, set('/q', '123'), 'QUOTA_EXCEEDED'],
+    [
+      'rejects a set that exceeds the byte limit',
+      { bytes: 5 },
+      set('/q/a', '1234'),
+      'QUOTA_EXCEEDED',
+    ],
+    [
+      'rejects a set on its root that exceeds the byte limit',
+      { bytes: 5 },
+      set('/q', '123'),
+      'QUOTA_EXCEEDED',
+    ],
     ['accepts the last byte within the limit', { bytes: 6 }, set('/q/a', '1234'), 'set'],
     ['accepts a set of the same size at the limit', { bytes: 5 }, set('/q/a', 'abc'), 'set'],
     ['that is exceeded accepts a set that shrinks a node', { bytes: 1 }, set('/q/a', 'ab'), 'set'],
-    ['that is exceeded rejects a set that grows a node', { bytes: 1 }, set('/q/b', 'a'), 'QUOTA_EXCEEDED'],
+    [
+      'that is exceeded rejects a set that grows a node',
+      { bytes: 1 },
+      set('/q/b', 'a'),
+      'QUOTA_EXCEEDED',
+    ],
     ['with its byte limit exceeded accepts an empty node', { bytes: 1 }, create('/q/c'), 'created'],
     [
       'with its byte limit exceeded rejects a node with data',
@@ -60,11 +75,11 @@ describe('a quota', () => {
     ],
     ['that is exceeded accepts a delete', { nodes: 1 }, remove('/q/a'), 'deleted'],
   ];
-  it.each(rows)('a quota %s', (_, limits, body, answer) => {
+  it.each(rows)('a quota %s', (_, limits, body, expected) => {
     const driver = withQuota(limits);
     const before = driver.tree.digest();
-    expect(driver.executeForCode(body)).toBe(answer);
-    if (answer === 'QUOTA_EXCEEDED') expect(driver.tree.digest()).toBe(before);
+    expect(driver.executeForCode(body)).toBe(expected);
+    if (expected === 'QUOTA_EXCEEDED') expect(driver.tree.digest()).toBe(before);
   });
 
   it("the QUOTA_EXCEEDED error names the quota's path, usage and limits", () => {
@@ -111,14 +126,14 @@ describe('a quota', () => {
   it("a quota counts the parent nodes that a service's first registration creates", () => {
     const driver = new Driver();
     const session = driver.open();
-    const asking = { session, epoch: 1 };
+    const sender = { session, epoch: 1 };
     driver.execute(setQuota('/services', { nodes: 2 }));
-    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('QUOTA_EXCEEDED');
+    expect(driver.executeForCode(register('web', 'a'), sender)).toBe('QUOTA_EXCEEDED');
     expect(driver.tree.get('/services')).toBeUndefined();
     driver.execute(setQuota('/services', { nodes: 3 }));
-    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('registered');
-    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('registered');
-    expect(driver.executeForCode(register('web', 'b'), asking)).toBe('QUOTA_EXCEEDED');
+    expect(driver.executeForCode(register('web', 'a'), sender)).toBe('registered');
+    expect(driver.executeForCode(register('web', 'a'), sender)).toBe('registered');
+    expect(driver.executeForCode(register('web', 'b'), sender)).toBe('QUOTA_EXCEEDED');
   });
 
   it('a quota can be set on a missing path, and remains after the node is deleted', () => {
@@ -196,23 +211,26 @@ describe('a quota', () => {
 });
 
 const drain = (id: string): CommandBody => {
-  const nobody = { actor: '', reason: '', until: 0 };
-  return { kind: 'setOverride', service: 'web', id, action: 'drain', ...nobody };
+  const noActor = { actor: '', reason: '', until: 0 };
+  return { kind: 'setOverride', service: 'web', id, action: 'drain', ...noActor };
 };
 
 it.each([
   ['quotas', QUOTAS_MAX, (i: number) => setQuota(`/q${i}`, { nodes: 1 })],
   ['drains', OVERRIDES_MAX, (i: number) => drain(`i${i}`)],
-] as const)('one namespace may use at most four fifths of the cluster-wide limit on %s', (_, limit, ask) => {
-  const driver = new Driver();
-  driver.checksInvariants = false;
-  const add = (namespace: string, count: number) => {
-    driver.execute({ kind: 'createNamespace', name: namespace, actor: '', reason: '' });
-    const answers = Array.from({ length: count }, (_, i) =>
-      driver.executeForCode(ask(i), { namespace }),
-    );
-    return answers.filter((answer) => answer === 'done').length;
-  };
-  expect(add('greedy', 0.81 * limit)).toBe(0.8 * limit);
-  expect(add('other', 10)).toBe(10);
-});
+] as const)(
+  'one namespace may use at most four fifths of the cluster-wide limit on %s',
+  (_, limit, commandFor) => {
+    const driver = new Driver();
+    driver.checksInvariants = false;
+    const add = (namespace: string, count: number) => {
+      driver.execute({ kind: 'createNamespace', name: namespace, actor: '', reason: '' });
+      const results = Array.from({ length: count }, (_, i) =>
+        driver.executeForCode(commandFor(i), { namespace }),
+      );
+      return results.filter((result) => result === 'done').length;
+    };
+    expect(add('greedy', 0.81 * limit)).toBe(0.8 * limit);
+    expect(add('other', 10)).toBe(10);
+  },
+);

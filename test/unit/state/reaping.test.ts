@@ -14,11 +14,12 @@ import {
   sid,
 } from '../../support/state/driver.js';
 
-const reapOf = ({ path, createRevision, modifyRevision, createCount }: Reapable) =>
+const reapCommand = ({ path, createRevision, modifyRevision, createCount }: Reapable) =>
   ({ kind: 'reap', path, createRevision, modifyRevision, createCount }) as const;
-const reapable = (driver: Driver) => [...driver.tree.reapables()].map(({ path }) => path).sort();
+const reapablePaths = (driver: Driver) =>
+  [...driver.tree.reapables()].map(({ path }) => path).sort();
 
-function emptied(path: string, driver = new Driver()): Driver {
+function createEmptiedContainer(path: string, driver = new Driver()): Driver {
   driver.execute(create(path, { nodeKind: 'container' }));
   driver.execute(create(`${path}/x`));
   driver.execute(remove(`${path}/x`));
@@ -27,7 +28,7 @@ function emptied(path: string, driver = new Driver()): Driver {
 
 describe('reapable nodes', () => {
   it('emptied containers and childless TTL nodes are reapable, but unused or non-empty containers are not', () => {
-    const driver = emptied('/emptied');
+    const driver = createEmptiedContainer('/emptied');
     driver.execute(create('/new', { nodeKind: 'container' }));
     driver.execute(create('/used', { nodeKind: 'container' }));
     driver.execute(create('/used/x'));
@@ -35,37 +36,37 @@ describe('reapable nodes', () => {
     driver.execute(create('/parent', { nodeKind: 'ttl', ttlMs: 10 }));
     driver.execute(create('/parent/x'));
     driver.execute(create('/plain'));
-    expect(reapable(driver)).toEqual(['/emptied', '/ttl']);
+    expect(reapablePaths(driver)).toEqual(['/emptied', '/ttl']);
     const [ttl] = [...driver.tree.reapables()].filter(({ kind }) => kind === 'ttl');
     expect(ttl).toMatchObject({ path: '/ttl', ttlMs: 10, createCount: 0 });
     driver.execute(remove('/emptied'));
     driver.execute(remove('/parent/x'));
-    expect(reapable(driver)).toEqual(['/parent', '/ttl']);
+    expect(reapablePaths(driver)).toEqual(['/parent', '/ttl']);
   });
 
   it('an empty container with data is reapable, unless it is a service with settings', () => {
-    const driver = emptied('/work');
+    const driver = createEmptiedContainer('/work');
     driver.execute(set('/work', 'data'));
     driver.execute(register('web', 'a', { isStatic: true }));
     driver.execute(remove('/services/web/a'));
     const settings = { kind: 'setSettings', version: -1, actor: '', reason: '' } as const;
     driver.execute({ ...settings, service: 'web', data: bytes('{"policy":"p2c"}') });
     driver.execute({ ...settings, service: 'never-used', data: bytes('{"policy":"p2c"}') });
-    expect(reapable(driver)).toEqual(['/work']);
+    expect(reapablePaths(driver)).toEqual(['/work']);
     driver.execute({ ...settings, service: 'web', data: bytes('') });
     driver.execute({ ...settings, service: 'never-used', data: bytes('') });
-    expect(reapable(driver)).toEqual(['/services/never-used', '/services/web', '/work']);
+    expect(reapablePaths(driver)).toEqual(['/services/never-used', '/services/web', '/work']);
   });
 
   it('reaping a node emits a "deleted" event with the cause "reap"', () => {
-    const driver = emptied('/c');
-    const { applied, events } = driver.apply(reapOf([...driver.tree.reapables()][0]!));
+    const driver = createEmptiedContainer('/c');
+    const { applied, events } = driver.apply(reapCommand([...driver.tree.reapables()][0]!));
     expect(applied!.outcome).toEqual({ type: 'deleted' });
     expect(events).toMatchObject([{ type: 'deleted', path: '/c', cause: 'reap' }]);
-    expect(reapable(driver)).toEqual([]);
+    expect(reapablePaths(driver)).toEqual([]);
   });
 
-  const meanwhile: [string, CommandBody[]][] = [
+  const interveningWrites: [string, CommandBody[]][] = [
     ['it has a child again', [create('/c/y')]],
     ['a child was created and deleted', [create('/c/y'), remove('/c/y')]],
     ['its data changed', [set('/c', 'x')]],
@@ -76,17 +77,20 @@ describe('reapable nodes', () => {
     ],
     ['it was replaced by a persistent node', [remove('/c'), create('/c')]],
   ];
-  it.each(meanwhile)('a container is not reaped if, after the leader proposed the reap, %s', (_, bodies) => {
-    const driver = emptied('/c');
-    const reap = reapOf([...driver.tree.reapables()][0]!);
-    for (const body of bodies) driver.execute(body);
-    const before = driver.tree.digest();
-    expect(driver.apply(reap)).toMatchObject({
-      applied: { outcome: { type: 'done' } },
-      events: [],
-    });
-    expect(driver.tree.digest()).toBe(before);
-  });
+  it.each(interveningWrites)(
+    'a container is not reaped if, after the leader proposed the reap, %s',
+    (_, bodies) => {
+      const driver = createEmptiedContainer('/c');
+      const reap = reapCommand([...driver.tree.reapables()][0]!);
+      for (const body of bodies) driver.execute(body);
+      const before = driver.tree.digest();
+      expect(driver.apply(reap)).toMatchObject({
+        applied: { outcome: { type: 'done' } },
+        events: [],
+      });
+      expect(driver.tree.digest()).toBe(before);
+    },
+  );
 });
 
 describe('deleting a subtree', () => {
@@ -148,16 +152,24 @@ describe('transaction guards', () => {
     ['empty data', { data: bytes('') }, false, false],
     ['revisions', { createRevision: rev(1), modifyRevision: rev(2) }, true, false],
     ['owner', { owner: sid(0) }, true, false],
-    ['several conditions, one of them false,', { version: 1, data: bytes('xy'), childrenRevision: rev(1) }, false, false],
+    [
+      'several conditions, one of them false,',
+      { version: 1, data: bytes('xy'), childrenRevision: rev(1) },
+      false,
+      false,
+    ],
   ];
-  it.each(rows)('a transaction guard on %s is evaluated correctly for an existing and a missing node', (_, guard, holds, holdsOfNothing) => {
-    const driver = new Driver();
-    driver.execute(create('/a'));
-    driver.execute(set('/a', 'xy'));
-    driver.execute(create('/a/x'));
-    const ask = (path: string) =>
-      driver.executeForCode({ kind: 'transact', guards: [{ path, ...guard }], operations: [] });
-    expect(ask('/a')).toBe(holds ? 'transacted' : 'GUARD_FAILED');
-    expect(ask('/none')).toBe(holdsOfNothing ? 'transacted' : 'GUARD_FAILED');
-  });
+  it.each(rows)(
+    'a transaction guard on %s is evaluated correctly for an existing and a missing node',
+    (_, guard, holds, holdsForMissingNode) => {
+      const driver = new Driver();
+      driver.execute(create('/a'));
+      driver.execute(set('/a', 'xy'));
+      driver.execute(create('/a/x'));
+      const runGuard = (path: string) =>
+        driver.executeForCode({ kind: 'transact', guards: [{ path, ...guard }], operations: [] });
+      expect(runGuard('/a')).toBe(holds ? 'transacted' : 'GUARD_FAILED');
+      expect(runGuard('/none')).toBe(holdsForMissingNode ? 'transacted' : 'GUARD_FAILED');
+    },
+  );
 });

@@ -9,31 +9,31 @@ import { asRevision, asTerm, NO_SESSION } from '../../../src/model/ids.js';
 import { createSampleState } from '../../support/backup.js';
 import { type Driver, openBody, register, secretHash } from '../../support/state/driver.js';
 
-const sessionsOf = ({ tree }: Driver) =>
+const listSessions = ({ tree }: Driver) =>
   tree.sessionInfos({ after: NO_SESSION, limit: 10 }).sessions;
 
-function restored() {
+function restoreState() {
   const driver = createSampleState();
-  const before = sessionsOf(driver);
+  const before = listSessions(driver);
   const context = { revision: asRevision(2 ** 40), term: asTerm(1), time: driver.time };
   driver.tree.applyRestore(context);
   driver.tree.checkTree();
   return { driver, before };
 }
 
-const suspectsOf = ({ tree }: Driver) =>
+const listSuspects = ({ tree }: Driver) =>
   ['web/a', 'web/b', 'api/a'].filter(
     (name) => decodeInstance(tree.get(`/services/${name}`)!)?.suspect,
   );
 
 test('after a restore, instances stay as suspects in sessions that cannot be attached, and locks are deleted', () => {
-  const { driver, before } = restored();
+  const { driver, before } = restoreState();
   expect(driver.names('/services/web')).toEqual(['a', 'b']);
-  expect(suspectsOf(driver)).toEqual(['web/a', 'web/b', 'api/a']);
+  expect(listSuspects(driver)).toEqual(['web/a', 'web/b', 'api/a']);
   expect(driver.names('/locks')).toEqual([]);
-  const { label } = sessionsOf(driver)[0]!;
+  const { label } = listSessions(driver)[0]!;
   expect(label).toMatchInlineSnapshot(`"was restored from a backup"`);
-  expect(sessionsOf(driver)).toMatchObject([
+  expect(listSessions(driver)).toMatchObject([
     { id: before[0]!.id, label, timeoutMs: 60_000, detached: true },
     { id: before[1]!.id, label, timeoutMs: 60_000, detached: true },
   ]);
@@ -45,17 +45,17 @@ test('after a restore, instances stay as suspects in sessions that cannot be att
 });
 
 test('after a restore, a server reclaims its instance from a new session and port; unclaimed ones expire', () => {
-  const { driver, before } = restored();
-  const mine = driver.execute(openBody({ secret: 1 }));
-  if (mine.type !== 'attached') throw new Error('no session');
-  const asking = { session: mine.session, epoch: 1, seq: 1 };
-  expect(driver.execute(register('web', 'a', { port: 99 }), asking)).toMatchObject({
+  const { driver, before } = restoreState();
+  const opened = driver.execute(openBody({ secret: 1 }));
+  if (opened.type !== 'attached') throw new Error('no session');
+  const sender = { session: opened.session, epoch: 1, seq: 1 };
+  expect(driver.execute(register('web', 'a', { port: 99 }), sender)).toMatchObject({
     tookOver: true,
   });
-  expect(suspectsOf(driver)).toEqual(['web/b', 'api/a']);
+  expect(listSuspects(driver)).toEqual(['web/b', 'api/a']);
   for (const { id: session } of before.slice(0, 2)) {
     const lastRevision = driver.tree.revision;
-    const terms = {
+    const expiryFields = {
       session,
       epoch: 1,
       lastRevision,
@@ -63,7 +63,7 @@ test('after a restore, a server reclaims its instance from a new session and por
       cause: 'expiry',
       suspects: 'none',
     } as const;
-    const { events } = driver.apply({ kind: 'expireSession', ...terms });
+    const { events } = driver.apply({ kind: 'expireSession', ...expiryFields });
     expect(events.map(({ cause }) => cause)).toEqual(['restore']);
   }
   expect(driver.names('/services/web')).toEqual(['a']);

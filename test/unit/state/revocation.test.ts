@@ -14,68 +14,69 @@ import {
 
 describe('a change of access rules', () => {
   /** Registers an instance in its own session, as an identity whose role allows nothing else. */
-  function registered(as = 'cert:web') {
+  function registerAs(identity = 'cert:web') {
     const role: Rule = { kind: 'role', grants: ['register web'] };
     const driver = createEnforcingDriver({
       web: role,
       'cert:web': roleBinding('web'),
       'digest:web:x': roleBinding('web'),
     });
-    const opening = as.startsWith('digest:') ? 'member:itself' : as;
-    driver.executeAs(opening, openBody({ secret: 7 }));
+    const opener = identity.startsWith('digest:') ? 'member:itself' : identity;
+    driver.executeAs(opener, openBody({ secret: 7 }));
     const [session] = [...driver.tree.sessions()].slice(-1).map(({ id }) => id);
-    const body = as.startsWith('digest:')
+    const body = identity.startsWith('digest:')
       ? create('/services/web/a', { nodeKind: 'ephemeral', data: bytes('{}') })
       : register('web', 'a');
-    if (as.startsWith('digest:')) driver.executeAs(as, create('/services/web'));
-    driver.executeAs(as, body, session);
+    if (identity.startsWith('digest:')) driver.executeAs(identity, create('/services/web'));
+    driver.executeAs(identity, body, session);
     const review = () => driver.apply({ kind: 'reviewSession', session: session! });
-    const hasLost = () => [...driver.tree.reviewAllSessions(0)].some((each) => each.hasRevocations);
+    const hasLost = () =>
+      [...driver.tree.reviewAllSessions(0)].some((sessionReview) => sessionReview.hasRevocations);
     return { driver, session: session!, review, hasLost };
   }
-  const take = (name: string) => setRule(name, roleBinding('caller'));
+  const demoteToCaller = (name: string) => setRule(name, roleBinding('caller'));
 
   it("losing the register permission deregisters the client's instance but keeps its session", () => {
-    const { driver, session, review, hasLost } = registered();
+    const { driver, session, review, hasLost } = registerAs();
     expect(review().events).toEqual([]);
     expect(hasLost()).toBe(false);
-    driver.execute(take('cert:web'));
+    driver.execute(demoteToCaller('cert:web'));
     expect(hasLost()).toBe(true);
     expect(review().events).toMatchObject([{ type: 'deleted', cause: 'denied' }]);
     expect(hasLost()).toBe(false);
     expect(driver.tree.session(session)).toBeDefined();
-    const [left] = driver.tree.departures('web');
-    expect(left).toMatchObject({ reason: 'revoked', actorReason: mentioning('cert:web') });
+    const [departure] = driver.tree.departures('web');
+    expect(departure).toMatchObject({ reason: 'revoked', actorReason: mentioning('cert:web') });
   });
 
   it('a client that loses all its roles has its session ended', () => {
-    const { driver, session, review } = registered();
+    const { driver, session, review } = registerAs();
     driver.execute({ kind: 'removeRule', what: 'holder', name: 'cert:web', ...AUDIT_INFO });
     expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
     expect(driver.tree.session(session)).toBeUndefined();
   });
 
   it('revocation also removes an instance registered over ZooKeeper, even after an anonymous session resume', () => {
-    const { driver, session, review } = registered('digest:web:x');
+    const { driver, session, review } = registerAs('digest:web:x');
     driver.executeAs('member:itself', {
       kind: 'attachSession',
       session,
       secretHash: openBody({ secret: 7 }).secretHash,
     });
-    driver.execute(take('digest:web:x'));
+    driver.execute(demoteToCaller('digest:web:x'));
     expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
   });
 
   it('revocation still applies after a member has written in the session with its own permissions', () => {
-    const { driver, session, review } = registered();
+    const { driver, session, review } = registerAs();
     expect(driver.executeAs('member:itself', register('web', 'a'), session)).toBe('registered');
-    driver.execute(take('cert:web'));
+    driver.execute(demoteToCaller('cert:web'));
     expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
   });
 
   it('a session review removes nothing if the permission was restored or rules are not enforced', () => {
-    const { driver, review } = registered();
-    driver.execute(take('cert:web'));
+    const { driver, review } = registerAs();
+    driver.execute(demoteToCaller('cert:web'));
     driver.execute(setRule('', { kind: 'mode', mode: 'report' }));
     expect(review().events).toEqual([]);
     driver.execute(setRule('cert:web', roleBinding('web')));
@@ -84,11 +85,11 @@ describe('a change of access rules', () => {
   });
 
   it('previewRule reports the instances that a rule change would deregister, without applying it', () => {
-    const { driver, hasLost } = registered();
+    const { driver, hasLost } = registerAs();
     const preview = (change: Parameters<typeof driver.tree.previewRule>[1]) =>
       driver.tree.previewRule('/', change);
     const loss = [{ service: 'web', instances: 1, leaving: 1 }];
-    expect(preview(take('cert:web'))).toEqual(loss);
+    expect(preview(demoteToCaller('cert:web'))).toEqual(loss);
     expect(preview(setRule('web', { kind: 'role', grants: ['read web'] }))).toEqual(loss);
     expect(
       preview({ kind: 'removeRule', what: 'holder', name: 'cert:web', ...AUDIT_INFO }),
@@ -98,7 +99,7 @@ describe('a change of access rules', () => {
     ).toEqual([]);
     expect(preview(setRule('cert:web', roleBinding('service')))).toEqual([]);
     driver.execute(setRule('', { kind: 'mode', mode: 'open' }));
-    driver.execute(take('cert:web'));
+    driver.execute(demoteToCaller('cert:web'));
     expect(preview(setRule('', { kind: 'mode', mode: 'enforce' }))).toEqual(loss);
     expect(hasLost()).toBe(false);
   });

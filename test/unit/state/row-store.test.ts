@@ -5,30 +5,30 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { bytesInSlab, RowStore, readRowData, type Slab } from '../../../src/state/row-store.js';
-import { HEAD, Holder } from './holder.js';
+import { FakeRowHolder, ROW_HEADER } from './holder.js';
 
-const ROW_OF_100 = 8 + HEAD.length + 100;
+const ROW_BYTES_WITH_100_DATA = 8 + ROW_HEADER.length + 100;
 
 function filled(length: number, seed: number): Uint8Array {
   return new Uint8Array(length).fill(seed);
 }
 
-const isSame = (a: Uint8Array, b: Uint8Array) => Buffer.compare(a, b) === 0;
+const bytesEqual = (a: Uint8Array, b: Uint8Array) => Buffer.compare(a, b) === 0;
 
 /**
  * Returns the bytes of the slabs that the row holders keep reachable, and the bytes that their rows
  * actually need.
  */
-function reachable(holders: Iterable<Holder>): { held: number; needed: number } {
+function measureMemory(holders: Iterable<FakeRowHolder>): { retained: number; needed: number } {
   const slabs = new Set<Slab>();
   let needed = 0;
   for (const holder of holders) {
     slabs.add(holder.slab);
     needed += bytesInSlab(holder);
   }
-  let held = 0;
-  for (const slab of slabs) held += slab.bytes.length;
-  return { held, needed };
+  let retained = 0;
+  for (const slab of slabs) retained += slab.bytes.length;
+  return { retained, needed };
 }
 
 const lengths = fc.oneof(fc.nat(200), fc.nat(200), fc.nat(5000));
@@ -42,26 +42,26 @@ it('each row holder reads its latest value, and views taken earlier do not chang
   fc.assert(
     fc.property(fc.array(action, { maxLength: 1500, size: 'max' }), (actions) => {
       const store = new RowStore();
-      const holders = new Map<number, Holder>();
+      const holders = new Map<number, FakeRowHolder>();
       const expected = new Map<number, Uint8Array>();
       const views: [Uint8Array, Uint8Array][] = [];
-      actions.forEach(({ holder: at, length, type }, i) => {
-        const holder = holders.get(at) ?? new Holder();
+      actions.forEach(({ holder: key, length, type }, i) => {
+        const holder = holders.get(key) ?? new FakeRowHolder();
         if (type === 'put') {
           const data = filled(length, i % 256);
-          store.put(holder, HEAD, data);
-          holders.set(at, holder);
-          expected.set(at, data);
+          store.put(holder, ROW_HEADER, data);
+          holders.set(key, holder);
+          expected.set(key, data);
           if (i % 10 === 0) views.push([readRowData(holder), data]);
-        } else if (holders.delete(at)) {
+        } else if (holders.delete(key)) {
           holder.isRemoved = true;
           store.release(holder);
-          expected.delete(at);
+          expected.delete(key);
         }
       });
-      for (const [at, holder] of holders)
-        expect(isSame(readRowData(holder), expected.get(at)!)).toBe(true);
-      for (const [view, data] of views) expect(isSame(view, data)).toBe(true);
+      for (const [key, holder] of holders)
+        expect(bytesEqual(readRowData(holder), expected.get(key)!)).toBe(true);
+      for (const [view, data] of views) expect(bytesEqual(view, data)).toBe(true);
     }),
     { numRuns: 30 },
   );
@@ -69,34 +69,34 @@ it('each row holder reads its latest value, and views taken earlier do not chang
 
 it('a few live rows among many deleted ones do not keep their slabs in memory', () => {
   const store = new RowStore();
-  const survivors: Holder[] = [];
+  const survivors: FakeRowHolder[] = [];
   for (let i = 0; i < 100_000; i++) {
-    const holder = new Holder();
-    store.put(holder, HEAD, filled(100, 1));
+    const holder = new FakeRowHolder();
+    store.put(holder, ROW_HEADER, filled(100, 1));
     if (i % 100 === 0) survivors.push(holder);
     else {
       holder.isRemoved = true;
       store.release(holder);
     }
   }
-  const { held, needed } = reachable(survivors);
-  expect(needed).toBe(1000 * ROW_OF_100);
-  expect(held).toBeLessThan(needed * 4 + 32 * 1024);
+  const { retained, needed } = measureMemory(survivors);
+  expect(needed).toBe(1000 * ROW_BYTES_WITH_100_DATA);
+  expect(retained).toBeLessThan(needed * 4 + 32 * 1024);
 });
 
 it('repeatedly overwritten values retain at most four times the memory they need', () => {
   const store = new RowStore();
-  const holders = Array.from({ length: 1000 }, () => new Holder());
+  const holders = Array.from({ length: 1000 }, () => new FakeRowHolder());
   for (let i = 0; i < 50_000; i++)
-    store.put(holders[(i * 7919) % 1000]!, HEAD, filled(90, i % 256));
-  const { held, needed } = reachable(holders);
-  expect(held).toBeLessThan(needed * 4 + 32 * 1024);
+    store.put(holders[(i * 7919) % 1000]!, ROW_HEADER, filled(90, i % 256));
+  const { retained, needed } = measureMemory(holders);
+  expect(retained).toBeLessThan(needed * 4 + 32 * 1024);
 });
 
 it("restoring a released row brings back its data and its slab's live byte count", () => {
   const store = new RowStore();
-  const holder = new Holder();
-  store.put(holder, HEAD, filled(50, 7));
+  const holder = new FakeRowHolder();
+  store.put(holder, ROW_HEADER, filled(50, 7));
   holder.isRemoved = true;
   store.release(holder);
   holder.isRemoved = false;

@@ -73,7 +73,7 @@ const operation: fc.Arbitrary<TreeOperation> = fc.oneof(
   { weight: 2, arbitrary: fc.tuple(path, version).map(([p, v]) => remove(p, v)) },
 );
 
-const small = fc.constantFrom(0, 1, 7);
+const smallCount = fc.constantFrom(0, 1, 7);
 const raise = (path: string, version: number, createCount: number): AdvanceCounters => {
   return { kind: 'raise', path, version, createCount };
 };
@@ -81,7 +81,10 @@ const raise = (path: string, version: number, createCount: number): AdvanceCount
 const step: fc.Arbitrary<TransactOperation> = fc.oneof(
   { weight: 5, arbitrary: operation },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('check' as const), path, version }) },
-  { weight: 1, arbitrary: fc.tuple(path, small, small).map(([p, v, c]) => raise(p, v, c)) },
+  {
+    weight: 1,
+    arbitrary: fc.tuple(path, smallCount, smallCount).map(([p, v, c]) => raise(p, v, c)),
+  },
 );
 
 const guard: fc.Arbitrary<Guard> = fc.record(
@@ -230,7 +233,7 @@ const operatorCommand: fc.Arbitrary<CommandBody> = fc.oneof(
   }),
 );
 
-const upkeepCommand: fc.Arbitrary<CommandBody> = fc.oneof(
+const maintenanceCommand: fc.Arbitrary<CommandBody> = fc.oneof(
   path.map((p) => ({ kind: 'deleteTree' as const, path: p })),
   fc.tuple(path, acl, version).map(([p, list, v]) => setAcl(p, list, v)),
   reap,
@@ -241,7 +244,7 @@ const command: fc.Arbitrary<CommandBody> = fc.oneof(
   { weight: 3, arbitrary: sessionCommand },
   { weight: 3, arbitrary: catalogCommand },
   { weight: 2, arbitrary: operatorCommand },
-  { weight: 2, arbitrary: upkeepCommand },
+  { weight: 2, arbitrary: maintenanceCommand },
   { weight: 3, arbitrary: suspectCommand },
   { weight: 1, arbitrary: fc.constantFrom({ kind: 'skip' as const }, { kind: 'markDigest' }) },
   {
@@ -295,7 +298,7 @@ const asking: fc.Arbitrary<EnvelopeOptions> = fc.oneof(
   },
 );
 
-const PLANTED: readonly CommandBody[] = [
+const INITIAL_COMMANDS: readonly CommandBody[] = [
   create('/a'),
   create('/a/x', { nodeKind: 'container' }),
   create('/a/x/z'),
@@ -303,8 +306,13 @@ const PLANTED: readonly CommandBody[] = [
 ];
 
 const timeOut = (suspects: 'listed' | 'unlisted'): Step => {
-  const at = { session: asSessionId(1), epoch: 1, lastRevision: asRevision(7), term: asTerm(1) };
-  return { body: { kind: 'expireSession', ...at, cause: 'expiry', suspects }, asking: {} };
+  const sessionRef = {
+    session: asSessionId(1),
+    epoch: 1,
+    lastRevision: asRevision(7),
+    term: asTerm(1),
+  };
+  return { body: { kind: 'expireSession', ...sessionRef, cause: 'expiry', suspects }, asking: {} };
 };
 
 /** In half of the scripts, the initial instance is a suspect from the start. */
@@ -333,7 +341,7 @@ export const anyScript: fc.Arbitrary<Step[]> = fc
   )
   .map(([timeout, steps]) => [
     ...[1, 2, 3].map((secret) => ({ body: openBody({ secret, graceMs: 1000 }), asking: {} })),
-    ...PLANTED.map((body) => ({ body, asking: { session: 1, epoch: 1 } })),
+    ...INITIAL_COMMANDS.map((body) => ({ body, asking: { session: 1, epoch: 1 } })),
     ...timeout,
     ...steps,
   ]);

@@ -36,9 +36,9 @@ describe('opening a session', () => {
 
   it('opening again with the same secret returns the same session, with the newly requested timeout', () => {
     const { driver, session } = withSession();
-    const again = driver.apply(openBody({ secret: 1, timeoutMs: 5000 }));
-    expect(again.applied!.outcome).toMatchObject({ session, epoch: 2, timeoutMs: 5000 });
-    expect(again.session).toEqual({ type: 'attached', session, epoch: 2 });
+    const reopened = driver.apply(openBody({ secret: 1, timeoutMs: 5000 }));
+    expect(reopened.applied!.outcome).toMatchObject({ session, epoch: 2, timeoutMs: 5000 });
+    expect(reopened.session).toEqual({ type: 'attached', session, epoch: 2 });
     expect(driver.tree.sessionCount).toBe(1);
   });
 
@@ -137,8 +137,10 @@ describe('session expiry', () => {
     const { driver, session } = withSession();
     driver.execute({ kind: 'skip' }, { session, epoch: 1, seq: 1 });
     expect(driver.apply(expire(session)).session).toBeUndefined();
-    const known = asRevision(driver.tree.session(session)!.lastRevision);
-    expect(driver.apply(expire(session, { lastRevision: known })).session?.type).toBe('ended');
+    const currentLastRevision = asRevision(driver.tree.session(session)!.lastRevision);
+    expect(driver.apply(expire(session, { lastRevision: currentLastRevision })).session?.type).toBe(
+      'ended',
+    );
   });
 
   it('expiring a session that has already ended is a no-op', () => {
@@ -153,20 +155,24 @@ describe('the end of a session', () => {
     'ending a session by %s deletes all its ephemeral nodes in one revision, in path order',
     (cause) => {
       const { driver, session } = withSession();
-      const own = { session, epoch: 1 };
+      const sender = { session, epoch: 1 };
       driver.execute(create('/p'));
       for (const path of ['/p/b', '/a', '/p/a', '/p-z']) {
-        driver.execute(create(path, { nodeKind: 'ephemeral' }), own);
+        driver.execute(create(path, { nodeKind: 'ephemeral' }), sender);
       }
-      driver.execute(create('/kept'), own);
-      const known = driver.tree.session(session)!.lastRevision;
+      driver.execute(create('/kept'), sender);
+      const currentLastRevision = driver.tree.session(session)!.lastRevision;
       driver.execute(detach(session));
-      const at = { epoch: 1, lastRevision: known, term: asTerm(1) };
-      const how = { session, ...at, suspects: cause === 'grace' ? 'listed' : 'none' } as const;
+      const expiryFields = { epoch: 1, lastRevision: currentLastRevision, term: asTerm(1) };
+      const expiryOptions = {
+        session,
+        ...expiryFields,
+        suspects: cause === 'grace' ? 'listed' : 'none',
+      } as const;
       const result =
         cause === 'close'
-          ? driver.apply({ kind: 'closeSession' }, own)
-          : driver.apply({ kind: 'expireSession', cause, ...how });
+          ? driver.apply({ kind: 'closeSession' }, sender)
+          : driver.apply({ kind: 'expireSession', cause, ...expiryOptions });
       expect(result.events.map((e) => [e.type, e.path, e.cause, e.ordinal])).toEqual([
         ['deleted', '/a', cause, 0],
         ['deleted', '/p/a', cause, 1],

@@ -5,13 +5,13 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { bytesInSlab, RowStore, readRowData, type Slab } from '../../../src/state/row-store.js';
-import { HEAD, Holder } from './holder.js';
+import { FakeRowHolder, ROW_HEADER } from './holder.js';
 
-class Filled extends Holder {
+class FilledRowHolder extends FakeRowHolder {
   fill = 0;
 }
 
-function expectWhole(holders: readonly Filled[]): void {
+function expectIntact(holders: readonly FilledRowHolder[]): void {
   const live = new Map<Slab, number>();
   for (const holder of holders) {
     expect(readRowData(holder).every((byte) => byte === holder.fill)).toBe(true);
@@ -23,7 +23,7 @@ function expectWhole(holders: readonly Filled[]): void {
 
 const step = fc.record({
   type: fc.constantFrom('add', 'set', 'set', 'set', 'remove'),
-  which: fc.nat(),
+  index: fc.nat(),
   length: fc.constantFrom(0, 1, 500, 2_000, 2_048, 2_049),
 });
 
@@ -31,9 +31,9 @@ it("after random puts and removals, every value is intact and every slab's live 
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
       const store = new RowStore();
-      const holders: Filled[] = [];
-      for (const { type, which, length } of steps) {
-        const holder = type === 'add' ? new Filled() : holders[which % holders.length];
+      const holders: FilledRowHolder[] = [];
+      for (const { type, index, length } of steps) {
+        const holder = type === 'add' ? new FilledRowHolder() : holders[index % holders.length];
         if (holder === undefined) continue;
         if (type === 'add') holders.push(holder);
         if (type === 'remove') {
@@ -43,9 +43,9 @@ it("after random puts and removals, every value is intact and every slab's live 
           continue;
         }
         holder.fill = (holder.fill + 1) % 256;
-        store.put(holder, HEAD, new Uint8Array(length).fill(holder.fill));
+        store.put(holder, ROW_HEADER, new Uint8Array(length).fill(holder.fill));
       }
-      expectWhole(holders);
+      expectIntact(holders);
     }),
     { numRuns: 200 },
   );

@@ -31,36 +31,39 @@ const DROP = { kind: 'dropSuspects', service: 'web', ...AUDIT_INFO } as const;
 type Suspects = ExpireSession['suspects'];
 
 /** Registers `web/a` at port 1 in a session of its own. */
-function registered(driver = new Driver(), as: { identities?: string[]; namespace?: string } = {}) {
-  const opened = driver.execute(openBody({ secret: 1 }), as);
+function registerInstance(
+  driver = new Driver(),
+  identity: { identities?: string[]; namespace?: string } = {},
+) {
+  const opened = driver.execute(openBody({ secret: 1 }), identity);
   const session = opened.type === 'attached' ? opened.session : sid(0);
-  const own = { ...as, session, epoch: 1 };
-  expect(driver.executeForCode(register('web', 'a', { port: 1 }), own)).toBe('registered');
-  return { driver, session, own };
+  const sender = { ...identity, session, epoch: 1 };
+  expect(driver.executeForCode(register('web', 'a', { port: 1 }), sender)).toBe('registered');
+  return { driver, session, sender };
 }
 
 function expire(driver: Driver, session: SessionId, suspects: Suspects): ApplyResult {
   const { epoch, lastRevision } = driver.tree.session(session)!;
-  const at = { session, epoch, lastRevision, term: asTerm(1) };
-  return driver.apply({ kind: 'expireSession', ...at, cause: 'expiry', suspects });
+  const sessionRef = { session, epoch, lastRevision, term: asTerm(1) };
+  return driver.apply({ kind: 'expireSession', ...sessionRef, cause: 'expiry', suspects });
 }
 
-function timedOut(suspects: Suspects, setting = registered()) {
-  return { ...setting, result: expire(setting.driver, setting.session, suspects) };
+function timeOutInstance(suspects: Suspects, fixture = registerInstance()) {
+  return { ...fixture, result: expire(fixture.driver, fixture.session, suspects) };
 }
 
 function update(driver: Driver, action: UpdateSuspect['action']): string[] {
   const { path, revision } = driver.tree.members.suspects(WEB)[0]!.row;
-  return eventsOf(driver.apply({ kind: 'updateSuspect', path, revision, action }));
+  return formatEvents(driver.apply({ kind: 'updateSuspect', path, revision, action }));
 }
 
-const eventsOf = ({ events }: ApplyResult) =>
+const formatEvents = ({ events }: ApplyResult) =>
   events.map(({ type, path, cause }) => `${type} ${path} ${cause}`);
 
-const suspectsOf = ({ tree }: Driver, service = WEB) =>
+const suspectStates = ({ tree }: Driver, service = WEB) =>
   tree.members.suspects(service).map(({ isListed }) => (isListed ? 'listed' : 'unlisted'));
 
-const instanceOf = ({ tree }: Driver) => decodeInstance(tree.get(A)!)!;
+const readInstance = ({ tree }: Driver) => decodeInstance(tree.get(A)!)!;
 
 function turnSuspectsOff(driver: Driver): void {
   const data = bytes('{"fields":{"suspectTimeoutMs":"0"}}');
@@ -69,27 +72,27 @@ function turnSuspectsOff(driver: Driver): void {
 
 describe('a session timeout', () => {
   it('a session timeout moves listed instances to a placeholder session and deletes the other nodes', () => {
-    const { driver, session, own } = registered();
-    driver.execute(create('/lock', { nodeKind: 'ephemeral' }), own);
-    driver.execute(create(`${WEB}/leader`, { nodeKind: 'ephemeral' }), own);
+    const { driver, session, sender } = registerInstance();
+    driver.execute(create('/lock', { nodeKind: 'ephemeral' }), sender);
+    driver.execute(create(`${WEB}/leader`, { nodeKind: 'ephemeral' }), sender);
     const result = expire(driver, session, 'listed');
-    expect(eventsOf(result)).toEqual([
+    expect(formatEvents(result)).toEqual([
       'deleted /lock expiry',
       `deleted ${WEB}/leader expiry`,
       `changed ${A} loss`,
     ]);
-    expect(instanceOf(driver)).toMatchObject({ state: 'UP', suspect: true });
+    expect(readInstance(driver)).toMatchObject({ state: 'UP', suspect: true });
     const placeholderSession = driver.tree.get(A)!.stat.owner;
     expect(result.session).toEqual({ type: 'ended', session, cause: 'expiry', placeholderSession });
     expect([...driver.tree.sessions()]).toMatchObject([
       { id: placeholderSession, isPlaceholder: true },
     ]);
-    expect(suspectsOf(driver)).toEqual(['listed']);
+    expect(suspectStates(driver)).toEqual(['listed']);
   });
 
   it('a session timeout deletes an unlisted instance and records it in the suspect table', () => {
-    const { driver, result } = timedOut('unlisted');
-    expect(eventsOf(result)).toEqual([`deleted ${A} expiry`]);
+    const { driver, result } = timeOutInstance('unlisted');
+    expect(formatEvents(result)).toEqual([`deleted ${A} expiry`]);
     expect([...driver.tree.sessions()]).toEqual([]);
     expect(driver.tree.members.suspects(WEB).map(({ row }) => row)).toMatchObject([
       {
@@ -105,8 +108,8 @@ describe('a session timeout', () => {
   });
 
   it('neither a timed-out session nor its placeholder session can be used or attached to', () => {
-    const { driver, session, own } = timedOut('listed');
-    expect(driver.executeForCode(register('web', 'b'), own)).toBe('SESSION_EXPIRED');
+    const { driver, session, sender } = timeOutInstance('listed');
+    expect(driver.executeForCode(register('web', 'b'), sender)).toBe('SESSION_EXPIRED');
     for (const id of [session, driver.tree.get(A)!.stat.owner])
       for (const secret of [0, 1])
         expect(
@@ -119,23 +122,23 @@ describe('a session timeout', () => {
   });
 
   it('the timeout of a placeholder session removes its suspects', () => {
-    const { driver } = timedOut('listed');
+    const { driver } = timeOutInstance('listed');
     expire(driver, driver.tree.get(A)!.stat.owner, 'listed');
-    expect([driver.names(WEB), suspectsOf(driver)]).toEqual([[], []]);
+    expect([driver.names(WEB), suspectStates(driver)]).toEqual([[], []]);
     expect(driver.tree.departures('web', 'a')).toMatchObject([{ reason: 'expired' }]);
   });
 
   it('a session timeout creates no suspect when suspectTimeoutMs is 0', () => {
-    const { driver, session } = registered();
+    const { driver, session } = registerInstance();
     turnSuspectsOff(driver);
-    expect(eventsOf(expire(driver, session, 'listed'))).toEqual([`deleted ${A} expiry`]);
-    expect(suspectsOf(driver)).toEqual([]);
+    expect(formatEvents(expire(driver, session, 'listed'))).toEqual([`deleted ${A} expiry`]);
+    expect(suspectStates(driver)).toEqual([]);
   });
 });
 
-it.each<[string, (setting: ReturnType<typeof registered>) => unknown]>([
+it.each<[string, (fixture: ReturnType<typeof registerInstance>) => unknown]>([
   ['a closed connection', ({ driver, session }) => expire(driver, session, 'none')],
-  ['a closed session', ({ driver, own }) => driver.execute({ kind: 'closeSession' }, own)],
+  ['a closed session', ({ driver, sender }) => driver.execute({ kind: 'closeSession' }, sender)],
   [
     'a revocation',
     ({ driver, session }) => driver.execute({ kind: 'revokeSession', session, ...AUDIT_INFO }),
@@ -152,38 +155,38 @@ it.each<[string, (setting: ReturnType<typeof registered>) => unknown]>([
       }),
   ],
 ])('an instance that is removed by %s does not become a suspect', (_, end) => {
-  const setting = registered();
-  end(setting);
-  expect([setting.driver.names(WEB), suspectsOf(setting.driver)]).toEqual([[], []]);
+  const fixture = registerInstance();
+  end(fixture);
+  expect([fixture.driver.names(WEB), suspectStates(fixture.driver)]).toEqual([[], []]);
 });
 
 it('writes to a listed suspect are denied, because they would make it look healthy', () => {
-  const { driver } = timedOut('listed');
+  const { driver } = timeOutInstance('listed');
   const data = encodeInstance(spec());
-  const { incarnation } = instanceOf(driver);
+  const { incarnation } = readInstance(driver);
   const set = { kind: 'set', path: A, data, version: -1 } as const;
   const updated = { kind: 'updateInstance', service: 'web', id: 'a', incarnation, data } as const;
   const transact = { kind: 'transact', guards: [], operations: [set] } as const;
-  const answers = [set, updated, transact].map((body) => driver.executeForCode(body));
-  expect(answers).toEqual(['DENIED', 'DENIED', 'DENIED']);
-  expect(instanceOf(driver).suspect).toBe(true);
+  const results = [set, updated, transact].map((body) => driver.executeForCode(body));
+  expect(results).toEqual(['DENIED', 'DENIED', 'DENIED']);
+  expect(readInstance(driver).suspect).toBe(true);
 });
 
 it('a probe timeout creates no suspect for an instance whose data is too large to be marked DOWN', () => {
-  const { driver, own } = registered();
+  const { driver, sender } = registerInstance();
   const json = { address: '10.0.0.1', port: 1, state: 'UP', enabled: false, suspect: 'no-mark' };
   const padding = NODE_DATA_BYTES_MAX - JSON.stringify({ ...json, pad: '' }).length;
   const data = bytes(JSON.stringify({ ...json, pad: 'x'.repeat(padding) }));
-  expect(driver.executeForCode({ kind: 'set', path: A, data, version: -1 }, own)).toBe('set');
-  driver.execute(REPORT, own);
-  for (const _ of suspectsOf(driver)) update(driver, 'unlist');
-  expect(suspectsOf(driver)).toEqual([]);
+  expect(driver.executeForCode({ kind: 'set', path: A, data, version: -1 }, sender)).toBe('set');
+  driver.execute(REPORT, sender);
+  for (const _ of suspectStates(driver)) update(driver, 'unlist');
+  expect(suspectStates(driver)).toEqual([]);
 });
 
 it('a listed suspect does not keep its namespace from being removed', () => {
   const driver = new Driver();
   driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
-  timedOut('listed', registered(driver, { namespace: 'staging' }));
+  timeOutInstance('listed', registerInstance(driver, { namespace: 'staging' }));
   const removal = {
     kind: 'removeNamespace',
     name: 'staging',
@@ -191,7 +194,7 @@ it('a listed suspect does not keep its namespace from being removed', () => {
     ...AUDIT_INFO,
   } as const;
   expect(driver.executeForCode(removal)).toBe('done');
-  expect(reloaded(driver.tree).digest()).toBe(driver.tree.digest());
+  expect(reloadFromCheckpoint(driver.tree).digest()).toBe(driver.tree.digest());
   // The leader ends the empty placeholder session.
   for (const { session } of [...driver.tree.placeholderSessions()]) expire(driver, session, 'none');
   driver.tree.checkTree();
@@ -200,44 +203,47 @@ it('a listed suspect does not keep its namespace from being removed', () => {
 
 describe('updateSuspect', () => {
   it('updateSuspect lists, unlists and removes a suspect', () => {
-    const { driver } = timedOut('unlisted');
+    const { driver } = timeOutInstance('unlisted');
     expect(update(driver, 'list')).toEqual([`created ${A} loss`]);
-    expect(instanceOf(driver)).toMatchObject({ state: 'UP', suspect: true, port: 1 });
+    expect(readInstance(driver)).toMatchObject({ state: 'UP', suspect: true, port: 1 });
     expect(update(driver, 'list')).toEqual([]);
     expect(update(driver, 'unlist')).toEqual([`deleted ${A} loss`]);
-    expect(suspectsOf(driver)).toEqual(['unlisted']);
+    expect(suspectStates(driver)).toEqual(['unlisted']);
     update(driver, 'list');
     expect(update(driver, 'end')).toEqual([`deleted ${A} loss`]);
-    expect(suspectsOf(driver)).toEqual([]);
+    expect(suspectStates(driver)).toEqual([]);
   });
 
-  it.each(['unlist', 'end'] as const)('the updateSuspect action %s is ignored if it refers to an earlier timeout', (action) => {
-    const { driver } = timedOut('listed');
-    const { revision } = driver.tree;
-    timedOut('listed', registered(driver));
-    driver.execute({ kind: 'updateSuspect', path: A, revision, action });
-    expect(suspectsOf(driver)).toEqual(['listed']);
-  });
+  it.each(['unlist', 'end'] as const)(
+    'the updateSuspect action %s is ignored if it refers to an earlier timeout',
+    (action) => {
+      const { driver } = timeOutInstance('listed');
+      const { revision } = driver.tree;
+      timeOutInstance('listed', registerInstance(driver));
+      driver.execute({ kind: 'updateSuspect', path: A, revision, action });
+      expect(suspectStates(driver)).toEqual(['listed']);
+    },
+  );
 
   it('a suspect is removed if listing it would exceed a quota', () => {
-    const { driver } = timedOut('unlisted');
+    const { driver } = timeOutInstance('unlisted');
     driver.execute(setQuota(WEB, { nodes: 1 }));
-    expect([update(driver, 'list'), suspectsOf(driver)]).toEqual([[], []]);
+    expect([update(driver, 'list'), suspectStates(driver)]).toEqual([[], []]);
   });
 });
 
 describe('suspects as seen by ZooKeeper clients', () => {
   it('ZooKeeper clients still see a suspect that results from a probe timeout or a restore', () => {
-    const { driver, own } = registered();
+    const { driver, sender } = registerInstance();
     const { tree } = driver;
-    expect(driver.apply(REPORT, own).events.map(visibleEventType)).toEqual(['changed']);
-    expect([instanceOf(driver).suspect, tree.hidden.has(A)]).toEqual([true, false]);
+    expect(driver.apply(REPORT, sender).events.map(visibleEventType)).toEqual(['changed']);
+    expect([readInstance(driver).suspect, tree.hidden.has(A)]).toEqual([true, false]);
     tree.applyRestore({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
-    expect([instanceOf(driver).restored, tree.hidden.has(A)]).toEqual([true, false]);
+    expect([readInstance(driver).restored, tree.hidden.has(A)]).toEqual([true, false]);
   });
 
   it('a suspect hidden from ZooKeeper clients is subtracted only from node counts that include it', () => {
-    const { hidden } = timedOut('listed').driver.tree;
+    const { hidden } = timeOutInstance('listed').driver.tree;
     const paths = ['/', WEB, '/services/api', toNamespaceRoot('staging')];
     expect(paths.map((path) => hidden.countBelow(path, () => true))).toEqual([1, 1, 0, 0]);
     expect(hidden.countBelow('/', (path) => path !== '/services')).toBe(0);
@@ -246,22 +252,27 @@ describe('suspects as seen by ZooKeeper clients', () => {
 
 describe('a registration under the id of a listed suspect', () => {
   it('a registration under the id of a listed suspect takes over its node, from any address', () => {
-    const { driver } = timedOut('listed');
+    const { driver } = timeOutInstance('listed');
     const { createRevision } = driver.tree.get(A)!.stat;
     const other = { session: driver.open(), epoch: 1 };
     const result = driver.apply(register('web', 'a', { port: 99 }), other);
     expect(result.applied!.outcome).toMatchObject({ tookOver: true, stat: { createRevision } });
-    expect(eventsOf(result)).toEqual([`changed ${A} reclaim`]);
-    expect([instanceOf(driver).suspect, suspectsOf(driver)]).toEqual([undefined, []]);
+    expect(formatEvents(result)).toEqual([`changed ${A} reclaim`]);
+    expect([readInstance(driver).suspect, suspectStates(driver)]).toEqual([undefined, []]);
   });
 
-  it.each(['ephemeral', 'persistent'] as const)('a plain %s create replaces a listed suspect at the same path', (nodeKind) => {
-    const { driver } = timedOut('listed');
-    const other = { session: driver.open(), epoch: 1 };
-    expect(driver.execute(create(A, { nodeKind }), other)).toMatchObject({ stat: { version: 0 } });
-    expect(suspectsOf(driver)).toEqual([]);
-    expect(driver.executeForCode(create(A, { nodeKind }), other)).toBe('NODE_EXISTS');
-  });
+  it.each(['ephemeral', 'persistent'] as const)(
+    'a plain %s create replaces a listed suspect at the same path',
+    (nodeKind) => {
+      const { driver } = timeOutInstance('listed');
+      const other = { session: driver.open(), epoch: 1 };
+      expect(driver.execute(create(A, { nodeKind }), other)).toMatchObject({
+        stat: { version: 0 },
+      });
+      expect(suspectStates(driver)).toEqual([]);
+      expect(driver.executeForCode(create(A, { nodeKind }), other)).toBe('NODE_EXISTS');
+    },
+  );
 });
 
 describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing) => {
@@ -276,52 +287,52 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
     ['an operator drops the suspects', DROP],
     ['its service is deleted', { kind: 'deleteTree', path: WEB }],
   ])('a suspect is removed when %s', (_, body) => {
-    const { driver } = timedOut(listing);
+    const { driver } = timeOutInstance(listing);
     expect(driver.execute(body).type).not.toBe('refused');
     const node = driver.tree.get(A);
-    expect([node && decodeInstance(node)?.suspect, suspectsOf(driver)]).toEqual([undefined, []]);
+    expect([node && decodeInstance(node)?.suspect, suspectStates(driver)]).toEqual([undefined, []]);
   });
 
   it('a suspect remains when an instance registers at another port, address or namespace', () => {
-    const { driver } = timedOut(listing);
+    const { driver } = timeOutInstance(listing);
     driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
-    const answers = [
+    const results = [
       driver.executeForCode(register('web', 'b', { port: 2, isStatic: true })),
       driver.executeForCode(register('web', 'c', { address: '10.0.0.2', port: 1, isStatic: true })),
       driver.executeForCode(register('web', 'a', { port: 1, isStatic: true }), {
         namespace: 'staging',
       }),
     ];
-    expect(answers).toEqual(['registered', 'registered', 'registered']);
-    expect(suspectsOf(driver)).toEqual([listing]);
+    expect(results).toEqual(['registered', 'registered', 'registered']);
+    expect(suspectStates(driver)).toEqual([listing]);
   });
 
   it('a drain override applies to a suspect', () => {
-    const { driver } = timedOut(listing);
+    const { driver } = timeOutInstance(listing);
     driver.execute({ ...override, action: 'drain', reason: '', until: 0 });
     expect(driver.tree.members.suspects(WEB)).toMatchObject([{ state: 'DRAINING' }]);
   });
 
   it('a restore clears the suspect table, and keeps only listed suspects as restored instances', () => {
-    const { driver } = timedOut(listing);
+    const { driver } = timeOutInstance(listing);
     driver.tree.applyRestore({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
     driver.tree.checkTree();
     const node = driver.tree.get(A);
-    expect(suspectsOf(driver)).toEqual([]);
+    expect(suspectStates(driver)).toEqual([]);
     expect(node && decodeInstance(node)!.restored).toBe(listing === 'listed' || undefined);
   });
 
   it('a suspect survives a checkpoint, and a registration at its address still removes it', () => {
-    const { driver } = timedOut(listing);
-    const loaded = new Driver(reloaded(driver.tree));
+    const { driver } = timeOutInstance(listing);
+    const loaded = new Driver(reloadFromCheckpoint(driver.tree));
     expect(loaded.tree.digest()).toBe(driver.tree.digest());
     expect(loaded.tree.members.suspects(WEB)).toEqual(driver.tree.members.suspects(WEB));
     loaded.execute(register('billing', 'b', { port: 1, isStatic: true }));
-    expect([loaded.names(WEB), suspectsOf(loaded)]).toEqual([[], []]);
+    expect([loaded.names(WEB), suspectStates(loaded)]).toEqual([[], []]);
   });
 });
 
-function reloaded(tree: Tree): Tree {
+function reloadFromCheckpoint(tree: Tree): Tree {
   const dirty = tree.takeDirty();
   const rows: Row[] = [];
   for (let slice = dirty.next(100); slice !== undefined; slice = dirty.next(100))
@@ -333,25 +344,25 @@ function reloaded(tree: Tree): Tree {
 
 describe('an unlisted suspect of an empty service', () => {
   it('an unlisted suspect is removed when a client deletes its service', () => {
-    const { driver } = timedOut('unlisted');
-    expect([driver.executeForCode(remove(WEB)), suspectsOf(driver)]).toEqual(['deleted', []]);
+    const { driver } = timeOutInstance('unlisted');
+    expect([driver.executeForCode(remove(WEB)), suspectStates(driver)]).toEqual(['deleted', []]);
   });
 
   it('an unlisted suspect is removed with its namespace', () => {
     const driver = new Driver();
     const service = `${toNamespaceRoot('staging')}${WEB}`;
     driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
-    timedOut('unlisted', registered(driver, { namespace: 'staging' }));
-    expect(suspectsOf(driver, service)).toEqual(['unlisted']);
+    timeOutInstance('unlisted', registerInstance(driver, { namespace: 'staging' }));
+    expect(suspectStates(driver, service)).toEqual(['unlisted']);
     driver.execute({ kind: 'removeNamespace', name: 'staging', recursive: true, ...AUDIT_INFO });
-    expect(suspectsOf(driver, service)).toEqual([]);
+    expect(suspectStates(driver, service)).toEqual([]);
   });
 
   it('an unlisted suspect survives the reaping of its service, and can be listed once the service is back', () => {
-    const { driver } = timedOut('unlisted');
+    const { driver } = timeOutInstance('unlisted');
     const { createRevision, modifyRevision, createCount } = driver.tree.get(WEB)!.stat;
     const reap = { kind: 'reap', path: WEB, createRevision, modifyRevision, createCount } as const;
-    expect([driver.executeForCode(reap), suspectsOf(driver)]).toEqual(['deleted', ['unlisted']]);
+    expect([driver.executeForCode(reap), suspectStates(driver)]).toEqual(['deleted', ['unlisted']]);
     driver.execute(register('web', 'b', { port: 2, isStatic: true }));
     expect(update(driver, 'list')).toEqual([`created ${A} loss`]);
   });
@@ -366,11 +377,11 @@ describe('an instance that was registered with a token', () => {
     driver.execute(
       setRule('web', { kind: 'token', roles: ['web'], hash: 'ab'.repeat(32), expiresAt }),
     );
-    return registered(driver, { identities: ['token:web'] });
+    return registerInstance(driver, { identities: ['token:web'] });
   }
 
   it('a timed-out instance becomes a suspect while the token it registered with is valid', () => {
-    expect(suspectsOf(timedOut('listed', withToken()).driver)).toEqual(['listed']);
+    expect(suspectStates(timeOutInstance('listed', withToken()).driver)).toEqual(['listed']);
   });
 
   describe.each<[string, (driver: Driver) => unknown]>([
@@ -388,27 +399,27 @@ describe('an instance that was registered with a token', () => {
       const { driver, session } = withToken();
       invalidate(driver);
       expire(driver, session, 'listed');
-      expect([driver.names(WEB), suspectsOf(driver)]).toEqual([[], []]);
+      expect([driver.names(WEB), suspectStates(driver)]).toEqual([[], []]);
     });
 
     it('an unlisted suspect is removed instead of listed if its token is no longer valid for it', () => {
-      const { driver } = timedOut('unlisted', withToken());
+      const { driver } = timeOutInstance('unlisted', withToken());
       invalidate(driver);
-      expect([update(driver, 'list'), suspectsOf(driver)]).toEqual([[], []]);
+      expect([update(driver, 'list'), suspectStates(driver)]).toEqual([[], []]);
     });
   });
 });
 
 describe('a probe timeout', () => {
-  function probed() {
-    const setting = registered();
-    return { ...setting, result: setting.driver.apply(REPORT, setting.own) };
+  function reportProbeTimeout() {
+    const fixture = registerInstance();
+    return { ...fixture, result: fixture.driver.apply(REPORT, fixture.sender) };
   }
 
   it('a probe timeout lists the instance as a suspect and keeps it in its own session', () => {
-    const { driver, session, result } = probed();
-    expect(eventsOf(result)).toEqual([`changed ${A} loss`]);
-    expect(instanceOf(driver)).toMatchObject({ state: 'UP', suspect: true });
+    const { driver, session, result } = reportProbeTimeout();
+    expect(formatEvents(result)).toEqual([`changed ${A} loss`]);
+    expect(readInstance(driver)).toMatchObject({ state: 'UP', suspect: true });
     expect(driver.paths(session)).toEqual([A]);
     expect(driver.tree.members.suspects(WEB)).toMatchObject([
       { isListed: true, row: { source: 'probe', timeoutMs: 15_000 } },
@@ -416,10 +427,10 @@ describe('a probe timeout', () => {
   });
 
   it('after a probe timeout, the instance is DOWN while the suspect is unlisted and after it is removed', () => {
-    const { driver } = probed();
+    const { driver } = reportProbeTimeout();
     const states = (['unlist', 'list', 'end'] as const).map((action) => {
       update(driver, action);
-      return [instanceOf(driver).state, instanceOf(driver).suspect, suspectsOf(driver)];
+      return [readInstance(driver).state, readInstance(driver).suspect, suspectStates(driver)];
     });
     expect(states).toEqual([
       ['DOWN', undefined, ['unlisted']],
@@ -429,36 +440,36 @@ describe('a probe timeout', () => {
   });
 
   it('a probe timeout changes nothing for an instance that is already a suspect or DOWN', () => {
-    const { driver, own } = probed();
-    expect(eventsOf(driver.apply(REPORT, own))).toEqual([]);
+    const { driver, sender } = reportProbeTimeout();
+    expect(formatEvents(driver.apply(REPORT, sender))).toEqual([]);
     update(driver, 'end');
-    expect([eventsOf(driver.apply(REPORT, own)), suspectsOf(driver)]).toEqual([[], []]);
+    expect([formatEvents(driver.apply(REPORT, sender)), suspectStates(driver)]).toEqual([[], []]);
   });
 
   it('a probe timeout report is rejected from another session, and for an unknown instance', () => {
-    const { driver, own } = registered();
+    const { driver, sender } = registerInstance();
     expect(driver.executeForCode(REPORT, { session: driver.open(), epoch: 1 })).toBe('DENIED');
-    expect(driver.executeForCode({ ...REPORT, id: 'b' }, own)).toBe('NO_NODE');
+    expect(driver.executeForCode({ ...REPORT, id: 'b' }, sender)).toBe('NO_NODE');
   });
 
   it('a probe timeout marks the instance DOWN when suspectTimeoutMs is 0', () => {
-    const { driver, own } = registered();
+    const { driver, sender } = registerInstance();
     turnSuspectsOff(driver);
-    driver.execute(REPORT, own);
-    expect([instanceOf(driver).state, suspectsOf(driver)]).toEqual(['DOWN', []]);
+    driver.execute(REPORT, sender);
+    expect([readInstance(driver).state, suspectStates(driver)]).toEqual(['DOWN', []]);
   });
 
   it('the next probe result clears a suspect that a probe timeout created', () => {
-    const { driver, own } = probed();
+    const { driver, sender } = reportProbeTimeout();
     const { incarnation } = driver.tree.get(A)!.stat;
     const { data } = register('web', 'a', { port: 1 });
-    driver.execute({ kind: 'updateInstance', service: 'web', id: 'a', data, incarnation }, own);
-    expect([instanceOf(driver).suspect, suspectsOf(driver)]).toEqual([undefined, []]);
+    driver.execute({ kind: 'updateInstance', service: 'web', id: 'a', data, incarnation }, sender);
+    expect([readInstance(driver).suspect, suspectStates(driver)]).toEqual([undefined, []]);
   });
 
   it('closing the session removes a suspect that a probe timeout created', () => {
-    const { driver, own } = probed();
-    driver.execute({ kind: 'closeSession' }, own);
-    expect(suspectsOf(driver)).toEqual([]);
+    const { driver, sender } = reportProbeTimeout();
+    driver.execute({ kind: 'closeSession' }, sender);
+    expect(suspectStates(driver)).toEqual([]);
   });
 });

@@ -93,12 +93,12 @@ describe('check operations', () => {
     ['a node deleted earlier', [remove('/a'), check('/a')], 'NO_NODE'],
     ['the root', [check('/', 0)], 'transacted'],
   ];
-  it.each(rows)('a transaction that checks %s (%j) results in %s', (_, operations, answer) => {
+  it.each(rows)('a transaction that checks %s (%j) results in %s', (_, operations, expected) => {
     const driver = new Driver();
     driver.execute(create('/a'));
     const before = driver.tree.digest();
-    expect(driver.executeForCode(transact(operations))).toBe(answer);
-    if (answer !== 'transacted') expect(driver.tree.digest()).toBe(before);
+    expect(driver.executeForCode(transact(operations))).toBe(expected);
+    if (expected !== 'transacted') expect(driver.tree.digest()).toBe(before);
   });
 
   it('a check operation has its own result and position in the transaction', () => {
@@ -106,8 +106,12 @@ describe('check operations', () => {
     const body = transact([check('/'), create('/a'), check('/a', 0)]);
     const types = ['checked', 'created', 'checked'].map((type) => ({ type }));
     expect(driver.execute(body)).toMatchObject({ results: types });
-    const late = transact([check('/'), set('/a'), check('/a', 7), set('/a')]);
-    expect(driver.execute(late)).toMatchObject({ code: 'BAD_VERSION', position: 2, detail: '/a' });
+    const failing = transact([check('/'), set('/a'), check('/a', 7), set('/a')]);
+    expect(driver.execute(failing)).toMatchObject({
+      code: 'BAD_VERSION',
+      position: 2,
+      detail: '/a',
+    });
   });
 
   it('a transaction with only a check operation emits no events', () => {
@@ -135,9 +139,13 @@ describe('transaction guards', () => {
     [{ path: '/a', owner: sid(0) }, true, 'the node has no owner'],
     [{ path: '/e', owner: sid(1) }, true, 'owned by session 1'],
     [{ path: '/e', owner: sid(0) }, false, 'owned by session 1'],
-    [{ path: '/a', exists: true, version: 1, modifyRevision: rev(9) }, false, 'one of the conditions fails'],
+    [
+      { path: '/a', exists: true, version: 1, modifyRevision: rev(9) },
+      false,
+      'one of the conditions fails',
+    ],
   ];
-  it.each(rows)('the transaction guard %j passes: %s (%s)', (guard, isHeld) => {
+  it.each(rows)('the transaction guard %j passes: %s (%s)', (guard, shouldPass) => {
     const driver = new Driver();
     const session = driver.open();
     driver.execute(create('/a'));
@@ -146,9 +154,9 @@ describe('transaction guards', () => {
     const outcome = driver.execute(
       transact([create('/done')], [{ path: '/', exists: true }, guard]),
     );
-    expect(outcome.type).toBe(isHeld ? 'transacted' : 'refused');
-    if (!isHeld) expect(outcome).toMatchObject({ code: 'GUARD_FAILED', position: -2 });
-    expect(driver.tree.get('/done') !== undefined).toBe(isHeld);
+    expect(outcome.type).toBe(shouldPass ? 'transacted' : 'refused');
+    if (!shouldPass) expect(outcome).toMatchObject({ code: 'GUARD_FAILED', position: -2 });
+    expect(driver.tree.get('/done') !== undefined).toBe(shouldPass);
   });
 });
 
@@ -166,21 +174,26 @@ describe('atomicity', () => {
       fc.property(
         fc.array(operation, { maxLength: 12 }),
         fc.array(operation, { minLength: 1, maxLength: 8 }),
-        (first, operations) => {
-          const [whole, single] = [new Driver(), new Driver()];
-          for (const driver of [whole, single]) {
+        (setup, operations) => {
+          const [transactional, individual] = [new Driver(), new Driver()];
+          for (const driver of [transactional, individual]) {
             const session = driver.open({ secret: 1 });
-            for (const body of first) driver.execute(body, { session, epoch: 1 });
+            for (const body of setup) driver.execute(body, { session, epoch: 1 });
           }
-          const outcome = whole.execute(transact(operations), { session: 1, epoch: 1 });
-          const singly = operations.map((body) => single.execute(body, { session: 1, epoch: 1 }));
-          const refusedAt = singly.findIndex((result) => result.type === 'refused');
-          if (refusedAt >= 0) {
-            expect(outcome).toEqual({ ...singly[refusedAt], position: refusedAt });
-            expect(nodesOf(whole)).toEqual(nodesOf(replayed(first)));
+          const outcome = transactional.execute(transact(operations), { session: 1, epoch: 1 });
+          const individualOutcomes = operations.map((body) =>
+            individual.execute(body, { session: 1, epoch: 1 }),
+          );
+          const rejectedIndex = individualOutcomes.findIndex((result) => result.type === 'refused');
+          if (rejectedIndex >= 0) {
+            expect(outcome).toEqual({
+              ...individualOutcomes[rejectedIndex],
+              position: rejectedIndex,
+            });
+            expect(listNodes(transactional)).toEqual(listNodes(replaySetup(setup)));
           } else {
             expect(outcome.type).toBe('transacted');
-            expect(pathsOf(whole)).toEqual(pathsOf(single));
+            expect(listPathVersions(transactional)).toEqual(listPathVersions(individual));
           }
         },
       ),
@@ -188,22 +201,23 @@ describe('atomicity', () => {
     );
   });
 
-  function replayed(first: TreeOperation[]): Driver {
+  function replaySetup(setup: TreeOperation[]): Driver {
     const driver = new Driver();
     const session = driver.open({ secret: 1 });
-    for (const body of first) driver.execute(body, { session, epoch: 1 });
+    for (const body of setup) driver.execute(body, { session, epoch: 1 });
     return driver;
   }
-  const all = { limit: 1e6, bytesMax: 1e9 };
-  const nodesOf = (driver: Driver) => driver.tree.subtree('/', all).nodes;
-  const pathsOf = (driver: Driver) => nodesOf(driver).map((node) => [node.path, node.stat.version]);
+  const NO_LIMITS = { limit: 1e6, bytesMax: 1e9 };
+  const listNodes = (driver: Driver) => driver.tree.subtree('/', NO_LIMITS).nodes;
+  const listPathVersions = (driver: Driver) =>
+    listNodes(driver).map((node) => [node.path, node.stat.version]);
 });
 
 describe("advancing a node's counters (for imported nodes)", () => {
   const raise = (path: string, version: number, createCount: number): AdvanceCounters => {
     return { kind: 'raise', path, version, createCount };
   };
-  const made = (driver: Driver, name: string) =>
+  const createSequential = (driver: Driver, name: string) =>
     driver.execute(create(`/queue/${name}`, { sequential: true }));
 
   it("after a node's counters are advanced, its version and sequential names continue from them", () => {
@@ -211,7 +225,7 @@ describe("advancing a node's counters (for imported nodes)", () => {
     driver.execute(
       transact([create('/queue'), create('/queue/n-0000000041'), raise('/queue', 3, 42)]),
     );
-    expect(made(driver, 'n-')).toMatchObject({ path: '/queue/n-0000000042' });
+    expect(createSequential(driver, 'n-')).toMatchObject({ path: '/queue/n-0000000042' });
     expect(driver.executeForCode(set('/queue', 'x', 3))).toBe('set');
   });
 
@@ -242,9 +256,9 @@ describe("advancing a node's counters (for imported nodes)", () => {
   });
 
   it('advancing createCount beyond the ten digits of a sequential suffix is rejected', () => {
-    const problem = (createCount: number) =>
+    const validationError = (createCount: number) =>
       validateBody(transact([raise('/a', 0, createCount)]))?.message;
-    expect(problem(9_999_999_999)).toBeUndefined();
-    expect(problem(10_000_000_000)).toEqual(mentioning('createCount', '9999999999'));
+    expect(validationError(9_999_999_999)).toBeUndefined();
+    expect(validationError(10_000_000_000)).toEqual(mentioning('createCount', '9999999999'));
   });
 });

@@ -2,7 +2,7 @@
 import type { AdvanceCounters, CommandBody, Guard } from '../../../src/model/command.js';
 import type { AclEntry } from '../../../src/model/node.js';
 
-export interface TwinNode {
+export interface ReferenceNode {
   data: string;
   owner: number;
   kind: string;
@@ -20,14 +20,18 @@ export interface TwinNode {
 }
 
 /** Returns the initial state of a node that is created at the given revision. */
-export function blank(data: string, at: number): TwinNode {
-  const revisions = { createRevision: at, modifyRevision: at, childrenRevision: at };
+export function createNode(data: string, revision: number): ReferenceNode {
+  const revisions = {
+    createRevision: revision,
+    modifyRevision: revision,
+    childrenRevision: revision,
+  };
   const counts = { version: 0, createCount: 0, ordinal: 0, sequence: 0, incarnation: 0 };
-  const open = { acl: [], aclVersion: 0 };
-  return { data, owner: 0, kind: 'persistent', address: '', ...open, ...revisions, ...counts };
+  const openAcl = { acl: [], aclVersion: 0 };
+  return { data, owner: 0, kind: 'persistent', address: '', ...openAcl, ...revisions, ...counts };
 }
 
-export interface TwinDeparture {
+export interface ReferenceDeparture {
   service: string;
   id: string;
   reason: string;
@@ -37,7 +41,7 @@ export interface TwinDeparture {
   revision: number;
 }
 
-export interface TwinSession {
+export interface ReferenceSession {
   secret: string;
   epoch: number;
   graceMs: number;
@@ -45,18 +49,18 @@ export interface TwinSession {
   lastSeq: number;
   lastRevision: number;
   acked: number;
-  answers: Map<number, string>;
+  results: Map<number, string>;
   /** True for a placeholder session, to which no client is attached. */
-  isKeeper?: boolean;
+  isPlaceholder?: boolean;
 }
 
-export interface TwinSuspect extends Pick<TwinNode, 'data' | 'address' | 'acl'> {
+export interface ReferenceSuspect extends Pick<ReferenceNode, 'data' | 'address' | 'acl'> {
   source: 'session' | 'probe';
   revision: number;
 }
 
 /** Parses node data as JSON. The reference model stores data as comma-separated byte values. */
-export function jsonOf(data: string): Record<string, unknown> {
+export function parseData(data: string): Record<string, unknown> {
   return JSON.parse(Buffer.from(data.split(',').map(Number)).toString());
 }
 
@@ -64,48 +68,53 @@ export function jsonOf(data: string): Record<string, unknown> {
  * Returns the data of a listed suspect or, with `down`, of an unlisted suspect whose probe timed
  * out.
  */
-export function asSuspect(data: string, how: TwinSuspect['source'] | 'down'): string {
-  const mark = how === 'down' ? { state: 'DOWN', timedOut: true } : { suspect: how };
-  const json = { ...jsonOf(data), enabled: false, ...mark };
+export function toSuspectData(data: string, variant: ReferenceSuspect['source'] | 'down'): string {
+  const suspectFields =
+    variant === 'down' ? { state: 'DOWN', timedOut: true } : { suspect: variant };
+  const json = { ...parseData(data), enabled: false, ...suspectFields };
   return String(new Uint8Array(Buffer.from(JSON.stringify(json))));
 }
 
-export function plain(body: CommandBody): unknown {
+export function toPlainJson(body: CommandBody): unknown {
   return JSON.parse(JSON.stringify(body));
 }
 
 /** Returns the length in bytes of node data that is stored as comma-separated byte values. */
-export function lengthOf(data: string): number {
+export function dataLength(data: string): number {
   return data === '' ? 0 : data.split(',').length;
 }
 
 /** Returns true if adding these nodes and bytes at the given path would exceed any quota. */
-export function isOver(
-  nodes: ReadonlyMap<string, TwinNode>,
+export function exceedsQuota(
+  nodes: ReadonlyMap<string, ReferenceNode>,
   quotas: ReadonlyMap<string, { readonly nodes: number; readonly bytes: number }>,
-  more: { readonly paths: readonly string[]; readonly bytes: number; readonly at: string },
+  addition: { readonly paths: readonly string[]; readonly bytes: number; readonly at: string },
 ): boolean {
-  return [...quotas].some(([top, limits]) => {
-    const isUnder = (path: string) => top === '/' || path === top || path.startsWith(`${top}/`);
-    if (!isUnder(more.at)) return false;
-    const standing = [...nodes].filter(([path]) => isUnder(path));
-    const held = standing.reduce((sum, [, { data }]) => sum + lengthOf(data), 0);
-    const added = more.paths.filter(isUnder).length;
-    const isNodes = limits.nodes > 0 && added > 0 && standing.length + added > limits.nodes;
-    return isNodes || (limits.bytes > 0 && more.bytes > 0 && held + more.bytes > limits.bytes);
+  return [...quotas].some(([quotaPath, limits]) => {
+    const isUnder = (path: string) =>
+      quotaPath === '/' || path === quotaPath || path.startsWith(`${quotaPath}/`);
+    if (!isUnder(addition.at)) return false;
+    const existing = [...nodes].filter(([path]) => isUnder(path));
+    const usedBytes = existing.reduce((sum, [, { data }]) => sum + dataLength(data), 0);
+    const added = addition.paths.filter(isUnder).length;
+    const exceedsNodes = limits.nodes > 0 && added > 0 && existing.length + added > limits.nodes;
+    return (
+      exceedsNodes ||
+      (limits.bytes > 0 && addition.bytes > 0 && usedBytes + addition.bytes > limits.bytes)
+    );
   });
 }
 
-export function holds(guard: Guard, node: TwinNode | undefined): boolean {
+export function guardPasses(guard: Guard, node: ReferenceNode | undefined): boolean {
   const { path: _, exists, ...rest } = guard;
   if (exists !== undefined && exists !== (node !== undefined)) return false;
   return Object.entries(rest).every(
-    ([key, value]) => String(node?.[key as keyof TwinNode]) === String(value),
+    ([key, value]) => String(node?.[key as keyof ReferenceNode]) === String(value),
   );
 }
 
-export function allows(
-  { acl }: TwinNode,
+export function aclAllows(
+  { acl }: ReferenceNode,
   permission: number,
   identities: readonly string[],
 ): boolean {
@@ -117,15 +126,17 @@ export function allows(
   );
 }
 
-export function raise(
-  node: TwinNode,
+export function advanceCounters(
+  node: ReferenceNode,
   { version, createCount }: AdvanceCounters,
-  at: { readonly revision: number; readonly may: (permission: number) => boolean },
+  context: { readonly revision: number; readonly hasPermission: (permission: number) => boolean },
 ): 'set' | 'DENIED' {
-  const isOurs = node.createRevision === at.revision;
-  if (!isOurs && createCount > node.createCount && !at.may(4)) return 'DENIED';
-  if (!isOurs && version > node.version && !at.may(2)) return 'DENIED';
-  if (version > node.version) node.modifyRevision = at.revision;
+  const isCreatedInThisRevision = node.createRevision === context.revision;
+  if (!isCreatedInThisRevision && createCount > node.createCount && !context.hasPermission(4))
+    return 'DENIED';
+  if (!isCreatedInThisRevision && version > node.version && !context.hasPermission(2))
+    return 'DENIED';
+  if (version > node.version) node.modifyRevision = context.revision;
   node.version = Math.max(version, node.version);
   node.createCount = Math.max(createCount, node.createCount);
   return 'set';

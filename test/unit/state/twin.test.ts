@@ -9,25 +9,25 @@ import { asRevision } from '../../../src/model/ids.js';
 import { propertyRuns } from '../../support/property-runs.js';
 import { Driver } from '../../support/state/driver.js';
 import { anyScript } from './scripts.js';
-import { Twin } from './twin.js';
+import { ReferenceTree } from './twin.js';
 
-const everything = { limit: 1e6, bytesMax: 1e9 };
+const NO_LIMITS = { limit: 1e6, bytesMax: 1e9 };
 
 it('the tree gives the same outcomes and final state as the reference model for random commands', () => {
   fc.assert(
     fc.property(anyScript, (script) => {
       const driver = new Driver();
-      const twin = new Twin();
-      for (const { body: written, asking } of script) {
-        const body = fitting(written, driver);
+      const reference = new ReferenceTree();
+      for (const { body: generatedBody, asking } of script) {
+        const body = withCurrentReapFields(generatedBody, driver);
         const { session = 0, epoch = 0, seq = 0, ackedSeq = 0, identities = [] } = asking;
         const envelope = { session: session as never, epoch, seq, ackedSeq, identities };
-        const expected = twin.apply(envelope, body);
+        const expected = reference.apply(envelope, body);
         expect([body.kind, driver.executeForCode(body, asking)]).toEqual([body.kind, expected]);
       }
-      expect(recordsOf(driver)).toEqual(recordsOfTwin(twin));
-      expect(nodesOf(driver)).toEqual(nodesOfTwin(twin));
-      expect(sessionsOf(driver)).toEqual(sessionsOfTwin(twin));
+      expect(actualRecords(driver)).toEqual(referenceRecords(reference));
+      expect(actualNodes(driver)).toEqual(referenceNodes(reference));
+      expect(actualSessions(driver)).toEqual(referenceSessions(reference));
     }),
     { numRuns: propertyRuns(300) },
   );
@@ -37,21 +37,21 @@ it('the tree gives the same outcomes and final state as the reference model for 
  * Fills most reap commands with the node's current revisions and counters, as the leader would
  * propose them.
  */
-function fitting(body: CommandBody, driver: Driver): CommandBody {
+function withCurrentReapFields(body: CommandBody, driver: Driver): CommandBody {
   const stat = body.kind === 'reap' ? driver.tree.get(body.path)?.stat : undefined;
   if (body.kind !== 'reap' || stat === undefined || body.createCount === 2) return body;
   const { createRevision, modifyRevision, createCount } = stat;
   return { ...body, createRevision, modifyRevision, createCount };
 }
 
-function recordsOf({ tree }: Driver) {
-  const left = ['s', 't'].flatMap((service) => tree.departures(service));
+function actualRecords({ tree }: Driver) {
+  const departed = ['s', 't'].flatMap((service) => tree.departures(service));
   const audit = tree.audit({ before: asRevision(0), limit: 1000 }).entries.reverse();
   const overrides = tree.overridesPage({ service: '', after: '', limit: 1000 }).overrides;
   return {
-    departures: left.map(({ service, id, reason, actor, address, port, session, revision }) => {
-      const place = address === '' ? '' : `${address}:${port}`;
-      return { service, id, reason, who: actor, address: place, session, revision };
+    departures: departed.map(({ service, id, reason, actor, address, port, session, revision }) => {
+      const hostPort = address === '' ? '' : `${address}:${port}`;
+      return { service, id, reason, who: actor, address: hostPort, session, revision };
     }),
     audit: audit.map(({ revision, action, subject }) => [revision, action, subject]),
     overrides: overrides.map(({ id, override }) => [id, override.action, override.revision]),
@@ -63,7 +63,7 @@ function recordsOf({ tree }: Driver) {
   };
 }
 
-function recordsOfTwin({ departures, audit, overrides, quotas, suspects }: Twin) {
+function referenceRecords({ departures, audit, overrides, quotas, suspects }: ReferenceTree) {
   return {
     departures: ['s', 't'].flatMap((name) => departures.filter(({ service }) => service === name)),
     audit,
@@ -77,8 +77,8 @@ function recordsOfTwin({ departures, audit, overrides, quotas, suspects }: Twin)
   };
 }
 
-function nodesOf(driver: Driver) {
-  const { nodes } = driver.tree.subtree('/', everything);
+function actualNodes(driver: Driver) {
+  const { nodes } = driver.tree.subtree('/', NO_LIMITS);
   return nodes
     .map(({ path, data, stat }) => ({
       path,
@@ -100,17 +100,17 @@ function nodesOf(driver: Driver) {
     .sort((a, b) => (a.path < b.path ? -1 : 1));
 }
 
-function nodesOfTwin(twin: Twin) {
-  return [...twin.nodes]
+function referenceNodes(reference: ReferenceTree) {
+  return [...reference.nodes]
     .map(([path, { address: _, ...node }]) => ({
       path,
       ...node,
-      childCount: twin.childrenOf(path).length,
+      childCount: reference.childrenOf(path).length,
     }))
     .sort((a, b) => (a.path < b.path ? -1 : 1));
 }
 
-function sessionsOf(driver: Driver) {
+function actualSessions(driver: Driver) {
   return [...driver.tree.sessions()]
     .map(({ id, epoch, detached, lastSeq, lastRevision, ephemeralCount }) => ({
       id: id as number,
@@ -123,15 +123,15 @@ function sessionsOf(driver: Driver) {
     .sort((a, b) => a.id - b.id);
 }
 
-function sessionsOfTwin(twin: Twin) {
-  return [...twin.sessions]
+function referenceSessions(reference: ReferenceTree) {
+  return [...reference.sessions]
     .map(([id, { epoch, detached, lastSeq, lastRevision }]) => ({
       id,
       epoch,
       detached,
       lastSeq,
       lastRevision,
-      ephemeralCount: [...twin.nodes.values()].filter((node) => node.owner === id).length,
+      ephemeralCount: [...reference.nodes.values()].filter((node) => node.owner === id).length,
     }))
     .sort((a, b) => a.id - b.id);
 }

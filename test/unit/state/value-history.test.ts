@@ -27,21 +27,21 @@ import {
 const ANN = { identities: ['ip:10.0.0.1', 'token:ann'] };
 const BOB = { identities: ['ip:10.0.0.2', 'token:bob'] };
 
-class People extends Driver {
+class HistoryDriver extends Driver {
   /** Time by which the clock advances between two writes. */
   stepMs = 0;
 
-  override apply(...[body, asking]: Parameters<Driver['apply']>) {
+  override apply(...[body, sender]: Parameters<Driver['apply']>) {
     this.time += this.stepMs - 1000;
-    return super.apply(body, asking);
+    return super.apply(body, sender);
   }
 
-  make(path: string, data: string, asking: EnvelopeOptions = ANN): void {
-    expect(this.executeForCode(create(path, { data: bytes(data) }), asking)).toBe('created');
+  createNode(path: string, data: string, sender: EnvelopeOptions = ANN): void {
+    expect(this.executeForCode(create(path, { data: bytes(data) }), sender)).toBe('created');
   }
 
-  set(path: string, data: string, asking: EnvelopeOptions = ANN): void {
-    expect(this.executeForCode(set(path, data), asking)).toBe('set');
+  set(path: string, data: string, sender: EnvelopeOptions = ANN): void {
+    expect(this.executeForCode(set(path, data), sender)).toBe('set');
   }
 
   wait(ms = VALUE_HISTORY_STABLE_MS): void {
@@ -49,16 +49,16 @@ class People extends Driver {
   }
 
   /** Returns the past values of a path as text, newest first. */
-  had(path: string): string[] {
-    return this.past(path).map(({ data }) => Buffer.from(data).toString());
+  historyTexts(path: string): string[] {
+    return this.pastValues(path).map(({ data }) => Buffer.from(data).toString());
   }
 
-  past(path: string, identities = ANN.identities) {
+  pastValues(path: string, identities = ANN.identities) {
     return this.tree.listVisibleValues(path, { identities }).filter(({ end }) => end !== undefined);
   }
 }
 
-function reloaded(tree: Tree): Tree {
+function reloadFromCheckpoint(tree: Tree): Tree {
   const rows = [];
   const dirty = tree.takeDirty();
   for (let slice = dirty.next(1e6); slice !== undefined; slice = dirty.next(1e6))
@@ -71,179 +71,179 @@ function reloaded(tree: Tree): Tree {
 
 describe('history of an overwritten value', () => {
   it('a value that was current for ten seconds is retained, with who wrote it and who replaced it', () => {
-    const people = new People();
-    people.make('/limit', 'one');
-    const { time: wroteAt } = people;
-    people.wait();
-    people.set('/limit', 'two', BOB);
+    const driver = new HistoryDriver();
+    driver.createNode('/limit', 'one');
+    const { time: writtenAt } = driver;
+    driver.wait();
+    driver.set('/limit', 'two', BOB);
     const end = {
       revision: 2,
-      time: people.time,
+      time: driver.time,
       actor: 'token:bob',
       reason: '',
       isDeleted: false,
     };
-    const one = {
+    const firstVersion = {
       revision: 1,
-      time: wroteAt,
+      time: writtenAt,
       version: 0,
       actor: 'token:ann',
       reason: '',
       acl: [],
       end,
     };
-    const two = {
+    const secondVersion = {
       revision: 2,
-      time: people.time,
+      time: driver.time,
       version: 1,
       actor: 'token:bob',
       reason: '',
       acl: [],
     };
-    expect(people.tree.listVisibleValues('/limit', ANN)).toEqual([
-      { ...two, data: bytes('two'), end: undefined },
-      { ...one, data: bytes('one') },
+    expect(driver.tree.listVisibleValues('/limit', ANN)).toEqual([
+      { ...secondVersion, data: bytes('two'), end: undefined },
+      { ...firstVersion, data: bytes('one') },
     ]);
   });
 
   it('a value is retained regardless of its age when a different actor overwrites it', () => {
-    const people = new People();
-    people.make('/limit', 'one');
-    people.set('/limit', 'two', BOB);
-    people.set('/limit', 'three', ANN);
-    expect(people.had('/limit')).toEqual(['two', 'one']);
+    const driver = new HistoryDriver();
+    driver.createNode('/limit', 'one');
+    driver.set('/limit', 'two', BOB);
+    driver.set('/limit', 'three', ANN);
+    expect(driver.historyTexts('/limit')).toEqual(['two', 'one']);
   });
 
   it('the value history retains nothing when a single client overwrites a node rapidly', () => {
-    const people = new People();
-    people.stepMs = 1;
-    people.make('/count', '0');
-    for (let i = 1; i <= 100; i++) people.set('/count', `${i}`);
-    expect(people.had('/count')).toEqual([]);
+    const driver = new HistoryDriver();
+    driver.stepMs = 1;
+    driver.createNode('/count', '0');
+    for (let i = 1; i <= 100; i++) driver.set('/count', `${i}`);
+    expect(driver.historyTexts('/count')).toEqual([]);
   });
 
   it('the value history does not retain an empty value, or one that is overwritten with the same data', () => {
-    const people = new People();
-    people.make('/limit', '');
-    people.wait();
-    people.set('/limit', 'one');
-    people.wait();
-    people.set('/limit', 'one', BOB);
-    expect(people.had('/limit')).toEqual([]);
+    const driver = new HistoryDriver();
+    driver.createNode('/limit', '');
+    driver.wait();
+    driver.set('/limit', 'one');
+    driver.wait();
+    driver.set('/limit', 'one', BOB);
+    expect(driver.historyTexts('/limit')).toEqual([]);
   });
 
   it('short-lived values from alternating writers do not evict all long-lived values from the history', () => {
-    const people = new People();
-    people.checksInvariants = false;
-    people.make('/limit', 'long 0');
+    const driver = new HistoryDriver();
+    driver.checksInvariants = false;
+    driver.createNode('/limit', 'long 0');
     for (let i = 1; i <= VALUE_HISTORY_PER_PATH_MAX; i++) {
-      people.wait();
-      people.set('/limit', `long ${i}`);
+      driver.wait();
+      driver.set('/limit', `long ${i}`);
     }
-    people.stepMs = 10;
-    for (let i = 0; i < 3_000; i++) people.set('/limit', `${i}`, i % 2 === 0 ? ANN : BOB);
-    people.tree.checkTree();
-    const had = people.had('/limit');
-    expect(had).toHaveLength(VALUE_HISTORY_PER_PATH_MAX);
-    const long = had.filter((text) => text.startsWith('long'));
-    expect(long).toHaveLength(VALUE_HISTORY_PER_PATH_MAX - VALUE_HISTORY_SHORT_LIVED_MAX);
+    driver.stepMs = 10;
+    for (let i = 0; i < 3_000; i++) driver.set('/limit', `${i}`, i % 2 === 0 ? ANN : BOB);
+    driver.tree.checkTree();
+    const history = driver.historyTexts('/limit');
+    expect(history).toHaveLength(VALUE_HISTORY_PER_PATH_MAX);
+    const longLived = history.filter((text) => text.startsWith('long'));
+    expect(longLived).toHaveLength(VALUE_HISTORY_PER_PATH_MAX - VALUE_HISTORY_SHORT_LIVED_MAX);
   });
 
   it('the per-path byte limit evicts the oldest past values, and an oversized value is not retained', () => {
-    const people = new People();
-    people.make('/big', 'first');
-    const third = 'x'.repeat(VALUE_HISTORY_PATH_BYTES_MAX / 3);
-    for (const data of ['a', 'b', 'c', 'd'].map((letter) => letter + third)) {
-      people.wait();
-      people.set('/big', data);
+    const driver = new HistoryDriver();
+    driver.createNode('/big', 'first');
+    const thirdOfLimit = 'x'.repeat(VALUE_HISTORY_PATH_BYTES_MAX / 3);
+    for (const data of ['a', 'b', 'c', 'd'].map((letter) => letter + thirdOfLimit)) {
+      driver.wait();
+      driver.set('/big', data);
     }
-    people.wait();
-    people.set('/big', 'x'.repeat(VALUE_HISTORY_PATH_BYTES_MAX));
-    people.wait();
-    people.set('/big', 'small');
-    expect(people.had('/big').map((data) => data[0])).toEqual(['d', 'c']);
+    driver.wait();
+    driver.set('/big', 'x'.repeat(VALUE_HISTORY_PATH_BYTES_MAX));
+    driver.wait();
+    driver.set('/big', 'small');
+    expect(driver.historyTexts('/big').map((data) => data[0])).toEqual(['d', 'c']);
   });
 });
 
 describe('history of a deleted node', () => {
   it("a node's value history survives its deletion and the creation of a new node at its path", () => {
-    const people = new People();
-    people.make('/limit', 'one');
-    people.wait();
-    people.execute(remove('/limit'), BOB);
-    expect(people.past('/limit')).toMatchObject([
+    const driver = new HistoryDriver();
+    driver.createNode('/limit', 'one');
+    driver.wait();
+    driver.execute(remove('/limit'), BOB);
+    expect(driver.pastValues('/limit')).toMatchObject([
       { actor: 'token:ann', end: { actor: 'token:bob', isDeleted: true } },
     ]);
-    people.make('/limit', 'two');
-    people.execute(remove('/limit'), BOB);
-    expect(people.had('/limit')).toEqual(['two', 'one']);
+    driver.createNode('/limit', 'two');
+    driver.execute(remove('/limit'), BOB);
+    expect(driver.historyTexts('/limit')).toEqual(['two', 'one']);
   });
 
   it('the value history retains the values of all nodes in a deleted subtree', () => {
-    const people = new People();
-    people.make('/config', '');
-    people.make('/config/a', 'one');
-    people.make('/config/b', 'two');
-    people.wait();
-    people.execute({ kind: 'deleteTree', path: '/config' });
-    expect([people.had('/config'), people.had('/config/a'), people.had('/config/b')]).toEqual([
-      [],
-      ['one'],
-      ['two'],
-    ]);
+    const driver = new HistoryDriver();
+    driver.createNode('/config', '');
+    driver.createNode('/config/a', 'one');
+    driver.createNode('/config/b', 'two');
+    driver.wait();
+    driver.execute({ kind: 'deleteTree', path: '/config' });
+    expect([
+      driver.historyTexts('/config'),
+      driver.historyTexts('/config/a'),
+      driver.historyTexts('/config/b'),
+    ]).toEqual([[], ['one'], ['two']]);
   });
 
   it('the value history ignores ephemeral, sequential and TTL nodes, and instances', () => {
-    const people = new People();
-    const session = people.open();
-    const asking = { session, epoch: 1, seq: 0, ...ANN };
+    const driver = new HistoryDriver();
+    const session = driver.open();
+    const sender = { session, epoch: 1, seq: 0, ...ANN };
     const data = bytes('x');
-    people.execute(create('/own', { data, nodeKind: 'ephemeral' }), asking);
-    people.execute(create('/job-', { data, sequential: true }), ANN);
-    people.execute(create('/cache', { data, nodeKind: 'ttl', ttlMs: 60_000 }), ANN);
-    people.execute(register('web', 'a', { isStatic: true }), ANN);
+    driver.execute(create('/own', { data, nodeKind: 'ephemeral' }), sender);
+    driver.execute(create('/job-', { data, sequential: true }), ANN);
+    driver.execute(create('/cache', { data, nodeKind: 'ttl', ttlMs: 60_000 }), ANN);
+    driver.execute(register('web', 'a', { isStatic: true }), ANN);
     const paths = ['/own', '/job-0000000001', '/cache', '/services/web/a'];
-    people.wait();
+    driver.wait();
     for (const path of paths) {
-      expect(people.executeForCode(set(path, 'y'), { ...asking, ...BOB }), path).toBe('set');
-      expect(people.executeForCode(remove(path), BOB), path).toBe('deleted');
-      expect(people.had(path), path).toEqual([]);
+      expect(driver.executeForCode(set(path, 'y'), { ...sender, ...BOB }), path).toBe('set');
+      expect(driver.executeForCode(remove(path), BOB), path).toBe('deleted');
+      expect(driver.historyTexts(path), path).toEqual([]);
     }
   });
 
   it('removing a namespace removes its value history, so a new namespace of that name starts empty', () => {
-    const people = new People();
-    const by = { name: 'staging', actor: '', reason: '' };
-    const there = { ...ANN, namespace: 'staging' };
-    people.execute({ kind: 'createNamespace', ...by });
-    people.make('/limit', 'one', there);
-    people.wait();
-    people.set('/limit', 'two', there);
-    expect(people.had(`${toNamespaceRoot('staging')}/limit`)).toEqual(['one']);
-    expect(people.had('/limit')).toEqual([]);
-    people.wait();
-    people.execute({ kind: 'removeNamespace', ...by, recursive: true });
-    people.execute({ kind: 'createNamespace', ...by });
-    expect(people.had(`${toNamespaceRoot('staging')}/limit`)).toEqual([]);
+    const driver = new HistoryDriver();
+    const fields = { name: 'staging', actor: '', reason: '' };
+    const stagingSender = { ...ANN, namespace: 'staging' };
+    driver.execute({ kind: 'createNamespace', ...fields });
+    driver.createNode('/limit', 'one', stagingSender);
+    driver.wait();
+    driver.set('/limit', 'two', stagingSender);
+    expect(driver.historyTexts(`${toNamespaceRoot('staging')}/limit`)).toEqual(['one']);
+    expect(driver.historyTexts('/limit')).toEqual([]);
+    driver.wait();
+    driver.execute({ kind: 'removeNamespace', ...fields, recursive: true });
+    driver.execute({ kind: 'createNamespace', ...fields });
+    expect(driver.historyTexts(`${toNamespaceRoot('staging')}/limit`)).toEqual([]);
   });
 });
 
 it('a rejected transaction adds nothing to the value history', () => {
-  const people = new People();
-  people.make('/limit', 'one');
-  people.wait();
+  const driver = new HistoryDriver();
+  driver.createNode('/limit', 'one');
+  driver.wait();
   const operations = [set('/limit', 'two'), remove('/limit'), remove('/nothing')];
-  expect(people.executeForCode({ kind: 'transact', guards: [], operations })).toBe('NO_NODE');
-  expect(people.had('/limit')).toEqual([]);
-  people.execute({ kind: 'transact', guards: [], operations: operations.slice(0, 2) });
-  expect(people.had('/limit')).toEqual(['one']);
+  expect(driver.executeForCode({ kind: 'transact', guards: [], operations })).toBe('NO_NODE');
+  expect(driver.historyTexts('/limit')).toEqual([]);
+  driver.execute({ kind: 'transact', guards: [], operations: operations.slice(0, 2) });
+  expect(driver.historyTexts('/limit')).toEqual(['one']);
 });
 
 it("the value history omits the password digest from an actor's name and truncates long names", () => {
-  const people = new People();
-  people.make('/limit', 'one', { identities: ['ip:10.0.0.1', 'digest:ann:c2VjcmV0'] });
-  people.set('/limit', 'two', { identities: [`cert:${'x'.repeat(1_000)}`] });
-  const [value] = people.past('/limit');
+  const driver = new HistoryDriver();
+  driver.createNode('/limit', 'one', { identities: ['ip:10.0.0.1', 'digest:ann:c2VjcmV0'] });
+  driver.set('/limit', 'two', { identities: [`cert:${'x'.repeat(1_000)}`] });
+  const [value] = driver.pastValues('/limit');
   expect(value?.actor).toBe('digest:ann');
   expect(value?.end?.actor).toHaveLength(AUTHOR_CHARACTERS_MAX);
 });
@@ -253,96 +253,102 @@ describe('value history at its total size limit', () => {
   const data = new Uint8Array(250 * 1024).fill(120);
 
   /** Creates and deletes `count` large nodes, as a busy program would. */
-  function churn(people: People, folder: string, count: number): void {
+  function churn(driver: HistoryDriver, parent: string, count: number): void {
     for (let i = 0; i < count; i++) {
-      people.execute(create(`${folder}/${i}`, { data }), ANN);
-      people.execute(remove(`${folder}/${i}`), BOB);
+      driver.execute(create(`${parent}/${i}`, { data }), ANN);
+      driver.execute(remove(`${parent}/${i}`), BOB);
     }
   }
 
-  function full(): People {
-    const people = new People();
-    people.checksInvariants = false;
-    for (const folder of ['/config', '/jobs', '/cache']) people.make(folder, '');
-    people.make('/config/limit', 'one');
-    people.set('/config/limit', 'two', BOB);
-    churn(people, '/cache', 40);
-    churn(people, '/jobs', 300);
-    return people;
+  function createFullHistory(): HistoryDriver {
+    const driver = new HistoryDriver();
+    driver.checksInvariants = false;
+    for (const parent of ['/config', '/jobs', '/cache']) driver.createNode(parent, '');
+    driver.createNode('/config/limit', 'one');
+    driver.set('/config/limit', 'two', BOB);
+    churn(driver, '/cache', 40);
+    churn(driver, '/jobs', 300);
+    return driver;
   }
 
   it('a full value history evicts the oldest values of the largest consumer and keeps small ones', () => {
-    const people = full();
-    people.tree.checkTree();
-    expect(people.had('/config/limit')).toEqual(['one']);
-    expect(people.had('/cache/0')).toHaveLength(1);
-    expect([people.had('/jobs/0').length, people.had('/jobs/299').length]).toEqual([0, 1]);
-    const { bytes: taken } = people.tree.valueHistoryStats;
-    expect(taken).toBeGreaterThan(VALUE_HISTORY_BYTES_MAX - MEGABYTE);
-    expect(taken).toBeLessThanOrEqual(VALUE_HISTORY_BYTES_MAX);
+    const driver = createFullHistory();
+    driver.tree.checkTree();
+    expect(driver.historyTexts('/config/limit')).toEqual(['one']);
+    expect(driver.historyTexts('/cache/0')).toHaveLength(1);
+    expect([
+      driver.historyTexts('/jobs/0').length,
+      driver.historyTexts('/jobs/299').length,
+    ]).toEqual([0, 1]);
+    const { bytes: usedBytes } = driver.tree.valueHistoryStats;
+    expect(usedBytes).toBeGreaterThan(VALUE_HISTORY_BYTES_MAX - MEGABYTE);
+    expect(usedBytes).toBeLessThanOrEqual(VALUE_HISTORY_BYTES_MAX);
   });
 
   it('a member loaded from a checkpoint evicts the same past values as the original', () => {
-    const people = full();
-    const other = new People(reloaded(people.tree));
+    const driver = createFullHistory();
+    const other = new HistoryDriver(reloadFromCheckpoint(driver.tree));
     other.checksInvariants = false;
-    other.time = people.time;
-    expect(other.tree.digest()).toBe(people.tree.digest());
-    for (const each of [people, other]) {
-      churn(each, '/cache', 200);
-      each.set('/config/limit', 'three');
+    other.time = driver.time;
+    expect(other.tree.digest()).toBe(driver.tree.digest());
+    for (const replica of [driver, other]) {
+      churn(replica, '/cache', 200);
+      replica.set('/config/limit', 'three');
     }
-    expect(other.tree.digest()).toBe(people.tree.digest());
+    expect(other.tree.digest()).toBe(driver.tree.digest());
     other.tree.checkTree();
   });
 });
 
 describe('reasons given for a write', () => {
-  const by = { actor: 'ann@ops1', reason: 'more room' };
+  const fields = { actor: 'ann@ops1', reason: 'more room' };
 
   it('the value history records the actor and reason for both writing and replacing a value', () => {
-    const people = new People();
-    people.make('/limit', 'one');
-    people.wait();
-    people.execute({ kind: 'transact', guards: [], operations: [set('/limit', 'two')], by }, ANN);
-    people.execute(
+    const driver = new HistoryDriver();
+    driver.createNode('/limit', 'one');
+    driver.wait();
+    driver.execute(
+      { kind: 'transact', guards: [], operations: [set('/limit', 'two')], by: fields },
+      ANN,
+    );
+    driver.execute(
       { kind: 'deleteTree', path: '/limit', by: { actor: '', reason: 'not used' } },
       BOB,
     );
-    const signed = { actor: 'ann@ops1 as token:ann', reason: 'more room' };
-    expect(people.past('/limit')).toMatchObject([
-      { ...signed, end: { actor: 'token:bob', reason: 'not used', isDeleted: true } },
-      { actor: 'token:ann', reason: '', end: signed },
+    const auditInfo = { actor: 'ann@ops1 as token:ann', reason: 'more room' };
+    expect(driver.pastValues('/limit')).toMatchObject([
+      { ...auditInfo, end: { actor: 'token:bob', reason: 'not used', isDeleted: true } },
+      { actor: 'token:ann', reason: '', end: auditInfo },
     ]);
   });
 });
 
 describe('access to the value history', () => {
-  const only = (id: string) => [{ scheme: 'token', id, permissions: 31 }];
+  const aclOnlyFor = (id: string) => [{ scheme: 'token', id, permissions: 31 }];
 
   it('a past value can be read only by clients that its ACL allowed at the time', () => {
-    const people = new People();
-    people.execute(create('/key', { data: bytes('secret'), acl: only('ann') }), ANN);
-    people.wait();
-    people.set('/key', 'public');
-    people.execute({ kind: 'setAcl', path: '/key', acl: [], version: -1 }, ANN);
-    expect(people.past('/key', ANN.identities)).toHaveLength(1);
-    expect(people.past('/key', BOB.identities)).toEqual([]);
+    const driver = new HistoryDriver();
+    driver.execute(create('/key', { data: bytes('secret'), acl: aclOnlyFor('ann') }), ANN);
+    driver.wait();
+    driver.set('/key', 'public');
+    driver.execute({ kind: 'setAcl', path: '/key', acl: [], version: -1 }, ANN);
+    expect(driver.pastValues('/key', ANN.identities)).toHaveLength(1);
+    expect(driver.pastValues('/key', BOB.identities)).toEqual([]);
   });
 
   it('a client that may not read a past value sees no older ones either, even after the node is deleted', () => {
-    const people = new People();
-    people.make('/key', 'secret');
-    people.set('/key', 'other', BOB);
-    people.execute({ kind: 'setAcl', path: '/key', acl: only('ann'), version: -1 }, ANN);
-    people.execute(remove('/key'), ANN);
-    expect(people.past('/key', ANN.identities)).toHaveLength(2);
-    expect(people.past('/key', BOB.identities)).toEqual([]);
+    const driver = new HistoryDriver();
+    driver.createNode('/key', 'secret');
+    driver.set('/key', 'other', BOB);
+    driver.execute({ kind: 'setAcl', path: '/key', acl: aclOnlyFor('ann'), version: -1 }, ANN);
+    driver.execute(remove('/key'), ANN);
+    expect(driver.pastValues('/key', ANN.identities)).toHaveLength(2);
+    expect(driver.pastValues('/key', BOB.identities)).toEqual([]);
   });
 });
 
 describe('purging the value history', () => {
-  const forget = (value = 0) =>
+  const purgeCommand = (value = 0) =>
     ({
       kind: 'forget',
       path: '/key',
@@ -351,38 +357,38 @@ describe('purging the value history', () => {
       reason: 'leaked',
     }) as const;
 
-  function withSecrets(): People {
-    const people = new People();
-    people.make('/key', 'one');
-    people.set('/key', 'two', BOB);
-    people.set('/key', 'three', ANN);
-    return people;
+  function withSecrets(): HistoryDriver {
+    const driver = new HistoryDriver();
+    driver.createNode('/key', 'one');
+    driver.set('/key', 'two', BOB);
+    driver.set('/key', 'three', ANN);
+    return driver;
   }
 
   it('purging removes one or all past values permanently, and adds an audit entry', () => {
-    const people = withSecrets();
-    expect(people.execute(forget(1), ANN)).toEqual({ type: 'removed', nodes: 1 });
-    expect(people.had('/key')).toEqual(['two']);
-    expect(people.execute(forget(), ANN)).toEqual({ type: 'removed', nodes: 1 });
-    expect(people.had('/key')).toEqual([]);
-    expect(people.tree.get('/key')?.data).toEqual(bytes('three'));
-    expect(people.executeForCode(forget(), ANN)).toBe('NO_NODE');
-    const { entries } = people.tree.audit({ before: asRevision(0), limit: 9 });
-    const act = { action: 'forget', subject: '/key', actor: 'ann', reason: 'leaked' };
-    expect(entries).toMatchObject([act, act]);
-    expect(reloaded(people.tree).listVisibleValues('/key', ANN)).toHaveLength(1);
+    const driver = withSecrets();
+    expect(driver.execute(purgeCommand(1), ANN)).toEqual({ type: 'removed', nodes: 1 });
+    expect(driver.historyTexts('/key')).toEqual(['two']);
+    expect(driver.execute(purgeCommand(), ANN)).toEqual({ type: 'removed', nodes: 1 });
+    expect(driver.historyTexts('/key')).toEqual([]);
+    expect(driver.tree.get('/key')?.data).toEqual(bytes('three'));
+    expect(driver.executeForCode(purgeCommand(), ANN)).toBe('NO_NODE');
+    const { entries } = driver.tree.audit({ before: asRevision(0), limit: 9 });
+    const auditEntry = { action: 'forget', subject: '/key', actor: 'ann', reason: 'leaked' };
+    expect(entries).toMatchObject([auditEntry, auditEntry]);
+    expect(reloadFromCheckpoint(driver.tree).listVisibleValues('/key', ANN)).toHaveLength(1);
   });
 
   it("purging is denied unless both the current ACL and the past value's ACL allow the client to write", () => {
-    const people = withSecrets();
+    const driver = withSecrets();
     const acl = [{ scheme: 'token', id: 'ann', permissions: 31 }];
-    people.execute({ kind: 'setAcl', path: '/key', acl, version: -1 }, ANN);
-    expect(people.executeForCode(forget(), BOB)).toBe('DENIED');
-    people.set('/key', 'four', ANN);
-    people.wait();
-    people.set('/key', 'five', ANN);
-    people.execute({ kind: 'setAcl', path: '/key', acl: [], version: -1 }, ANN);
-    expect(people.executeForCode(forget(), BOB)).toBe('DENIED');
-    expect(people.executeForCode(forget(1), BOB)).toBe('removed');
+    driver.execute({ kind: 'setAcl', path: '/key', acl, version: -1 }, ANN);
+    expect(driver.executeForCode(purgeCommand(), BOB)).toBe('DENIED');
+    driver.set('/key', 'four', ANN);
+    driver.wait();
+    driver.set('/key', 'five', ANN);
+    driver.execute({ kind: 'setAcl', path: '/key', acl: [], version: -1 }, ANN);
+    expect(driver.executeForCode(purgeCommand(), BOB)).toBe('DENIED');
+    expect(driver.executeForCode(purgeCommand(1), BOB)).toBe('removed');
   });
 });

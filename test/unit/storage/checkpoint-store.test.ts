@@ -29,16 +29,16 @@ function createDigest(): RowDigest {
  * Creates a disk and state databases that stop completing operations after a given total number, to
  * simulate a crash at that point.
  */
-function createStoppingMachine() {
-  let left = Number.POSITIVE_INFINITY;
+function createCrashableMachine() {
+  let remainingOperations = Number.POSITIVE_INFINITY;
   const schedule = (_: unknown, complete: () => void): void => {
-    if (left-- > 0) queueMicrotask(complete);
+    if (remainingOperations-- > 0) queueMicrotask(complete);
   };
   return {
     disk: new MemoryDisk({ schedule }),
     databases: new MemoryStateDatabases({ schedule }),
     stopAfter: (count: number) => {
-      left = count;
+      remainingOperations = count;
     },
   };
 }
@@ -52,7 +52,7 @@ async function openStore(machine: Machine, needed?: string): Promise<CheckpointS
   return store;
 }
 
-async function keysIn(store: CheckpointStore): Promise<number[]> {
+async function loadKeys(store: CheckpointStore): Promise<number[]> {
   const loaded = await store.load();
   return (await collectRows(loaded!.rows)).map(([key]) => key[0]!);
 }
@@ -70,9 +70,9 @@ describe('the checkpoint store', () => {
     const deletes = [Uint8Array.of(1)];
     await store.save(createMeta(9), [{ puts: [createRow([3])], deletes }]);
     await store.close();
-    const again = await openStore(machine);
-    expect((await again.load())!.meta).toEqual(createMeta(9));
-    expect(await keysIn(again)).toEqual([2, 3]);
+    const reopened = await openStore(machine);
+    expect((await reopened.load())!.meta).toEqual(createMeta(9));
+    expect(await loadKeys(reopened)).toEqual([2, 3]);
   });
 
   it('a snapshot for a lagging member is unaffected by later saves, and reading resumes after a key', async () => {
@@ -95,30 +95,30 @@ describe('the checkpoint store', () => {
     const install = await store.beginInstall(createMeta(50, '7,8,9'));
     await install.add([createRow([7]), createRow([8])]);
     await install.add([createRow([9])]);
-    expect(await keysIn(store)).toEqual([1, 2]);
+    expect(await loadKeys(store)).toEqual([1, 2]);
     expect(await install.finish(createDigest())).toBe(true);
     await install.switchTo();
     expect(store.directory).toBe(install.name);
-    expect(await keysIn(store)).toEqual([7, 8, 9]);
+    expect(await loadKeys(store)).toEqual([7, 8, 9]);
     await store.close();
     expect(await machine.databases.list()).toEqual([install.name]);
-    expect(await keysIn(await openStore(machine))).toEqual([7, 8, 9]);
+    expect(await loadKeys(await openStore(machine))).toEqual([7, 8, 9]);
   });
 
   it('the checkpoint store keeps the old state when an install fails verification or is aborted', async () => {
     const machine = newMachine();
     const store = await openStore(machine);
     await save(store, 5, [1, 2]);
-    const wrong = await store.beginInstall(createMeta(50, '7,8'));
-    await wrong.add([createRow([7])]);
-    expect(await wrong.finish(createDigest())).toBe(false);
-    expect(() => wrong.switchTo()).toThrowErrorMatchingInlineSnapshot(
+    const mismatched = await store.beginInstall(createMeta(50, '7,8'));
+    await mismatched.add([createRow([7])]);
+    expect(await mismatched.finish(createDigest())).toBe(false);
+    expect(() => mismatched.switchTo()).toThrowErrorMatchingInlineSnapshot(
       `[AssertionError: only a verified checkpoint can become current]`,
     );
-    await wrong.abort();
-    const given = await store.beginInstall(createMeta(50, '7,8'));
-    await given.abort();
-    expect(await keysIn(store)).toEqual([1, 2]);
+    await mismatched.abort();
+    const aborted = await store.beginInstall(createMeta(50, '7,8'));
+    await aborted.abort();
+    expect(await loadKeys(store)).toEqual([1, 2]);
     expect(await machine.databases.list()).toEqual([store.directory]);
   });
 
@@ -128,12 +128,12 @@ describe('the checkpoint store', () => {
     await save(store, 5, [1]);
     await store.close();
     machine.databases.damage(store.directory);
-    const found = await openCheckpointStore(machine.disk, machine.databases, undefined);
-    expect(found.damage).toContain(store.directory);
-    expect(await found.store.load()).toBe(undefined);
-    await save(found.store, 6, [2]);
-    await found.store.close();
-    expect(await keysIn(await openStore(machine))).toEqual([2]);
+    const result = await openCheckpointStore(machine.disk, machine.databases, undefined);
+    expect(result.damage).toContain(store.directory);
+    expect(await result.store.load()).toBe(undefined);
+    await save(result.store, 6, [2]);
+    await result.store.close();
+    expect(await loadKeys(await openStore(machine))).toEqual([2]);
   });
 
   it('rows without checkpoint metadata are reported as damage instead of loaded as an empty state', async () => {
@@ -142,13 +142,13 @@ describe('the checkpoint store', () => {
     await save(store, 5, [1, 2]);
     await store.close();
     const rows = machine.databases.contents(store.directory);
-    const left = rows.filter(([key]) => key.length > 0);
-    machine.databases.overwrite(store.directory, left);
-    const again = await openStore(machine);
-    await expect(again.load()).rejects.toThrow(StateDamage);
-    await again.setAside();
-    expect(await again.load()).toBe(undefined);
-    expect(again.directory).not.toBe(store.directory);
+    const rowsWithoutMeta = rows.filter(([key]) => key.length > 0);
+    machine.databases.overwrite(store.directory, rowsWithoutMeta);
+    const reopened = await openStore(machine);
+    await expect(reopened.load()).rejects.toThrow(StateDamage);
+    await reopened.setAside();
+    expect(await reopened.load()).toBe(undefined);
+    expect(reopened.directory).not.toBe(store.directory);
   });
 
   it('the checkpoint store reports a corrupt current-state.json or a missing state directory as damage', async () => {
@@ -156,8 +156,8 @@ describe('the checkpoint store', () => {
     const store = await openStore(machine);
     await store.close();
     machine.disk.overwrite('current-state.json', Uint8Array.of(1, 2, 3));
-    const found = await openCheckpointStore(machine.disk, machine.databases, undefined);
-    expect(found.damage).toContain('current-state.json');
+    const result = await openCheckpointStore(machine.disk, machine.databases, undefined);
+    expect(result.damage).toContain('current-state.json');
     const missing = await openCheckpointStore(machine.disk, machine.databases, 'state-9');
     expect(missing.damage).toMatchInlineSnapshot(`"state-9 is missing"`);
   });
@@ -176,9 +176,9 @@ describe('a state install interrupted by power loss', () => {
   }
 
   it('power loss during an install leaves either the old or the new state, with a matching log', async () => {
-    const ends = new Set<string>();
+    const outcomes = new Set<string>();
     for (let trial = 0; trial < 150; trial++) {
-      const machine = createStoppingMachine();
+      const machine = createCrashableMachine();
       const { log } = await openTestWal(machine.disk);
       await log.close();
       const store = await openStore(machine);
@@ -197,10 +197,10 @@ describe('a state install interrupted by power loss', () => {
       const { recovered } = await openTestWal(machine.disk);
       const after = await openStore(machine, recovered.checkpoint);
       const index = (await after.load())!.meta.snapshot.index;
-      const keys = await keysIn(after);
-      ends.add(`log ${recovered.base.index} state ${index}: ${keys}${isDone ? ' done' : ''}`);
+      const keys = await loadKeys(after);
+      outcomes.add(`log ${recovered.base.index} state ${index}: ${keys}${isDone ? ' done' : ''}`);
     }
-    expect([...ends].sort()).toEqual([
+    expect([...outcomes].sort()).toEqual([
       'log 0 state 5: 1,2',
       'log 50 state 50: 7,8,9',
       'log 50 state 50: 7,8,9 done',

@@ -21,7 +21,7 @@ import {
   settleAll,
 } from '../../support/storage/wal-support.js';
 
-const LAST = makeBatchFromEntries(5, [Uint8Array.of(5, ...new Uint8Array(1400).fill(9))]);
+const LAST_BATCH = makeBatchFromEntries(5, [Uint8Array.of(5, ...new Uint8Array(1400).fill(9))]);
 
 /**
  * Writes a log segment with the preamble, a marker frame, entries 1-2, entries 3-4 with a vote, and
@@ -34,7 +34,7 @@ async function writeLog(): Promise<{ bytes: Uint8Array; name: string; lastFrame:
   await log.append({ runs: [makeBatch(1, 2)], hardState: makeHardState(1) });
   await log.append({ runs: [makeBatch(3, 2)], hardState: makeHardState(2) });
   const lastFrame = log.sizeBytes;
-  await log.append({ runs: [LAST], hardState: makeHardState(3) });
+  await log.append({ runs: [LAST_BATCH], hardState: makeHardState(3) });
   const name = filterSegmentNames(await disk.list())[0]!;
   return { bytes: disk.contents(name), name, lastFrame };
 }
@@ -49,7 +49,7 @@ async function diskWith(name: string, bytes: Uint8Array): Promise<MemoryDisk> {
 async function recover(name: string, bytes: Uint8Array) {
   const disk = await diskWith(name, bytes);
   const { recovered } = await openTestWal(disk);
-  return { disk, recovered, found: formatEntries(recovered.runs) };
+  return { disk, recovered, recoveredEntries: formatEntries(recovered.runs) };
 }
 
 describe('a torn tail', () => {
@@ -72,19 +72,21 @@ describe('a torn tail', () => {
         expectedEntries(1, 5),
       );
     }
-    expect((await recover(name, bytes.slice(0, end))).found).toEqual(expectedEntries(1, 5));
+    expect((await recover(name, bytes.slice(0, end))).recoveredEntries).toEqual(
+      expectedEntries(1, 5),
+    );
   });
 
   it('a torn last frame is truncated, whichever of its sectors were not written', async () => {
     const { bytes, name, lastFrame } = await writeLog();
-    for (let lost = 1; lost < 8; lost++) {
+    for (let lostSectors = 1; lostSectors < 8; lostSectors++) {
       const torn = bytes.slice();
       for (let sector = 0; sector < 3; sector++) {
-        if ((lost & (1 << sector)) === 0) continue;
+        if ((lostSectors & (1 << sector)) === 0) continue;
         torn.fill(0, lastFrame + sector * 512, lastFrame + (sector + 1) * 512);
       }
-      const { recovered, found } = await recover(name, torn);
-      expect([recovered.damage, found]).toEqual([undefined, expectedEntries(1, 4)]);
+      const { recovered, recoveredEntries } = await recover(name, torn);
+      expect([recovered.damage, recoveredEntries]).toEqual([undefined, expectedEntries(1, 4)]);
     }
   });
 
@@ -92,7 +94,9 @@ describe('a torn tail', () => {
     const disk = newDisk();
     const { log } = await openTestWal(disk);
     const start = log.sizeBytes;
-    await log.append({ runs: [LAST].map((one) => ({ ...one, first: makeBatch(1, 1).first })) });
+    await log.append({
+      runs: [LAST_BATCH].map((batch) => ({ ...batch, first: makeBatch(1, 1).first })),
+    });
     await log.close();
     const name = filterSegmentNames(await disk.list())[0]!;
     for (let sector = 0; sector < 3; sector++) {
@@ -107,26 +111,26 @@ describe('a torn tail', () => {
 describe('a flipped bit', () => {
   it('a flipped bit anywhere in the written part of the log is detected', async () => {
     const { bytes, name } = await writeLog();
-    const sound = await recover(name, bytes);
+    const intactLog = await recover(name, bytes);
     const end = bytes.findLastIndex((byte) => byte !== 0);
-    for (let at = 0; at <= end; at += 3) {
+    for (let offset = 0; offset <= end; offset += 3) {
       const flipped = bytes.slice();
-      flipped[at]! ^= 1 << (at % 8);
-      const { recovered, found } = await recover(name, flipped);
+      flipped[offset]! ^= 1 << (offset % 8);
+      const { recovered, recoveredEntries } = await recover(name, flipped);
       if (recovered.damage === undefined) {
-        expect([at, found]).toEqual([at, sound.found]);
-        expect(bytes[at]).toBe(0);
+        expect([offset, recoveredEntries]).toEqual([offset, intactLog.recoveredEntries]);
+        expect(bytes[offset]).toBe(0);
       } else {
-        expect(found).toEqual([]);
+        expect(recoveredEntries).toEqual([]);
       }
     }
   });
 
   it("after a flipped bit, the vote is still known if the damaged frame's header or a newer frame has it", async () => {
     const { bytes, name, lastFrame } = await writeLog();
-    for (const at of [512, lastFrame - 512 + 90, lastFrame + 700]) {
+    for (const offset of [512, lastFrame - 512 + 90, lastFrame + 700]) {
       const flipped = bytes.slice();
-      flipped[at]! ^= 1;
+      flipped[offset]! ^= 1;
       const { recovered } = await recover(name, flipped);
       expect(recovered.damage).toBeDefined();
       expect(recovered).toMatchObject({ hardState: makeHardState(3), hardStateIntact: true });
@@ -144,23 +148,23 @@ describe('a flipped bit', () => {
 
 it('a lost last segment is detected even if a crash left the previous segment unsealed', async () => {
   const disk = newDisk();
-  const small = { segmentBytes: 4096 };
-  const { log } = await openTestWal(disk, small);
+  const smallSegments = { segmentBytes: 4096 };
+  const { log } = await openTestWal(disk, smallSegments);
   for (let i = 1; i <= 9; i++)
     await log.append({ runs: [makeBatch(i, 1)], hardState: makeHardState(i) });
   await log.close();
-  const [former, newest] = filterSegmentNames(await disk.list())
+  const [previous, newest] = filterSegmentNames(await disk.list())
     .sort()
     .slice(-2) as [string, string];
-  const unsealed = disk.contents(former);
+  const unsealed = disk.contents(previous);
   const end = unsealed.findLastIndex((byte) => byte !== 0);
-  disk.overwrite(former, unsealed.fill(0, end - (end % 512)));
+  disk.overwrite(previous, unsealed.fill(0, end - (end % 512)));
 
-  const again = await openTestWal(disk, small);
-  expect(again.recovered).toMatchObject({ damage: undefined, hardState: makeHardState(9) });
-  await again.log.close();
+  const reopened = await openTestWal(disk, smallSegments);
+  expect(reopened.recovered).toMatchObject({ damage: undefined, hardState: makeHardState(9) });
+  await reopened.log.close();
   disk.deleteOutOfBand(newest);
-  const { recovered } = await openTestWal(disk, small);
+  const { recovered } = await openTestWal(disk, smallSegments);
   expect(recovered.damage).toMatchInlineSnapshot(`"the log segment after 1 is missing"`);
   expect(recovered.hardStateIntact).toBe(false);
 });
@@ -170,28 +174,28 @@ describe('a misdirected write of the newest frame', () => {
    * Moves the newest frame by `shiftBytes`, leaving the previous contents at its intended offset,
    * and recovers the log.
    */
-  async function misdirected(by: number) {
+  async function recoverMisdirected(shiftBytes: number) {
     const { bytes, name, lastFrame } = await writeLog();
     const after = new Uint8Array(bytes.length + 1024);
     after.set(bytes.subarray(0, lastFrame));
-    after.set(bytes.subarray(lastFrame, lastFrame + 1536), lastFrame + by);
+    after.set(bytes.subarray(lastFrame, lastFrame + 1536), lastFrame + shiftBytes);
     return recover(name, after);
   }
 
   it('a misdirected newest frame is reported as damage, because it may have been acknowledged', async () => {
-    for (const by of [512, 1024, -512, -1024]) {
-      const { recovered } = await misdirected(by);
-      expect([by, recovered.damage === undefined]).toEqual([by, false]);
+    for (const shiftBytes of [512, 1024, -512, -1024]) {
+      const { recovered } = await recoverMisdirected(shiftBytes);
+      expect([shiftBytes, recovered.damage === undefined]).toEqual([shiftBytes, false]);
     }
   });
 
   it('after a misdirected write, recovery returns the newest vote or reports that a vote may be lost', async () => {
     const intact: number[] = [];
-    for (const by of [512, 1024, -512, -1024]) {
-      const { recovered } = await misdirected(by);
+    for (const shiftBytes of [512, 1024, -512, -1024]) {
+      const { recovered } = await recoverMisdirected(shiftBytes);
       const { hardState, hardStateIntact } = recovered;
-      if (hardStateIntact) expect([by, hardState]).toEqual([by, makeHardState(3)]);
-      if (hardStateIntact) intact.push(by);
+      if (hardStateIntact) expect([shiftBytes, hardState]).toEqual([shiftBytes, makeHardState(3)]);
+      if (hardStateIntact) intact.push(shiftBytes);
     }
     expect(intact.length).toBeGreaterThan(0);
   });
@@ -215,15 +219,15 @@ describe('a misdirected write of the newest frame', () => {
 describe('a short read of the log', () => {
   it('a short read of a log segment fails the open and truncates nothing on disk', async () => {
     const { bytes, name } = await writeLog();
-    for (let kept = 0; kept < bytes.length; kept += 300) {
+    for (let readLength = 0; readLength < bytes.length; readLength += 300) {
       const disk = await diskWith(name, bytes);
       let reads = 0;
       disk.faults = {
-        misread: (span, found) =>
-          span.name === name && reads++ === 0 ? found.subarray(0, kept) : undefined,
+        misread: (span, readBytes) =>
+          span.name === name && reads++ === 0 ? readBytes.subarray(0, readLength) : undefined,
       };
       await expect(openTestWal(disk)).rejects.toMatchObject({
-        message: mentioning(name, ` ${kept} `, ` ${bytes.length}`),
+        message: mentioning(name, ` ${readLength} `, ` ${bytes.length}`),
       });
       disk.faults = {};
       expect(formatEntries((await openTestWal(disk)).recovered.runs)).toEqual(
@@ -243,19 +247,19 @@ describe('a log with one corrupted sector', () => {
     const disk = newDisk();
     const { log } = await openTestWal(disk);
     const states = [''];
-    const held: string[] = [];
+    const written: string[] = [];
     for (const count of [1, 900, 3, 1700, 2, 500]) {
-      const added = makeBatch(held.length + 1, count);
+      const added = makeBatch(written.length + 1, count);
       await log.append({ runs: [added], hardState: makeHardState(states.length) });
-      held.push(...formatEntries([added]));
-      states.push(held.join());
+      written.push(...formatEntries([added]));
+      states.push(written.join());
     }
     const name = filterSegmentNames(await disk.list())[0]!;
     const used = log.sizeBytes;
     return { states, name, used, bytes: disk.contents(name).slice(0, used + SECTOR) };
   }
 
-  function goAstray(bytes: Uint8Array, random: Random): Uint8Array {
+  function corruptRandomSector(bytes: Uint8Array, random: Random): Uint8Array {
     const sectors = bytes.length / SECTOR;
     const [from, to] = [random.below(sectors) * SECTOR, random.below(sectors) * SECTOR];
     const after = bytes.slice();
@@ -268,33 +272,36 @@ describe('a log with one corrupted sector', () => {
 
   it('a log with a random corrupted sector loses at most its last frame, or is reported as damaged', async () => {
     const { states, name, bytes } = await writeHistory();
-    const whole = states.length - 1;
+    const lastPosition = states.length - 1;
     const random = createRandom(11);
-    const seen = new Set<string>();
+    const outcomes = new Set<string>();
     for (let trial = 0; trial < 300; trial++) {
-      const { recovered, found } = await recover(name, goAstray(bytes, random));
+      const { recovered, recoveredEntries } = await recover(
+        name,
+        corruptRandomSector(bytes, random),
+      );
       if (recovered.damage !== undefined) {
-        seen.add('damage');
+        outcomes.add('damage');
         continue;
       }
-      const position = states.indexOf(found.join());
-      expect(position).toBeGreaterThanOrEqual(whole - 1);
+      const position = states.indexOf(recoveredEntries.join());
+      expect(position).toBeGreaterThanOrEqual(lastPosition - 1);
       expect(recovered.hardState).toEqual(makeHardState(position));
-      seen.add(position === whole ? 'whole' : 'cut');
+      outcomes.add(position === lastPosition ? 'whole' : 'cut');
     }
-    expect([...seen].sort()).toEqual(['cut', 'damage', 'whole']);
+    expect([...outcomes].sort()).toEqual(['cut', 'damage', 'whole']);
   });
 });
 
 describe('quarantine', () => {
-  async function quarantined(): Promise<MemoryDisk> {
+  async function createDamagedDisk(): Promise<MemoryDisk> {
     const { bytes, name } = await writeLog();
     bytes[520]! ^= 1;
     return diskWith(name, bytes);
   }
 
   it('a quarantine survives restarts, keeps the damaged files, and ends when it is lifted', async () => {
-    const disk = await quarantined();
+    const disk = await createDamagedDisk();
     const first = await openTestWal(disk);
     expect(first.recovered.damage).toMatchInlineSnapshot(`"log segment 1: no frame at 512"`);
     expect(await disk.list()).toContain('damaged-log-000000000001.wal');
@@ -336,22 +343,22 @@ describe('quarantine', () => {
   });
 
   it('a log with any segment missing is reported as damaged', async () => {
-    const fill = async (disk: MemoryDisk): Promise<string[]> => {
+    const writeSegments = async (disk: MemoryDisk): Promise<string[]> => {
       const { log } = await openTestWal(disk, { segmentBytes: 2048 });
       for (let i = 1; i <= 9; i++) await log.append({ runs: [makeBatch(i, 1)] });
       await log.close();
       return filterSegmentNames(await disk.list());
     };
-    const count = (await fill(newDisk())).length;
+    const count = (await writeSegments(newDisk())).length;
     expect(count).toBeGreaterThan(3);
     for (let missing = 0; missing < count; missing++) {
       const disk = newDisk();
-      disk.deleteOutOfBand((await fill(disk))[missing]!);
+      disk.deleteOutOfBand((await writeSegments(disk))[missing]!);
       const { recovered } = await openTestWal(disk);
       expect([missing, recovered.damage !== undefined]).toEqual([missing, true]);
     }
     const disk = newDisk();
-    for (const name of await fill(disk)) disk.deleteOutOfBand(name);
+    for (const name of await writeSegments(disk)) disk.deleteOutOfBand(name);
     expect((await openTestWal(disk)).recovered).toMatchObject({ hardStateIntact: false });
   });
 

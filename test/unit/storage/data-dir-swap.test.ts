@@ -18,7 +18,7 @@ import { storeMember } from '../../support/storage/stored-member.js';
 
 const STAMP = '20261223T184500Z';
 
-async function idOf(directory: string): Promise<string> {
+async function openAndReadMemberId(directory: string): Promise<string> {
   const storage = await openStorage(directory);
   const { memberId } = storage.identity!;
   await storage.openLog();
@@ -26,46 +26,50 @@ async function idOf(directory: string): Promise<string> {
   return memberId;
 }
 
-interface Disk {
+interface SwapFixture {
   readonly directory: string;
-  readonly made: string;
+  readonly stagingDir: string;
   /** The member IDs of the old data and of the new data. */
   readonly ids: readonly [string, string];
 }
 
-async function prepare(): Promise<Disk> {
+async function prepare(): Promise<SwapFixture> {
   const directory = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
-  const made = join(directory, 'unfinished-1');
+  const stagingDir = join(directory, 'unfinished-1');
   await storeMember(await openStorage(directory), { trim: false });
   // Create the new data after opening the old, because opening removes unfinished staging
   // directories.
-  await storeMember(await openStorage(made), { trim: false });
-  const storage = await openStorage(made);
-  const own = storage.identity!;
+  await storeMember(await openStorage(stagingDir), { trim: false });
+  const storage = await openStorage(stagingDir);
+  const newIdentity = storage.identity!;
   await storage.close();
   mkdirSync(join(directory, 'backups'));
-  return { directory, made, ids: [(await readDataDirIdentity(directory))!.memberId, own.memberId] };
+  return {
+    directory,
+    stagingDir,
+    ids: [(await readDataDirIdentity(directory))!.memberId, newIdentity.memberId],
+  };
 }
 
-const namesIn = (directory: string): string[] => readdirSync(directory).sort();
+const listNames = (directory: string): string[] => readdirSync(directory).sort();
 
 test('replaceData moves the old data into a before-* directory and leaves unrelated files in place', async () => {
-  const { directory, made } = await prepare();
-  const former = namesIn(directory).filter(isMemberDataFile);
-  const before = await replaceData(directory, made, STAMP);
-  expect(before).toBe(join(directory, `before-${STAMP}`));
-  expect(namesIn(before!)).toEqual(former);
-  const beside = namesIn(directory).filter((name) => !isMemberDataFile(name));
-  expect(beside).toEqual(['backups', `before-${STAMP}`, 'lock']);
-  expect(await replaceData(join(directory, 'backups'), before!, STAMP)).toBeUndefined();
+  const { directory, stagingDir } = await prepare();
+  const oldFiles = listNames(directory).filter(isMemberDataFile);
+  const oldDataDir = await replaceData(directory, stagingDir, STAMP);
+  expect(oldDataDir).toBe(join(directory, `before-${STAMP}`));
+  expect(listNames(oldDataDir!)).toEqual(oldFiles);
+  const otherNames = listNames(directory).filter((name) => !isMemberDataFile(name));
+  expect(otherNames).toEqual(['backups', `before-${STAMP}`, 'lock']);
+  expect(await replaceData(join(directory, 'backups'), oldDataDir!, STAMP)).toBeUndefined();
 });
 
 /**
  * Performs the steps of the swap one at a time, so that a test can stop after any of them to
  * simulate a crash.
  */
-function* steps({ directory, made }: Disk): Generator<void> {
+function* swapSteps({ directory, stagingDir }: SwapFixture): Generator<void> {
   const [next, arriving, before] = ['next', 'arriving', 'before'].map((kind) =>
     join(directory, `${kind}-${STAMP}`),
   ) as [string, string, string];
@@ -73,7 +77,7 @@ function* steps({ directory, made }: Disk): Generator<void> {
     for (const name of readdirSync(from).filter(isMemberDataFile))
       yield renameSync(join(from, name), join(to, name));
   };
-  yield renameSync(made, next);
+  yield renameSync(stagingDir, next);
   yield mkdirSync(before);
   yield* moveAll(directory, before);
   yield renameSync(next, arriving);
@@ -81,23 +85,27 @@ function* steps({ directory, made }: Disk): Generator<void> {
 }
 
 test('a crash at any step of a data directory swap leaves either the complete old or the complete new data', async () => {
-  for (let done = 0, isOver = false; !isOver; done++) {
-    const disk = await prepare();
-    const doing = steps(disk);
-    for (let i = 0; i < done; i++) isOver = doing.next().done === true;
-    if (done % 2 === 0) await lockAndFinishSwap(disk.directory);
-    const [former, made] = disk.ids;
-    expect([done, await idOf(disk.directory)]).toEqual([done, done === 0 ? former : made]);
-    const left = namesIn(disk.directory).filter((name) => !isMemberDataFile(name));
-    const aside = done === 0 ? [] : [`before-${STAMP}`];
-    expect(left).toEqual(['backups', ...aside, 'lock']);
-    if (done > 0) expect(await idOf(join(disk.directory, aside[0]!))).toBe(former);
+  for (let done = 0, isFinished = false; !isFinished; done++) {
+    const fixture = await prepare();
+    const stepIterator = swapSteps(fixture);
+    for (let i = 0; i < done; i++) isFinished = stepIterator.next().done === true;
+    if (done % 2 === 0) await lockAndFinishSwap(fixture.directory);
+    const [oldId, newId] = fixture.ids;
+    expect([done, await openAndReadMemberId(fixture.directory)]).toEqual([
+      done,
+      done === 0 ? oldId : newId,
+    ]);
+    const otherNames = listNames(fixture.directory).filter((name) => !isMemberDataFile(name));
+    const oldDataDirs = done === 0 ? [] : [`before-${STAMP}`];
+    expect(otherNames).toEqual(['backups', ...oldDataDirs, 'lock']);
+    if (done > 0)
+      expect(await openAndReadMemberId(join(fixture.directory, oldDataDirs[0]!))).toBe(oldId);
   }
 });
 
 test('opening a data directory removes an unfinished staging directory', async () => {
   const { directory } = await prepare();
   writeFileSync(join(directory, 'unfinished-1', 'identity.json'), 'half');
-  await idOf(directory);
-  expect(namesIn(directory)).not.toContain('unfinished-1');
+  await openAndReadMemberId(directory);
+  expect(listNames(directory)).not.toContain('unfinished-1');
 });

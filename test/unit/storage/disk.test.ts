@@ -5,9 +5,9 @@ import { describe, expect, it } from 'vitest';
 import type { Random } from '../../../src/lib/environment.js';
 import { createFileDisk } from '../../../src/storage/file-disk.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
-import { describeDisk } from '../contract/disk.js';
+import { describeDiskContract } from '../contract/disk.js';
 
-describeDisk('the file disk', async () => {
+describeDiskContract('the file disk', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'rollcall-disk-'));
   return {
     disk: createFileDisk(directory),
@@ -15,18 +15,18 @@ describeDisk('the file disk', async () => {
   };
 });
 
-describeDisk('the memory disk', async () => ({
+describeDiskContract('the memory disk', async () => ({
   disk: new MemoryDisk(),
   dispose: async () => {},
 }));
 
-const always = (value: number): Random => ({ below: (bound) => Math.min(value, bound - 1) });
-const KEEP = always(0);
-const LOSE = always(1);
+const fixedRandom = (value: number): Random => ({ below: (bound) => Math.min(value, bound - 1) });
+const KEEP_UNSYNCED = fixedRandom(0);
+const LOSE_UNSYNCED = fixedRandom(1);
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 
 /** Writes `value` durably, then starts a write of `value + 1` that is still in flight on return. */
-async function written(disk: MemoryDisk, value: number): Promise<void> {
+async function writeTwoValues(disk: MemoryDisk, value: number): Promise<void> {
   const file = await disk.open('a', 'create');
   await file.write(0, [bytes(value)]);
   await disk.syncDirectory();
@@ -35,42 +35,42 @@ async function written(disk: MemoryDisk, value: number): Promise<void> {
 
 it('MemoryDisk.afterPowerLoss returns the state after a crash without changing the original disk', async () => {
   const disk = new MemoryDisk();
-  await written(disk, 0);
+  await writeTwoValues(disk, 0);
   await disk.open('b', 'create');
   const file = await disk.open('a', 'existing');
   void file.write(0, [bytes(2)]);
-  const lost = disk.afterPowerLoss(LOSE);
-  const kept = disk.afterPowerLoss(KEEP);
-  expect([lost.contents('a'), lost.names]).toEqual([bytes(1), ['a']]);
-  expect([kept.contents('a'), kept.names]).toEqual([bytes(2), ['a', 'b']]);
-  lost.overwrite('a', bytes(9));
+  const lossyDisk = disk.afterPowerLoss(LOSE_UNSYNCED);
+  const intactDisk = disk.afterPowerLoss(KEEP_UNSYNCED);
+  expect([lossyDisk.contents('a'), lossyDisk.names]).toEqual([bytes(1), ['a']]);
+  expect([intactDisk.contents('a'), intactDisk.names]).toEqual([bytes(2), ['a', 'b']]);
+  lossyDisk.overwrite('a', bytes(9));
   expect([disk.contents('a'), disk.names]).toEqual([bytes(2), ['a', 'b']]);
-  disk.crash(LOSE);
+  disk.crash(LOSE_UNSYNCED);
   expect([disk.contents('a'), disk.names]).toEqual([bytes(1), ['a']]);
 });
 
 it('after a crash, the memory disk does not put data from a failed sync over later durable writes', async () => {
   const disk = new MemoryDisk();
-  await written(disk, 1);
+  await writeTwoValues(disk, 1);
   const file = await disk.open('a', 'existing');
-  disk.faults = { fail: (what) => (what === 'sync' ? new Error('EIO') : undefined) };
+  disk.faults = { fail: (operation) => (operation === 'sync' ? new Error('EIO') : undefined) };
   await expect(file.write(0, [bytes(3)])).rejects.toThrow('EIO');
   disk.faults = {};
   await file.write(0, [bytes(7)]);
-  disk.crash(KEEP);
+  disk.crash(KEEP_UNSYNCED);
   expect(disk.contents('a')).toEqual(bytes(7));
 });
 
 describe('the memory disk after a crash', () => {
   it('after a crash, the memory disk keeps synced data and may lose unsynced data', async () => {
-    const lost = new MemoryDisk();
-    await written(lost, 1);
-    lost.crash(LOSE);
-    expect(lost.contents('a')).toEqual(bytes(1));
-    const kept = new MemoryDisk();
-    await written(kept, 1);
-    kept.crash(KEEP);
-    expect(kept.contents('a')).toEqual(bytes(2));
+    const lossyDisk = new MemoryDisk();
+    await writeTwoValues(lossyDisk, 1);
+    lossyDisk.crash(LOSE_UNSYNCED);
+    expect(lossyDisk.contents('a')).toEqual(bytes(1));
+    const intactDisk = new MemoryDisk();
+    await writeTwoValues(intactDisk, 1);
+    intactDisk.crash(KEEP_UNSYNCED);
+    expect(intactDisk.contents('a')).toEqual(bytes(2));
   });
 
   it('a crash of the memory disk tears an in-flight write at sector boundaries', async () => {
@@ -78,30 +78,30 @@ describe('the memory disk after a crash', () => {
     const file = await disk.open('a', 'create');
     await disk.syncDirectory();
     void file.write(100, [new Uint8Array(1000).fill(1)]);
-    const answers = [2, 1, 0, 1];
-    disk.crash({ below: () => answers.shift()! });
-    const left = disk.contents('a');
-    expect(left.length).toBe(1024);
-    expect([left[100], left[511], left[512], left[1023]]).toEqual([0, 0, 1, 1]);
+    const randomValues = [2, 1, 0, 1];
+    disk.crash({ below: () => randomValues.shift()! });
+    const contents = disk.contents('a');
+    expect(contents.length).toBe(1024);
+    expect([contents[100], contents[511], contents[512], contents[1023]]).toEqual([0, 0, 1, 1]);
   });
 
   it('a crash of the memory disk may undo renames that were not followed by a directory sync', async () => {
     const disk = new MemoryDisk();
-    await written(disk, 1);
+    await writeTwoValues(disk, 1);
     await disk.rename('a', 'b');
-    disk.crash(LOSE);
+    disk.crash(LOSE_UNSYNCED);
     expect(await disk.list()).toEqual(['a']);
     await disk.rename('a', 'b');
-    disk.crash(KEEP);
+    disk.crash(KEEP_UNSYNCED);
     expect(await disk.list()).toEqual(['b']);
     await disk.remove('b');
     await disk.syncDirectory();
-    disk.crash(LOSE);
+    disk.crash(LOSE_UNSYNCED);
     expect(await disk.list()).toEqual([]);
   });
 
   it('the memory disk keeps a durable write that overlaps an earlier write whose sync failed', async () => {
-    for (const chance of [KEEP, LOSE, always(2), always(3)]) {
+    for (const random of [KEEP_UNSYNCED, LOSE_UNSYNCED, fixedRandom(2), fixedRandom(3)]) {
       let failing = true;
       const fail = (operation: string) =>
         operation === 'sync' && failing ? new Error('EIO') : undefined;
@@ -111,7 +111,7 @@ describe('the memory disk after a crash', () => {
       failing = false;
       await disk.syncDirectory();
       await file.write(1, [bytes(7, 7)]);
-      disk.crash(chance);
+      disk.crash(random);
       expect([...disk.contents('a')].slice(1, 3)).toEqual([7, 7]);
     }
   });
@@ -127,39 +127,39 @@ describe('the memory disk after a crash', () => {
     failing = false;
     await file.write(1, [bytes(2)]);
     expect(await file.read(0, 2)).toEqual(bytes(1, 2));
-    disk.crash(LOSE);
+    disk.crash(LOSE_UNSYNCED);
     expect(disk.contents('a')).toEqual(bytes(0, 2));
   });
 
   it('operations on a file handle from before a crash of the memory disk never complete', async () => {
     const disk = new MemoryDisk();
     const file = await disk.open('a', 'create');
-    let answered = false;
-    const note = (): void => {
-      answered = true;
+    let hasSettled = false;
+    const markSettled = (): void => {
+      hasSettled = true;
     };
-    file.write(0, [bytes(1)]).then(note, note);
-    disk.crash(KEEP);
-    file.write(0, [bytes(1)]).then(note, note);
-    disk.crash(KEEP);
+    file.write(0, [bytes(1)]).then(markSettled, markSettled);
+    disk.crash(KEEP_UNSYNCED);
+    file.write(0, [bytes(1)]).then(markSettled, markSettled);
+    disk.crash(KEEP_UNSYNCED);
     await disk.list();
     await disk.list();
-    expect(answered).toBe(false);
+    expect(hasSettled).toBe(false);
   });
 
   it('memory disk operations complete only when the injected scheduler runs them', async () => {
-    const held: (() => void)[] = [];
-    const disk = new MemoryDisk({ schedule: (_, complete) => held.push(complete) });
+    const pending: (() => void)[] = [];
+    const disk = new MemoryDisk({ schedule: (_, complete) => pending.push(complete) });
     const opening = disk.open('a', 'create');
-    expect(held.length).toBe(1);
-    held.shift()!();
+    expect(pending.length).toBe(1);
+    pending.shift()!();
     const file = await opening;
     const writing = file.write(0, [bytes(1)]);
-    held.shift()!();
+    pending.shift()!();
     await Promise.resolve();
-    held.shift()!();
+    pending.shift()!();
     await writing;
-    expect(held.length).toBe(0);
+    expect(pending.length).toBe(0);
   });
 });
 
@@ -167,9 +167,9 @@ describe('the memory disk with injected faults', () => {
   const sector = (value: number) => new Uint8Array(512).fill(value);
 
   /** Writes three sectors. The second write is misdirected to the offset `target`, or lost. */
-  async function threeSectors(place: number | 'nowhere', count = 3) {
+  async function writeThreeSectors(target: number | 'nowhere', count = 3) {
     const disk = new MemoryDisk({
-      faults: { misplace: ({ offset }) => (offset === 512 ? place : undefined) },
+      faults: { misplace: ({ offset }) => (offset === 512 ? target : undefined) },
     });
     const file = await disk.open('a', 'create');
     await disk.syncDirectory();
@@ -179,50 +179,50 @@ describe('the memory disk with injected faults', () => {
     return { disk, file };
   }
   const firstBytes = (disk: MemoryDisk) => {
-    const found = disk.contents('a');
-    return Array.from({ length: found.length / 512 }, (_, i) => found[i * 512]);
+    const contents = disk.contents('a');
+    return Array.from({ length: contents.length / 512 }, (_, i) => contents[i * 512]);
   };
 
   it('a misdirected write on the memory disk shows only after a kill or crash drops the page cache', async () => {
-    for (const end of ['kill', 'crash'] as const) {
-      const { disk } = await threeSectors('nowhere');
+    for (const failureMode of ['kill', 'crash'] as const) {
+      const { disk } = await writeThreeSectors('nowhere');
       expect(firstBytes(disk)).toEqual([1, 2, 3]);
-      disk[end](KEEP);
+      disk[failureMode](KEEP_UNSYNCED);
       expect(firstBytes(disk)).toEqual([1, 0, 3]);
     }
-    const { disk } = await threeSectors(0);
+    const { disk } = await writeThreeSectors(0);
     disk.kill();
     expect(firstBytes(disk)).toEqual([2, 0, 3]);
   });
 
   it('unsynced data on the memory disk survives a kill that reveals a lost write', async () => {
-    const { disk, file } = await threeSectors('nowhere');
+    const { disk, file } = await writeThreeSectors('nowhere');
     void file.write(1536, [sector(4)]);
     disk.kill();
     expect(firstBytes(disk)).toEqual([1, 0, 3, 4]);
-    disk.crash(LOSE);
+    disk.crash(LOSE_UNSYNCED);
     expect(firstBytes(disk)).toEqual([1, 0, 3]);
   });
 
   it("the memory disk never loses a file's last synced write, because no recovery could detect that", async () => {
-    for (const end of ['kill', 'crash'] as const) {
-      const { disk } = await threeSectors('nowhere', 2);
-      disk[end](KEEP);
+    for (const failureMode of ['kill', 'crash'] as const) {
+      const { disk } = await writeThreeSectors('nowhere', 2);
+      disk[failureMode](KEEP_UNSYNCED);
       expect(firstBytes(disk)).toEqual([1, 2]);
     }
   });
 
   it("the memory disk's misread fault alters the bytes that are read, but not the stored ones", async () => {
-    const { disk, file } = await threeSectors('nowhere');
-    const seen: unknown[] = [];
+    const { disk, file } = await writeThreeSectors('nowhere');
+    const spans: unknown[] = [];
     disk.faults = {
-      misread: (span, found) => {
-        seen.push(span);
-        return found.map((byte) => byte ^ 1);
+      misread: (span, contents) => {
+        spans.push(span);
+        return contents.map((byte) => byte ^ 1);
       },
     };
     expect((await file.read(1024, 600))[0]).toBe(2);
-    expect(seen).toEqual([{ name: 'a', offset: 1024, length: 512 }]);
+    expect(spans).toEqual([{ name: 'a', offset: 1024, length: 512 }]);
     expect(firstBytes(disk)).toEqual([1, 2, 3]);
   });
 
@@ -241,19 +241,19 @@ describe('the memory disk with injected faults', () => {
 describe('file sizes on the memory disk after a crash', () => {
   it("a crash of the memory disk may keep a file's new size without its new data", async () => {
     const disk = new MemoryDisk();
-    await written(disk, 1);
+    await writeTwoValues(disk, 1);
     const file = await disk.open('a', 'existing');
     void file.write(0, [new Uint8Array(1000).fill(9)]);
-    disk.crash(always(3));
-    const found = disk.contents('a');
-    expect([found.length, found[0], Math.max(...found.subarray(1))]).toEqual([1000, 2, 0]);
+    disk.crash(fixedRandom(3));
+    const contents = disk.contents('a');
+    expect([contents.length, contents[0], Math.max(...contents.subarray(1))]).toEqual([1000, 2, 0]);
   });
 
   it('a crash of the memory disk may leave a file empty that was being recreated', async () => {
     const disk = new MemoryDisk();
-    await written(disk, 1);
+    await writeTwoValues(disk, 1);
     await disk.open('a', 'create');
-    disk.crash(KEEP);
+    disk.crash(KEEP_UNSYNCED);
     expect(disk.contents('a')).toEqual(bytes());
   });
 });

@@ -60,9 +60,9 @@ describe('the member identity file', () => {
     const disk = new MemoryDisk();
     await writeIdentity(disk, IDENTITY);
     const bytes = disk.contents('identity.json');
-    for (let at = 0; at < bytes.length; at++) {
+    for (let offset = 0; offset < bytes.length; offset++) {
       const flipped = bytes.slice();
-      flipped[at]! ^= 4;
+      flipped[offset]! ^= 4;
       disk.overwrite('identity.json', flipped);
       await expect(readIdentity(disk)).rejects.toMatchObject({ code: 'CORRUPT' });
     }
@@ -72,17 +72,17 @@ describe('the member identity file', () => {
     const { disk, stopAfter } = createStoppingDisk();
     await writeIdentity(disk, IDENTITY);
     const boots = [1];
-    for (let life = 0; life < 60; life++) {
-      stopAfter(life % 15);
+    for (let attempt = 0; attempt < 60; attempt++) {
+      stopAfter(attempt % 15);
       void readIdentity(disk)
         .then((identity) => advanceBootNumber(disk, identity!))
         .then((identity) => boots.push(identity.boot));
       await settleAll();
-      disk.crash(createRandom(life));
+      disk.crash(createRandom(attempt));
       stopAfter(Number.POSITIVE_INFINITY);
-      const found = await readIdentity(disk);
-      expect(found!.boot).toBeGreaterThanOrEqual(boots.at(-1)!);
-      expect(found).toEqual({ ...IDENTITY, boot: found!.boot });
+      const storedIdentity = await readIdentity(disk);
+      expect(storedIdentity!.boot).toBeGreaterThanOrEqual(boots.at(-1)!);
+      expect(storedIdentity).toEqual({ ...IDENTITY, boot: storedIdentity!.boot });
     }
     expect(boots.length).toBeGreaterThan(5);
     expect(boots).toEqual([...new Set(boots)].sort((a, b) => a - b));

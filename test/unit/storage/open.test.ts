@@ -61,10 +61,10 @@ describe('storage', () => {
     await checkpoints.save(createMeta(8), [{ puts: [createRow([1])], deletes: [] }]);
     await log.trim(makeSnapshotMeta(5));
     await first.close();
-    const found = await (await openMemory(machine)).openLog();
-    expect(formatEntries(found.recovered.runs)).toEqual(expectedEntries(6, 10));
-    expect(found.checkpoint).toEqual(createMeta(8));
-    expect(found.stateDamage).toBe(undefined);
+    const opened = await (await openMemory(machine)).openLog();
+    expect(formatEntries(opened.recovered.runs)).toEqual(expectedEntries(6, 10));
+    expect(opened.checkpoint).toEqual(createMeta(8));
+    expect(opened.stateDamage).toBe(undefined);
   });
 
   it('the log restarts at the checkpoint when the checkpoint is newer than all log entries', async () => {
@@ -114,15 +114,15 @@ describe('storage', () => {
     bytes[1030]! ^= 1;
     machine.disk.overwrite('log-000000000001.wal', bytes);
     const second = await openMemory(machine);
-    const found = await second.openLog();
-    expect(found.recovered.damage).toMatchInlineSnapshot(`"log segment 1: no frame at 1024"`);
-    expect(found.recovered).toMatchObject({
+    const opened = await second.openLog();
+    expect(opened.recovered.damage).toMatchInlineSnapshot(`"log segment 1: no frame at 1024"`);
+    expect(opened.recovered).toMatchObject({
       base: createMeta(8).snapshot,
       hardState: makeHardState(3),
     });
-    expect(found.recovered.hardStateIntact).toBe(true);
-    await found.log.append({ runs: [makeBatch(9, 2)] });
-    await found.log.liftQuarantine();
+    expect(opened.recovered.hardStateIntact).toBe(true);
+    await opened.log.append({ runs: [makeBatch(9, 2)] });
+    await opened.log.liftQuarantine();
     await second.close();
     const { recovered } = await (await openMemory(machine)).openLog();
     expect(recovered.damage).toBe(undefined);
@@ -138,11 +138,11 @@ describe('storage', () => {
     await log.trim(makeSnapshotMeta(5));
     await first.close();
     machine.databases.damage(checkpoints.directory);
-    for (const words of [checkpoints.directory, ' 5']) {
+    for (const expectedText of [checkpoints.directory, ' 5']) {
       const storage = await openMemory(machine);
-      const found = await storage.openLog();
-      expect(found.stateDamage).toContain(words);
-      expect(found.checkpoint).toBe(undefined);
+      const opened = await storage.openLog();
+      expect(opened.stateDamage).toContain(expectedText);
+      expect(opened.checkpoint).toBe(undefined);
       await storage.close();
     }
   });
@@ -166,11 +166,11 @@ describe('storage', () => {
     await log.append({ runs: [makeBatch(1, 10)], hardState: makeHardState(3) });
     await checkpoints.save(createMeta(8), [{ puts: [createRow([1])], deletes: [] }]);
     await log.trim(makeSnapshotMeta(5));
-    const again = await first.startOver('the digest differs');
-    await again.log.append({ runs: [makeBatch(1, 2)] });
+    const restarted = await first.startOver('the digest differs');
+    await restarted.log.append({ runs: [makeBatch(1, 2)] });
     await first.close();
-    expect(again.stateDamage).toBe(undefined);
-    expect(await again.checkpoints.load()).toBe(undefined);
+    expect(restarted.stateDamage).toBe(undefined);
+    expect(await restarted.checkpoints.load()).toBe(undefined);
     expect(await machine.disk.list()).toContain('damaged-log-000000000001.wal');
     expect(await machine.databases.list()).toEqual(['state-2']);
     const { recovered, checkpoint } = await (await openMemory(machine)).openLog();
@@ -208,10 +208,12 @@ describe('storage', () => {
       const storage = await openMemory(machine);
       const { log } = await storage.openLog();
       await log.append({ runs: [makeBatch(1, 3)], hardState: makeHardState(round) });
-      const again = await storage.startOver('the digest differs');
-      const aside = (await machine.disk.list()).filter((name) => name.startsWith('damaged-'));
-      expect(aside).toHaveLength(1);
-      await again.log.liftQuarantine();
+      const restarted = await storage.startOver('the digest differs');
+      const damagedFiles = (await machine.disk.list()).filter((name) =>
+        name.startsWith('damaged-'),
+      );
+      expect(damagedFiles).toHaveLength(1);
+      await restarted.log.liftQuarantine();
       await storage.close();
     }
   });
@@ -228,8 +230,8 @@ describe('storage', () => {
       machine.disk.crash(createRandom(steps));
       machine.databases.crash(createRandom(steps));
       const second = await openMemory(machine);
-      const found = await second.openLog();
-      expect(found.recovered.hardState).toEqual(makeHardState(3));
+      const opened = await second.openLog();
+      expect(opened.recovered.hardState).toEqual(makeHardState(3));
       const { recovered } = await second.startOver('the digest differs');
       expect(recovered).toMatchObject({
         hardStateIntact: true,
@@ -259,15 +261,15 @@ describe('storage in a real directory', () => {
   it('the data directory and its files are accessible only to their owner, regardless of the umask', async () => {
     const umask = process.umask(0);
     try {
-      const inside = join(directory, 'new', 'r1');
-      const storage = await openStorage(inside);
+      const dataDir = join(directory, 'new', 'r1');
+      const storage = await openStorage(dataDir);
       await storage.writeIdentity(IDENTITY);
       const { checkpoints } = await storage.openLog();
       await checkpoints.save(createMeta(0), [{ puts: [createRow([1])], deletes: [] }]);
       await storage.close();
-      const names = await readdir(inside);
+      const names = await readdir(dataDir);
       expect(names).toEqual(expect.arrayContaining(['identity.json', 'lock']));
-      const modes = ['', ...names].map((name) => statSync(join(inside, name)).mode & 0o077);
+      const modes = ['', ...names].map((name) => statSync(join(dataDir, name)).mode & 0o077);
       expect(modes).toEqual(modes.map(() => 0));
     } finally {
       process.umask(umask);

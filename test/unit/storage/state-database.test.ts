@@ -31,7 +31,7 @@ describeStateDatabases('the in-memory state database', async () => ({
 
 describe('the in-memory state database after a crash', () => {
   it('after a crash, the in-memory state database has all durable batches and a prefix of the others', async () => {
-    for (const [kept, keys] of [
+    for (const [keptBatches, keys] of [
       [0, [1]],
       [1, [1, 2]],
       [2, [1, 2, 3]],
@@ -44,9 +44,9 @@ describe('the in-memory state database after a crash', () => {
       });
       await state.write([{ puts: [createRow([2])], deletes: [] }], { durable: false });
       await state.write([{ puts: [createRow([3])], deletes: [] }], { durable: false });
-      databases.crash({ below: () => kept });
-      const again = await databases.open('state-1', 'existing');
-      expect((await collectRows(again.rows())).map(([key]) => key[0])).toEqual(keys);
+      databases.crash({ below: () => keptBatches });
+      const reopened = await databases.open('state-1', 'existing');
+      expect((await collectRows(reopened.rows())).map(([key]) => key[0])).toEqual(keys);
     }
   });
 });
@@ -67,13 +67,13 @@ describe('checkpoint metadata', () => {
 
 describe('the in-memory state database with injected faults', () => {
   const put = (...keys: number[]) => ({ puts: keys.map((key) => createRow([key])), deletes: [] });
-  const keysOf = async (databases: MemoryStateDatabases) => {
+  const readKeys = async (databases: MemoryStateDatabases) => {
     const state = await databases.open('state-1', 'existing');
     return (await collectRows(state.rows())).map(([key]) => key[0]);
   };
 
   it('the in-memory state database either keeps or loses a failed write batch completely', async () => {
-    for (const [end, kept, keys] of [
+    for (const [failureMode, keptBatches, keys] of [
       ['kill', 0, [1]],
       ['crash', 0, [1]],
       ['crash', 1, [1, 2, 3]],
@@ -84,8 +84,8 @@ describe('the in-memory state database with injected faults', () => {
       databases.faults = { fail: () => new Error('EIO') };
       await expect(state.write([put(2, 3)], { durable: true })).rejects.toThrow('EIO');
       databases.faults = {};
-      databases[end]({ below: () => kept });
-      expect(await keysOf(databases)).toEqual(keys);
+      databases[failureMode]({ below: () => keptBatches });
+      expect(await readKeys(databases)).toEqual(keys);
     }
   });
 
@@ -94,7 +94,7 @@ describe('the in-memory state database with injected faults', () => {
     const state = await databases.open('state-1', 'create');
     await state.write([put(1, 2)], { durable: true });
     databases.faults = { misread: (_, rows) => rows.slice(1) };
-    expect(await keysOf(databases)).toEqual([2]);
+    expect(await readKeys(databases)).toEqual([2]);
     const view = await state.view();
     expect((await view.read(undefined, 1000)).rows).toHaveLength(1);
   });
@@ -106,10 +106,10 @@ describe('the in-memory state database with injected faults', () => {
     const rows = databases.contents('state-1');
     expect(rows.map(([key]) => [...key])).toEqual([[], [1], [2]]);
     databases.overwrite('state-1', rows.slice(0, 2));
-    expect(await keysOf(databases)).toEqual([1]);
+    expect(await readKeys(databases)).toEqual([1]);
     databases.overwrite('state-1', [[rows[0]![0], Uint8Array.of(255)]]);
-    const again = await databases.open('state-1', 'existing');
-    await expect(again.view()).rejects.toMatchObject({ name: 'StateDamage' });
+    const reopened = await databases.open('state-1', 'existing');
+    await expect(reopened.view()).rejects.toMatchObject({ name: 'StateDamage' });
   });
 });
 
@@ -129,10 +129,10 @@ describe('LevelDB damage', () => {
     ['CURRENT', 'scramble'],
     ['MANIFEST', 'remove'],
     ['MANIFEST', 'scramble'],
-  ])('a damaged LevelDB %s file (%s) is reported as StateDamage', async (prefix, how) => {
+  ])('a damaged LevelDB %s file (%s) is reported as StateDamage', async (prefix, damageKind) => {
     const path = join(directory, 'state-1');
-    const name = (await readdir(path)).find((one) => one.startsWith(prefix))!;
-    if (how === 'remove') await rm(join(path, name));
+    const name = (await readdir(path)).find((fileName) => fileName.startsWith(prefix))!;
+    if (damageKind === 'remove') await rm(join(path, name));
     else await writeFile(join(path, name), 'nothing that LevelDB wrote');
     const opening = createLevelDatabases(directory).open('state-1', 'existing');
     await expect(opening).rejects.toMatchObject({ name: 'StateDamage' });

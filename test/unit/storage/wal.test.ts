@@ -56,8 +56,8 @@ describe('the write-ahead log', () => {
     disk.kill();
     const bytes = disk.contents(filterSegmentNames(await disk.list())[0]!);
     const end = bytes.findLastIndex((byte) => byte !== 0);
-    for (let at = 0; at < end; at += 512) {
-      expect(bytes.subarray(at, at + 512).some((byte) => byte !== 0)).toBe(true);
+    for (let offset = 0; offset < end; offset += 512) {
+      expect(bytes.subarray(offset, offset + 512).some((byte) => byte !== 0)).toBe(true);
     }
     const { recovered } = await openTestWal(disk);
     expect(recovered.runs[0]).toEqual(written);
@@ -95,7 +95,7 @@ describe('the write-ahead log', () => {
     await Promise.all(writes);
     await log.close();
     const { recovered } = await openTestWal(disk);
-    expect(recovered.runs.map((one) => one.first)).toEqual([1, 2, 3, 4, 5]);
+    expect(recovered.runs.map((batch) => batch.first)).toEqual([1, 2, 3, 4, 5]);
   });
 
   it('log truncation removes superseded entries across segments, and persists after a restart', async () => {
@@ -184,22 +184,22 @@ describe('the write-ahead log', () => {
   });
 
   it('an idle log writes a marker frame that confirms that the last frame is durable', async () => {
-    let planned: (() => void) | undefined;
+    let scheduledCallback: (() => void) | undefined;
     const timer = {
       after: (_: number, callback: () => void) => {
-        planned = callback;
+        scheduledCallback = callback;
         return () => {
-          planned = undefined;
+          scheduledCallback = undefined;
         };
       },
     };
     const { log } = await openTestWal(newDisk(), { timer });
-    expect(planned).toBe(undefined);
+    expect(scheduledCallback).toBe(undefined);
     const first = log.append({ runs: [makeBatch(1, 1)] });
     await first;
     await Promise.resolve();
     const before = log.sizeBytes;
-    planned!();
+    scheduledCallback!();
     await log.append({ runs: [makeBatch(2, 1)] });
     expect(log.sizeBytes).toBe(before + 2 * 512);
     await log.close();
@@ -209,17 +209,17 @@ describe('the write-ahead log', () => {
 
 describe('checking that the log files still exist', () => {
   it('isInPlace ignores a segment that the log itself drops during the check, but detects a lost one', async () => {
-    const slow: (() => void)[] = [];
+    const pendingChecks: (() => void)[] = [];
     const disk = newDisk({
       schedule: (operation, complete) => {
-        if (operation === 'exists') slow.push(complete);
+        if (operation === 'exists') pendingChecks.push(complete);
         else queueMicrotask(complete);
       },
     });
     const opening = openTestWal(disk);
     for (let i = 0; i < 4; i++) {
       await settleAll();
-      for (const complete of slow.splice(0)) complete();
+      for (const complete of pendingChecks.splice(0)) complete();
     }
     const { log } = await opening;
     const [first] = filterSegmentNames(disk.names);
@@ -227,33 +227,36 @@ describe('checking that the log files still exist', () => {
     await log.append({ runs: [makeBatch(1, 3)] });
     await log.reset(makeSnapshotMeta(100, 3), 'state-2');
     expect(disk.names).not.toContain(first);
-    slow.shift()!();
+    pendingChecks.shift()!();
     await settleAll();
-    slow.shift()!();
+    pendingChecks.shift()!();
     expect(await isInPlace).toBe(true);
     disk.deleteOutOfBand(filterSegmentNames(disk.names)[0]!);
-    const isGone = log.hasCurrentSegmentFile();
-    slow.shift()!();
-    expect(await isGone).toBe(false);
+    const isInPlaceAfterLoss = log.hasCurrentSegmentFile();
+    pendingChecks.shift()!();
+    expect(await isInPlaceAfterLoss).toBe(false);
   });
 });
 
 describe('the log on a failing disk', () => {
-  it.each(['write', 'sync'] as const)('the log rejects all further writes after one failed %s', async (failing) => {
-    let isFailing = false;
-    const fault = (operation: string): Error | undefined =>
-      isFailing && operation === failing ? new Error('EIO') : undefined;
-    const disk = newDisk({ faults: { fail: fault } });
-    const { log } = await openTestWal(disk);
-    await log.append({ runs: [makeBatch(1, 1)] });
-    isFailing = true;
-    const refused = [2, 3, 4].map((index) => log.append({ runs: [makeBatch(index, 1)] }));
-    for (const write of refused) await expect(write).rejects.toThrow('EIO');
-    isFailing = false;
-    await expect(log.append({ runs: [makeBatch(5, 1)] })).rejects.toThrow('EIO');
-    await expect(log.trim(makeSnapshotMeta(1))).rejects.toThrow('EIO');
-    await log.close();
-  });
+  it.each(['write', 'sync'] as const)(
+    'the log rejects all further writes after one failed %s',
+    async (failing) => {
+      let isFailing = false;
+      const fault = (operation: string): Error | undefined =>
+        isFailing && operation === failing ? new Error('EIO') : undefined;
+      const disk = newDisk({ faults: { fail: fault } });
+      const { log } = await openTestWal(disk);
+      await log.append({ runs: [makeBatch(1, 1)] });
+      isFailing = true;
+      const failedWrites = [2, 3, 4].map((index) => log.append({ runs: [makeBatch(index, 1)] }));
+      for (const write of failedWrites) await expect(write).rejects.toThrow('EIO');
+      isFailing = false;
+      await expect(log.append({ runs: [makeBatch(5, 1)] })).rejects.toThrow('EIO');
+      await expect(log.trim(makeSnapshotMeta(1))).rejects.toThrow('EIO');
+      await log.close();
+    },
+  );
 
   it('recovery rewrites a frame whose sync had failed, so that it survives a later power loss', async () => {
     let failures = 0;

@@ -16,39 +16,45 @@ test.each([
   ['r'.repeat(64), 'r2', 'r2:8656'],
   ['r2', 'r2', 'r2'],
   ['r2', 'r2', 'r2:99999'],
-])('a join request with name %j, ID %s and peer address %s is rejected as invalid', (name, memberId, peerAddress) => {
-  const codes: unknown[] = [];
-  const handler = new Recorder();
-  handler.changeMembers = () => void codes.push('asked');
-  const request = { name, memberId, peerAddress, clusterId: CLUSTER, generation: 1, mark: '' };
-  const asked = {
-    from: '127.0.0.1:1',
-    authMethod: undefined,
-    history: initialEpoch(CLUSTER),
-    handler,
-  };
-  handleJoinRequest(request, asked, (error) => codes.push(error?.code));
-  expect(codes).toEqual([status.INVALID_ARGUMENT]);
-});
+])(
+  'a join request with name %j, ID %s and peer address %s is rejected as invalid',
+  (name, memberId, peerAddress) => {
+    const codes: unknown[] = [];
+    const handler = new Recorder();
+    handler.changeMembers = () => void codes.push('asked');
+    const request = { name, memberId, peerAddress, clusterId: CLUSTER, generation: 1, mark: '' };
+    const context = {
+      from: '127.0.0.1:1',
+      authMethod: undefined,
+      history: initialEpoch(CLUSTER),
+      handler,
+    };
+    handleJoinRequest(request, context, (error) => codes.push(error?.code));
+    expect(codes).toEqual([status.INVALID_ARGUMENT]);
+  },
+);
 
 test.each([
   ['the join secret', 'as member:r4'],
   [undefined, 'r4 as ip:10.0.0.2'],
-])("a join request's audit entry names the joining member and its credential (%s)", (authMethod, signed) => {
-  const asked: MembershipRequest[] = [];
-  const handler = new Recorder();
-  handler.changeMembers = (request: MembershipRequest) => void asked.push(request);
-  const who = { name: 'r4', memberId: 'r4', peerAddress: 'r4:8656', clusterId: CLUSTER };
-  const terms = {
-    from: '::ffff:10.0.0.2:4000',
-    authMethod,
-    history: initialEpoch(CLUSTER),
-    handler,
-  };
-  handleJoinRequest({ ...who, generation: 1, mark: '' }, terms, () => {});
-  expect(asked).toMatchObject([{ action: 'join', by: { actor: signed } }]);
-  expect((asked[0] as { by?: { reason: string } }).by?.reason).toMatchSnapshot();
-});
+])(
+  "a join request's audit entry names the joining member and its credential (%s)",
+  (authMethod, expectedActor) => {
+    const requests: MembershipRequest[] = [];
+    const handler = new Recorder();
+    handler.changeMembers = (request: MembershipRequest) => void requests.push(request);
+    const joiner = { name: 'r4', memberId: 'r4', peerAddress: 'r4:8656', clusterId: CLUSTER };
+    const context = {
+      from: '::ffff:10.0.0.2:4000',
+      authMethod,
+      history: initialEpoch(CLUSTER),
+      handler,
+    };
+    handleJoinRequest({ ...joiner, generation: 1, mark: '' }, context, () => {});
+    expect(requests).toMatchObject([{ action: 'join', by: { actor: expectedActor } }]);
+    expect((requests[0] as { by?: { reason: string } }).by?.reason).toMatchSnapshot();
+  },
+);
 
 test.each([
   ['10.0.0.2:4000', '127.0.0.1:8656', true],
@@ -57,19 +63,22 @@ test.each([
   ['10.0.0.2:4000', 'r2:8656', false],
   ['127.0.0.1:4000', '127.0.0.1:8656', false],
   ['::ffff:127.0.0.1:4000', '127.0.0.1:8656', false],
-])('a join request from %s that advertises %s is rejected as unreachable: %s', (from, peerAddress, isRefused) => {
-  const history = initialEpoch(CLUSTER);
-  const said: string[] = [];
-  const handler = new Recorder();
-  const who = { name: 'r2', memberId: 'r2', peerAddress, clusterId: CLUSTER };
-  handleJoinRequest(
-    { ...who, generation: 1, mark: '' },
-    { from, authMethod: undefined, history, handler },
-    (error) => {
-      expect(error).toMatchObject({ code: status.INVALID_ARGUMENT });
-      said.push(String(error?.details));
-    },
-  );
-  const why = mentioning('r2', peerAddress, '--listen');
-  expect(said).toEqual(isRefused ? [why] : []);
-});
+])(
+  'a join request from %s that advertises %s is rejected as unreachable: %s',
+  (from, peerAddress, isRefused) => {
+    const history = initialEpoch(CLUSTER);
+    const errorMessages: string[] = [];
+    const handler = new Recorder();
+    const joiner = { name: 'r2', memberId: 'r2', peerAddress, clusterId: CLUSTER };
+    handleJoinRequest(
+      { ...joiner, generation: 1, mark: '' },
+      { from, authMethod: undefined, history, handler },
+      (error) => {
+        expect(error).toMatchObject({ code: status.INVALID_ARGUMENT });
+        errorMessages.push(String(error?.details));
+      },
+    );
+    const expectedMessage = mentioning('r2', peerAddress, '--listen');
+    expect(errorMessages).toEqual(isRefused ? [expectedMessage] : []);
+  },
+);

@@ -23,7 +23,7 @@ import {
 } from '../../support/contract/transport.js';
 
 /** Runs scheduled callbacks in time order, and in scheduling order for equal times. */
-class Timeline {
+class VirtualScheduler {
   now = 0;
   #due: { at: number; fn: () => void }[] = [];
 
@@ -46,7 +46,7 @@ class Timeline {
   }
 }
 
-function seeded(seed: number): Random {
+function createLcgRandom(seed: number): Random {
   let state = seed;
   return {
     below: (bound) => {
@@ -59,15 +59,15 @@ function seeded(seed: number): Random {
 const A = memberId('a');
 const B = memberId('b');
 
-interface End {
+interface Endpoint {
   readonly transport: MemoryTransport;
   readonly recorder: Recorder;
 }
 
-function bench(policy: NetworkPolicy) {
-  const time = new Timeline();
+function createNetwork(policy: NetworkPolicy) {
+  const time = new VirtualScheduler();
   const network = new MemoryNetwork({ schedule: time.schedule, policy });
-  const start = (name: string): End => {
+  const start = (name: string): Endpoint => {
     const self = { id: memberId(name), name };
     const transport = network.join({ self, history: initialEpoch(CLUSTER) });
     const recorder = new Recorder();
@@ -83,23 +83,23 @@ function bench(policy: NetworkPolicy) {
   return { time, network, start, a, b };
 }
 
-const numbers = ({ recorder }: End): number[] =>
+const receivedNumbers = ({ recorder }: Endpoint): number[] =>
   recorder.received.flatMap(({ message }) => (message.type === 'forward' ? [message.first] : []));
 
-function sendMany({ transport }: End, count: number): void {
+function sendMany({ transport }: Endpoint, count: number): void {
   for (let i = 1; i <= count; i++) transport.send(B, [forward(i)]);
 }
 
-const ALL = Array.from({ length: 200 }, (_, i) => i + 1);
+const ALL_NUMBERS = Array.from({ length: 200 }, (_, i) => i + 1);
 
 describe('in-memory network', () => {
   it('the in-memory network delivers the same messages in the same order for the same seed', () => {
     const trace = (seed: number): string => {
       const faults = { delayMsMax: 50, loss: 1000, duplicate: 500, overtake: 2000, silentDeath: 0 };
-      const { a, b, time } = bench(createRandomPolicy(seeded(seed), faults));
+      const { a, b, time } = createNetwork(createRandomPolicy(createLcgRandom(seed), faults));
       sendMany(a, 200);
       time.run(1_000);
-      return JSON.stringify(numbers(b));
+      return JSON.stringify(receivedNumbers(b));
     };
     expect(trace(1)).toBe(trace(1));
     expect(trace(1)).not.toBe(trace(2));
@@ -107,68 +107,75 @@ describe('in-memory network', () => {
 
   it("the in-memory network keeps a link's message order under delays, unless reordering is enabled", () => {
     const delays = { ...NO_FAULTS, delayMsMax: 50 };
-    const { a, b, time } = bench(createRandomPolicy(seeded(7), delays));
+    const { a, b, time } = createNetwork(createRandomPolicy(createLcgRandom(7), delays));
     sendMany(a, 200);
     time.run(1_000);
-    expect(numbers(b)).toEqual(ALL);
-    const wild = bench(createRandomPolicy(seeded(7), { ...delays, overtake: 10_000 }));
-    sendMany(wild.a, 200);
-    wild.time.run(1_000);
-    expect(numbers(wild.b)).not.toEqual(ALL);
-    expect(numbers(wild.b).sort((x, y) => x - y)).toEqual(ALL);
+    expect(receivedNumbers(b)).toEqual(ALL_NUMBERS);
+    const reordering = createNetwork(
+      createRandomPolicy(createLcgRandom(7), { ...delays, overtake: 10_000 }),
+    );
+    sendMany(reordering.a, 200);
+    reordering.time.run(1_000);
+    expect(receivedNumbers(reordering.b)).not.toEqual(ALL_NUMBERS);
+    expect(receivedNumbers(reordering.b).sort((x, y) => x - y)).toEqual(ALL_NUMBERS);
   });
 
   it('the in-memory network drops and duplicates frames according to its fault policy', () => {
-    const lossy = bench(createRandomPolicy(seeded(3), { ...NO_FAULTS, loss: 3_000 }));
+    const lossy = createNetwork(
+      createRandomPolicy(createLcgRandom(3), { ...NO_FAULTS, loss: 3_000 }),
+    );
     sendMany(lossy.a, 200);
     lossy.time.run(1_000);
-    expect(numbers(lossy.b).length).toBeGreaterThan(100);
-    expect(numbers(lossy.b).length).toBeLessThan(180);
-    const repeating = bench(createRandomPolicy(seeded(3), { ...NO_FAULTS, duplicate: 10_000 }));
+    expect(receivedNumbers(lossy.b).length).toBeGreaterThan(100);
+    expect(receivedNumbers(lossy.b).length).toBeLessThan(180);
+    const repeating = createNetwork(
+      createRandomPolicy(createLcgRandom(3), { ...NO_FAULTS, duplicate: 10_000 }),
+    );
     sendMany(repeating.a, 1);
     repeating.time.run(1_000);
-    expect(numbers(repeating.b)).toEqual([1, 1]);
+    expect(receivedNumbers(repeating.b)).toEqual([1, 1]);
   });
 
   it('each copy of a duplicated message has its own buffer', () => {
-    const twice = {
+    const duplicatingPolicy = {
       ...RELIABLE_POLICY,
       deliveries: () => [
         { delayMs: 0, overtakes: false },
         { delayMs: 1, overtakes: false },
       ],
     };
-    const { a, b, time } = bench(twice);
+    const { a, b, time } = createNetwork(duplicatingPolicy);
     a.transport.send(B, [forward(1)]);
     time.run(200);
-    const [one, two] = b.recorder.received.map(({ message }) => message);
-    if (one?.type !== 'forward' || two?.type !== 'forward') expect.fail('expected two forward messages');
-    one.batch.bytes.fill(99);
-    expect(two.batch.bytes[0]).toBe(1);
+    const [firstCopy, secondCopy] = b.recorder.received.map(({ message }) => message);
+    if (firstCopy?.type !== 'forward' || secondCopy?.type !== 'forward')
+      expect.fail('expected two forward messages');
+    firstCopy.batch.bytes.fill(99);
+    expect(secondCopy.batch.bytes[0]).toBe(1);
   });
 
   it('a one-way partition drops messages in that direction only, and delivery resumes once it heals', () => {
-    const { a, b, network, time } = bench(RELIABLE_POLICY);
+    const { a, b, network, time } = createNetwork(RELIABLE_POLICY);
     network.cut(A, B);
     a.transport.send(B, [forward(1)]);
     b.transport.send(A, [forward(2)]);
     time.run(200);
-    expect(numbers(b)).toEqual([]);
-    expect(numbers(a)).toEqual([2]);
+    expect(receivedNumbers(b)).toEqual([]);
+    expect(receivedNumbers(a)).toEqual([2]);
     network.heal(A, B);
     a.transport.send(B, [forward(3)]);
     time.run(300);
-    expect(numbers(b)).toEqual([3]);
+    expect(receivedNumbers(b)).toEqual([3]);
     expect(a.recorder.connects).toEqual([B]);
   });
 
   it('a long partition drops the links without reporting a peer down, and they reconnect when it heals', () => {
-    const { a, b, network, time } = bench(RELIABLE_POLICY);
+    const { a, b, network, time } = createNetwork(RELIABLE_POLICY);
     network.cut(A, B);
     time.run(3_000);
     b.transport.send(A, [forward(1)]);
     time.run(3_100);
-    expect(numbers(a)).toEqual([]);
+    expect(receivedNumbers(a)).toEqual([]);
     network.heal(A, B);
     time.run(3_200);
     expect(a.recorder.connects).toEqual([B, B]);
@@ -177,7 +184,7 @@ describe('in-memory network', () => {
   });
 
   it('a clogged link holds messages and delivers them in order once it is unclogged', () => {
-    const { a, b, network, time } = bench(RELIABLE_POLICY);
+    const { a, b, network, time } = createNetwork(RELIABLE_POLICY);
     network.clog(A, B);
     sendMany(a, 5);
     a.transport.send(B, [heartbeat(A, B)]);
@@ -185,38 +192,44 @@ describe('in-memory network', () => {
     expect(b.recorder.received).toEqual([]);
     network.unclog(A, B);
     time.run(60_100);
-    expect(numbers(b)).toEqual([1, 2, 3, 4, 5]);
+    expect(receivedNumbers(b)).toEqual([1, 2, 3, 4, 5]);
     expect(b.recorder.received).toHaveLength(6);
   });
 
   it('messages in flight to a killed process are lost, even if it restarts before they arrive', () => {
-    const slow = { ...RELIABLE_POLICY, deliveries: () => [{ delayMs: 500, overtakes: false }] };
-    const { a, network, start, time } = bench(slow);
+    const slowPolicy = {
+      ...RELIABLE_POLICY,
+      deliveries: () => [{ delayMs: 500, overtakes: false }],
+    };
+    const { a, network, start, time } = createNetwork(slowPolicy);
     a.transport.send(B, [forward(1)]);
     time.run(200);
     network.kill(B);
     time.run(300);
-    const again = start('b');
+    const restarted = start('b');
     time.run(2_000);
-    expect(numbers(again)).toEqual([]);
+    expect(receivedNumbers(restarted)).toEqual([]);
     expect(a.recorder.downPeers).toEqual([B]);
     expect(a.recorder.connects).toEqual([B, B]);
   });
 
   it('a peer is not reported down if it lost power, or if it died behind a partition', () => {
-    const silent = bench({ ...RELIABLE_POLICY, closeDetectionMs: () => undefined });
-    silent.network.kill(B);
-    silent.time.run(10_000);
-    expect(silent.a.recorder.downPeers).toEqual([]);
-    const apart = bench(RELIABLE_POLICY);
-    apart.network.cut(B, A);
-    apart.network.kill(B);
-    apart.time.run(10_000);
-    expect(apart.a.recorder.downPeers).toEqual([]);
+    const poweredOff = createNetwork({ ...RELIABLE_POLICY, closeDetectionMs: () => undefined });
+    poweredOff.network.kill(B);
+    poweredOff.time.run(10_000);
+    expect(poweredOff.a.recorder.downPeers).toEqual([]);
+    const partitioned = createNetwork(RELIABLE_POLICY);
+    partitioned.network.cut(B, A);
+    partitioned.network.kill(B);
+    partitioned.time.run(10_000);
+    expect(partitioned.a.recorder.downPeers).toEqual([]);
   });
 
   it('a peer that restarts before the reconnect attempt is not reported down', () => {
-    const { a, network, start, time } = bench({ ...RELIABLE_POLICY, closeDetectionMs: () => 50 });
+    const { a, network, start, time } = createNetwork({
+      ...RELIABLE_POLICY,
+      closeDetectionMs: () => 50,
+    });
     network.kill(B);
     start('b');
     time.run(500);

@@ -5,25 +5,25 @@ import { advanceUntilSettled, useVirtualTimers } from '../../support/virtual-tim
 
 beforeEach(useVirtualTimers);
 
-const never = () => new Promise<never>(() => {});
+const neverResolves = () => new Promise<never>(() => {});
 
 test('a host name resolves as soon as a DNS server responds, even if the system resolver still hangs', async () => {
-  let asked = 0;
-  const queryDns = async () => (++asked < 3 ? undefined : ['10.0.0.2']);
+  let queryCount = 0;
+  const queryDns = async () => (++queryCount < 3 ? undefined : ['10.0.0.2']);
   expect(
-    await advanceUntilSettled(resolveHostName('r2', { queryDns, systemLookup: never })),
+    await advanceUntilSettled(resolveHostName('r2', { queryDns, systemLookup: neverResolves })),
   ).toEqual(['10.0.0.2']);
 });
 
 test('a result from the system resolver, even an error, stops the direct DNS queries', async () => {
-  let asked = 0;
+  let queryCount = 0;
   const sources: NameResolvers = {
-    queryDns: async () => void asked++,
+    queryDns: async () => void queryCount++,
     systemLookup: () => Promise.reject(new Error('ENOTFOUND')),
   };
   await expect(resolveHostName('nobody', sources)).rejects.toThrow('ENOTFOUND');
   expect(
     await resolveHostName('r2', { ...sources, systemLookup: async () => ['10.0.0.2'] }),
   ).toEqual(['10.0.0.2']);
-  expect(asked).toBe(2);
+  expect(queryCount).toBe(2);
 });

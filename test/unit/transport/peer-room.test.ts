@@ -8,7 +8,7 @@ import { expect, test } from 'vitest';
 import { PEER_CONNECTIONS_MAX } from '../../../src/model/limits.js';
 import { PeerConnectionLimiter } from '../../../src/transport/peer-server.js';
 
-class Connection extends EventEmitter {
+class FakeSocket extends EventEmitter {
   readonly remoteAddress: string;
   readonly remotePort: number;
   destroyed = false;
@@ -26,20 +26,22 @@ class Connection extends EventEmitter {
 }
 
 test('at the limit, the oldest unauthenticated peer connection of the host with the most is evicted', () => {
-  const room = new PeerConnectionLimiter();
-  const enter = (host: string, port: number): Connection => {
-    const connection = new Connection(host, port);
-    room.add(connection as unknown as Socket);
+  const limiter = new PeerConnectionLimiter();
+  const connectFrom = (host: string, port: number): FakeSocket => {
+    const connection = new FakeSocket(host, port);
+    limiter.add(connection as unknown as Socket);
     return connection;
   };
-  const member = enter('10.0.0.2', 1);
-  const flood = Array.from({ length: 3 * PEER_CONNECTIONS_MAX }, (_, i) => enter('10.0.0.9', i));
-  const later = enter('10.0.0.3', 1);
-  const left = flood.filter(({ destroyed }) => !destroyed);
-  expect([member.destroyed, later.destroyed, left.length]).toEqual([
+  const member = connectFrom('10.0.0.2', 1);
+  const flood = Array.from({ length: 3 * PEER_CONNECTIONS_MAX }, (_, i) =>
+    connectFrom('10.0.0.9', i),
+  );
+  const laterMember = connectFrom('10.0.0.3', 1);
+  const stillOpen = flood.filter(({ destroyed }) => !destroyed);
+  expect([member.destroyed, laterMember.destroyed, stillOpen.length]).toEqual([
     false,
     false,
     PEER_CONNECTIONS_MAX - 2,
   ]);
-  expect(left[0]).toBe(flood.at(-left.length));
+  expect(stillOpen[0]).toBe(flood.at(-stillOpen.length));
 });

@@ -43,36 +43,36 @@ const B = memberId('b');
 class SlowSink {
   readonly frames: Frame[] = [];
   bytes = 0;
-  readonly #waiting: (() => void)[] = [];
+  readonly #writeCallbacks: (() => void)[] = [];
   readonly #reader = new FrameReader((frame) => void this.frames.push(frame));
 
   constructor() {
     this.#reader.push(PREFACE);
   }
 
-  write(frames: Buffer, written?: () => void): void {
+  write(frames: Buffer, onWritten?: () => void): void {
     this.bytes += frames.length;
     this.#reader.push(frames);
-    if (written !== undefined) this.#waiting.push(written);
+    if (onWritten !== undefined) this.#writeCallbacks.push(onWritten);
   }
 
   /** Completes all pending writes, as if the OS had accepted them. */
   settle(): void {
-    for (const written of this.#waiting.splice(0)) written();
+    for (const onWritten of this.#writeCallbacks.splice(0)) onWritten();
   }
 
   /**
    * Simulates a peer that reads and acknowledges bytes until the writer has nothing more to send.
    */
-  readAll(outlet: LinkWriter): void {
+  readAll(linkWriter: LinkWriter): void {
     for (let before = -1; before < this.bytes; ) {
       before = this.bytes;
-      outlet.onAck(this.bytes);
+      linkWriter.onAck(this.bytes);
     }
   }
 }
 
-const SILENT: LinkReaderHandler = {
+const NOOP_HANDLER: LinkReaderHandler = {
   hello: () => undefined,
   messages: () => expect.fail('no message should have been delivered'),
   ping: () => {},
@@ -82,17 +82,17 @@ const SILENT: LinkReaderHandler = {
 };
 const HELLO = encodeFrame('hello', [Uint8Array.of(0, 1, 97, 0, 1)]);
 
-function greeted(handler: Partial<LinkReaderHandler> = {}): LinkReader {
-  const inlet = new LinkReader({ ...SILENT, ...handler });
-  expect(inlet.push(Buffer.concat([PREFACE, HELLO]))).toBeUndefined();
-  return inlet;
+function createReaderAfterHello(handler: Partial<LinkReaderHandler> = {}): LinkReader {
+  const linkReader = new LinkReader({ ...NOOP_HANDLER, ...handler });
+  expect(linkReader.push(Buffer.concat([PREFACE, HELLO]))).toBeUndefined();
+  return linkReader;
 }
 
-function read(frames: readonly Frame[]): PeerMessage[] {
+function decodeMessages(frames: readonly Frame[]): PeerMessage[] {
   const messages: PeerMessage[] = [];
-  const inlet = greeted({ messages: (more) => messages.push(...more) });
+  const linkReader = createReaderAfterHello({ messages: (more) => messages.push(...more) });
   for (const { kind, payload } of frames)
-    expect(inlet.push(encodeFrame(kind, [payload]))).toBeUndefined();
+    expect(linkReader.push(encodeFrame(kind, [payload]))).toBeUndefined();
   return messages;
 }
 
@@ -100,12 +100,15 @@ function read(frames: readonly Frame[]): PeerMessage[] {
  * Feeds the bytes to a frame reader in chunks of `size`, and returns the parsed frames and the
  * first error.
  */
-function cut(bytes: Uint8Array, size = bytes.length): { frames: Frame[]; problem?: string } {
+function parseFrames(
+  bytes: Uint8Array,
+  size = bytes.length,
+): { frames: Frame[]; problem?: string } {
   const frames: Frame[] = [];
   const reader = new FrameReader((frame) => void frames.push(frame));
-  for (const piece of [PREFACE, bytes])
-    for (let at = 0; at < piece.length; at += size) {
-      const problem = reader.push(piece.subarray(at, at + size));
+  for (const chunk of [PREFACE, bytes])
+    for (let offset = 0; offset < chunk.length; offset += size) {
+      const problem = reader.push(chunk.subarray(offset, offset + size));
       if (problem !== undefined) return { frames, problem };
     }
   return { frames };
@@ -115,7 +118,7 @@ function cut(bytes: Uint8Array, size = bytes.length): { frames: Frame[]; problem
  * Polls the memory held in array buffers until `check` passes. Another thread frees collected
  * buffers shortly after garbage collection, and earlier tests may still hold some.
  */
-function heldBuffers(check: (bytes: number) => void): Promise<void> {
+function waitForBufferMemory(check: (bytes: number) => void): Promise<void> {
   return vi.waitFor(
     () => {
       collectGarbage();
@@ -130,13 +133,13 @@ describe('peer link frames', () => {
     const payloads = fc.array(fc.uint8Array({ maxLength: 3_000 }), { maxLength: 5 });
     fc.assert(
       fc.property(payloads, fc.integer({ min: 1, max: 4_000 }), (sent, size) => {
-        const bytes = sent.map((each) =>
-          encodeFrame('messages', [each.subarray(0, 5), each.subarray(5)]),
+        const bytes = sent.map((payload) =>
+          encodeFrame('messages', [payload.subarray(0, 5), payload.subarray(5)]),
         );
-        const { frames, problem } = cut(Buffer.concat(bytes), size);
+        const { frames, problem } = parseFrames(Buffer.concat(bytes), size);
         expect(problem).toBeUndefined();
         expect(frames.map(({ payload }) => Buffer.from(payload))).toEqual(
-          sent.map((each) => Buffer.from(each)),
+          sent.map((payload) => Buffer.from(payload)),
         );
       }),
     );
@@ -148,13 +151,16 @@ describe('peer link frames', () => {
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       const damaged = Buffer.concat([bytes, next]);
       damaged[bit >> 3]! ^= 1 << (bit & 7);
-      expect(cut(damaged), `bit ${bit}`).toEqual({ frames: [], problem: expect.any(String) });
+      expect(parseFrames(damaged), `bit ${bit}`).toEqual({
+        frames: [],
+        problem: expect.any(String),
+      });
     }
   });
 
   it('a frame longer than PEER_CHUNK_BYTES is rejected as soon as its length is read', () => {
     const long = encodeFrame('messages', [new Uint8Array(PEER_CHUNK_BYTES + 1)]);
-    expect(cut(long.subarray(0, 4)).problem).toMatchInlineSnapshot(
+    expect(parseFrames(long.subarray(0, 4)).problem).toMatchInlineSnapshot(
       `"a frame was corrupted in transit"`,
     );
   });
@@ -164,20 +170,20 @@ describe('peer link frames', () => {
     const bytes = encodeFrame('messages', [new Uint8Array(100)]);
     const before = process.memoryUsage().arrayBuffers;
     const readers = Array.from({ length: 200 }, () => new FrameReader(() => undefined));
-    for (const each of [reader, ...readers]) {
+    for (const frameReader of [reader, ...readers]) {
       const chunk = new Uint8Array(2 ** 22);
       chunk.set(PREFACE);
       chunk.set(bytes, PREFACE.length);
-      each.push(chunk.subarray(0, PREFACE.length + 50));
+      frameReader.push(chunk.subarray(0, PREFACE.length + 50));
     }
-    await heldBuffers((bytes) => expect(bytes - before).toBeLessThan(2 ** 25));
+    await waitForBufferMemory((bytes) => expect(bytes - before).toBeLessThan(2 ** 25));
     expect(readers).toHaveLength(200);
   });
 
   it('reassembling a chunked message fails with "tooLong" beyond the maximum message size', () => {
     const joiner = new FragmentReassembler();
-    const piece = new Uint8Array(PEER_FRAME_BYTES_MAX / 4);
-    for (let i = 0; i < 4; i++) expect(joiner.push(piece, false)).toBeUndefined();
+    const chunk = new Uint8Array(PEER_FRAME_BYTES_MAX / 4);
+    for (let i = 0; i < 4; i++) expect(joiner.push(chunk, false)).toBeUndefined();
     expect(joiner.push(Uint8Array.of(1), false)).toBe('tooLong');
   });
 
@@ -186,42 +192,44 @@ describe('peer link frames', () => {
     const before = process.memoryUsage().arrayBuffers;
     for (let i = 0; i < 1000; i++)
       joiner.push(new Uint8Array(4 * 2 ** 20).subarray(0, i % 2), false);
-    await heldBuffers((bytes) => expect(bytes - before).toBeLessThan(2 ** 25));
+    await waitForBufferMemory((bytes) => expect(bytes - before).toBeLessThan(2 ** 25));
     expect(joiner.push(Uint8Array.of(1), true)).toHaveLength(501);
   });
 });
 
 describe('peer link reader', () => {
   it('the link reader requires exactly one hello frame, before any messages', () => {
-    const first = new LinkReader(SILENT);
+    const first = new LinkReader(NOOP_HANDLER);
     expect(first.push(Buffer.concat([PREFACE, encodeFrame('messages')]))).toMatchInlineSnapshot(
       `"hello must be the first frame and must be sent only once"`,
     );
-    expect(greeted().push(HELLO)).toMatchInlineSnapshot(
+    expect(createReaderAfterHello().push(HELLO)).toMatchInlineSnapshot(
       `"hello must be the first frame and must be sent only once"`,
     );
   });
 
   it("the link reader rejects a connection that does not start with the peer protocol's preface", () => {
-    for (const said of ['GET / HTTP/1.1', 'Rollcall', 'R'])
-      expect(new LinkReader(SILENT).push(Buffer.from(`${said}\r\n\r\n`))).toMatchSnapshot(said);
+    for (const greeting of ['GET / HTTP/1.1', 'Rollcall', 'R'])
+      expect(new LinkReader(NOOP_HANDLER).push(Buffer.from(`${greeting}\r\n\r\n`))).toMatchSnapshot(
+        greeting,
+      );
   });
 
   it('the link reader delivers no message from a payload with trailing garbage', () => {
     const good = encodePayloads([forward(1)])[0]!.bytes;
     const bad = encodeFrame('messages', [good, Uint8Array.of(255)]);
-    expect(greeted().push(bad)).toMatchInlineSnapshot(`"malformed messages frame"`);
+    expect(createReaderAfterHello().push(bad)).toMatchInlineSnapshot(`"malformed messages frame"`);
   });
 
   it('the link reader ignores frames after the end frame', () => {
     const ends: CloseReason[] = [];
-    const word = { reason: 'why', isRefused: true };
-    const inlet = greeted({ end: (end) => ends.push(end) });
+    const endNotice = { reason: 'why', isRefused: true };
+    const linkReader = createReaderAfterHello({ end: (end) => ends.push(end) });
     const more = encodeFrame('messages', [encodePayloads([forward(1)])[0]!.bytes]);
-    expect(inlet.push(Buffer.concat([encodeEnd(word), more]))).toMatchInlineSnapshot(
+    expect(linkReader.push(Buffer.concat([encodeEnd(endNotice), more]))).toMatchInlineSnapshot(
       `"the peer closed the link"`,
     );
-    expect(ends).toEqual([word]);
+    expect(ends).toEqual([endNotice]);
   });
 
   it('the link reader never throws on arbitrary bytes', () => {
@@ -229,9 +237,10 @@ describe('peer link reader', () => {
     const frames = fc.array(fc.tuple(kinds, fc.uint8Array({ maxLength: 60 })));
     fc.assert(
       fc.property(frames, fc.uint8Array({ maxLength: 60 }), (sent, rest) => {
-        const inlet = greeted({ messages: () => {} });
-        for (const [kind, payload] of sent) inlet.push(encodeFrame(kind as FrameKind, [payload]));
-        inlet.push(rest);
+        const linkReader = createReaderAfterHello({ messages: () => {} });
+        for (const [kind, payload] of sent)
+          linkReader.push(encodeFrame(kind as FrameKind, [payload]));
+        linkReader.push(rest);
       }),
     );
   });
@@ -243,8 +252,11 @@ describe('per-peer send queue', () => {
     for (const payload of encodePayloads([forward(1), heartbeat(A, B), forward(2)])) {
       queue.push(payload);
     }
-    expect(read(cut(queue.takeUrgentFrame()).frames)).toEqual([heartbeat(A, B)]);
-    expect(read(cut(queue.takeBulkFrame()).frames)).toEqual([forward(1), forward(2)]);
+    expect(decodeMessages(parseFrames(queue.takeUrgentFrame()).frames)).toEqual([heartbeat(A, B)]);
+    expect(decodeMessages(parseFrames(queue.takeBulkFrame()).frames)).toEqual([
+      forward(1),
+      forward(2),
+    ]);
     expect(queue.hasUrgent || queue.hasBulk).toBe(false);
   });
 
@@ -258,7 +270,9 @@ describe('per-peer send queue', () => {
         while (queue.hasBulk) frames.push(queue.takeBulkFrame());
         for (const frame of frames) expect(frame.length).toBeLessThan(PEER_CHUNK_BYTES + 16);
         expect(
-          read(cut(Buffer.concat(frames)).frames).map((m) => m.type === 'forward' && m.first),
+          decodeMessages(parseFrames(Buffer.concat(frames)).frames).map(
+            (m) => m.type === 'forward' && m.first,
+          ),
         ).toEqual(sent.map((m) => m.first));
       }),
       { numRuns: 30 },
@@ -268,9 +282,9 @@ describe('per-peer send queue', () => {
   it('a full send queue drops bulk messages but accepts heartbeats, and recovers as it drains', () => {
     const queue = new SendQueue();
     const [payload] = encodePayloads([forward(1, 1024 * 1024)]);
-    let kept = 0;
-    while (queue.push(payload!)) kept++;
-    expect(kept).toBe(Math.floor(PEER_BULK_QUEUE_BYTES_MAX / payload!.bytes.length));
+    let acceptedCount = 0;
+    while (queue.push(payload!)) acceptedCount++;
+    expect(acceptedCount).toBe(Math.floor(PEER_BULK_QUEUE_BYTES_MAX / payload!.bytes.length));
     expect(queue.push(encodePayloads([heartbeat(A, B)])[0]!)).toBe(true);
     for (let i = 0; i < 33; i++) queue.takeBulkFrame();
     expect(queue.push(payload!)).toBe(true);
@@ -280,13 +294,13 @@ describe('per-peer send queue', () => {
 describe('peer link writer', () => {
   it('the link writer has at most one window of bulk data ahead of a heartbeat, and resumes on acks', () => {
     const sink = new SlowSink();
-    const outlet = new LinkWriter(sink);
-    for (let i = 1; i <= 20; i++) outlet.send(encodePayloads([forward(i, 300_000)]));
+    const linkWriter = new LinkWriter(sink);
+    for (let i = 1; i <= 20; i++) linkWriter.send(encodePayloads([forward(i, 300_000)]));
     expect(sink.bytes).toBeLessThan(PEER_WINDOW_BYTES + PEER_CHUNK_BYTES + 16);
-    outlet.send(encodePayloads([heartbeat(A, B)]));
-    expect(read(sink.frames.slice(-1))).toEqual([heartbeat(A, B)]);
-    sink.readAll(outlet);
-    const forwards = read(sink.frames).filter((message) => message.type === 'forward');
+    linkWriter.send(encodePayloads([heartbeat(A, B)]));
+    expect(decodeMessages(sink.frames.slice(-1))).toEqual([heartbeat(A, B)]);
+    sink.readAll(linkWriter);
+    const forwards = decodeMessages(sink.frames).filter((message) => message.type === 'forward');
     expect(forwards.map((message) => message.first)).toEqual(
       Array.from({ length: 20 }, (_, i) => i + 1),
     );
@@ -294,47 +308,47 @@ describe('peer link writer', () => {
 
   it('the link writer sends a heartbeat between the chunks of one large message', () => {
     const sink = new SlowSink();
-    const outlet = new LinkWriter(sink);
-    outlet.send(encodePayloads([forward(1, 1_000_000)]));
-    outlet.send(encodePayloads([heartbeat(A, B)]));
-    sink.readAll(outlet);
-    expect(read(sink.frames).map((message) => message.type)).toEqual(['raft', 'forward']);
+    const linkWriter = new LinkWriter(sink);
+    linkWriter.send(encodePayloads([forward(1, 1_000_000)]));
+    linkWriter.send(encodePayloads([heartbeat(A, B)]));
+    sink.readAll(linkWriter);
+    expect(decodeMessages(sink.frames).map((message) => message.type)).toEqual(['raft', 'forward']);
   });
 
   it('the link writer acknowledges received bytes once per quarter of the flow-control window', () => {
     const sink = new SlowSink();
-    const outlet = new LinkWriter(sink);
+    const linkWriter = new LinkWriter(sink);
     for (let bytes = 0; bytes <= 3 * PEER_WINDOW_UPDATE_BYTES; bytes += 1000) {
-      outlet.onBytesRead(bytes);
+      linkWriter.onBytesRead(bytes);
       sink.settle();
     }
     const counts: number[] = [];
-    const inlet = greeted({ onAck: (bytes) => counts.push(bytes) });
-    for (const { kind, payload } of sink.frames) inlet.push(encodeFrame(kind, [payload]));
+    const linkReader = createReaderAfterHello({ onAck: (bytes) => counts.push(bytes) });
+    for (const { kind, payload } of sink.frames) linkReader.push(encodeFrame(kind, [payload]));
     expect(counts).toEqual([66_000, 132_000]);
   });
 
   it('the link writer coalesces 1,000 pongs into two while the socket is blocked', () => {
     const sink = new SlowSink();
-    const outlet = new LinkWriter(sink);
-    for (let i = 0; i < 1000; i++) outlet.sendControlFrame('pong');
+    const linkWriter = new LinkWriter(sink);
+    for (let i = 0; i < 1000; i++) linkWriter.sendControlFrame('pong');
     expect(sink.frames).toHaveLength(1);
     sink.settle();
     expect(sink.frames).toHaveLength(2);
     sink.settle();
-    outlet.sendControlFrame('pong');
-    outlet.sendControlFrame('ping');
+    linkWriter.sendControlFrame('pong');
+    linkWriter.sendControlFrame('ping');
     expect(sink.frames).toHaveLength(4);
   });
 
   it('a closed link writer sends nothing more and rejects new messages', () => {
     const sink = new SlowSink();
-    const outlet = new LinkWriter(sink);
-    outlet.send(encodePayloads([forward(1, 1_000_000)]));
+    const linkWriter = new LinkWriter(sink);
+    linkWriter.send(encodePayloads([forward(1, 1_000_000)]));
     const before = sink.bytes;
-    outlet.close();
-    sink.readAll(outlet);
-    expect(outlet.send(encodePayloads([forward(2)]))).toBe(false);
+    linkWriter.close();
+    sink.readAll(linkWriter);
+    expect(linkWriter.send(encodePayloads([forward(2)]))).toBe(false);
     expect(sink.bytes).toBe(before);
   });
 });

@@ -21,33 +21,37 @@ const METHOD = {
   },
 };
 
-export async function openRollGrpc({ endpoints, cacheDir, places }, told) {
+export async function openRollcallGrpc({ endpoints, cacheDir, places: servers }, reporter) {
   installResolver(connect(endpoints, { cacheDir }));
-  const sent = sentTo(places, told);
-  return opened('rollcall:///lab-grpc', { methodConfig: [METHOD] }, sent);
+  const trackAttempt = createAttemptTracker(servers, reporter);
+  return openClient('rollcall:///lab-grpc', { methodConfig: [METHOD] }, trackAttempt);
 }
 
-export async function openFixedGrpc({ fixed }, told) {
+export async function openFixedGrpc({ fixed }, reporter) {
   const target = `ipv4:${fixed.map(({ grpcPort }) => `127.0.0.1:${grpcPort}`).join()}`;
   const loadBalancingConfig = [{ round_robin: {} }];
-  return opened(target, { loadBalancingConfig, methodConfig: [METHOD] }, sentTo(fixed, told));
+  return openClient(
+    target,
+    { loadBalancingConfig, methodConfig: [METHOD] },
+    createAttemptTracker(fixed, reporter),
+  );
 }
 
-async function opened(target, serviceConfig, sent) {
+async function openClient(target, serviceConfig, trackAttempt) {
   const caller = new Caller(target, credentials.createInsecure(), {
     'grpc.service_config': JSON.stringify(serviceConfig),
   });
   const ready = (done) => caller.waitForReady(Date.now() + 10_000, done);
   await new Promise((resolve, reject) => ready((e) => (e === undefined ? resolve() : reject(e))));
-  return { ask: () => ask(caller, sent) };
+  return { ask: () => sendCall(caller, trackAttempt) };
 }
 
-function ask(caller, sent) {
+function sendCall(caller, trackAttempt) {
   return new Promise((resolve, reject) => {
-    const begun = sent();
-    const call = caller.ask('?', { deadline: Date.now() + TIMEOUT_MS }, (error, place) => {
-      begun(call);
-      if (error === null) resolve(Number(place));
+    const recordAttempt = trackAttempt();
+    const call = caller.ask('?', { deadline: Date.now() + TIMEOUT_MS }, (error, serverIndex) => {
+      recordAttempt(call);
+      if (error === null) resolve(Number(serverIndex));
       else reject(error);
     });
   });
@@ -57,13 +61,13 @@ function ask(caller, sent) {
  * Counts attempts per server. A call's peer is only known after it was sent, and with retries it is
  * that of the last attempt.
  */
-function sentTo(places, { attemptFromNow }) {
-  const byPort = new Map(places.map(({ place, grpcPort }) => [String(grpcPort), place]));
+function createAttemptTracker(servers, { attemptFromNow }) {
+  const byPort = new Map(servers.map(({ place, grpcPort }) => [String(grpcPort), place]));
   return () => {
     const count = attemptFromNow();
     return (call) => {
-      const place = byPort.get(call.getPeer().split(':').at(-1));
-      if (place !== undefined) count(place);
+      const serverIndex = byPort.get(call.getPeer().split(':').at(-1));
+      if (serverIndex !== undefined) count(serverIndex);
     };
   };
 }

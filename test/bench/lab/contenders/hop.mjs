@@ -3,10 +3,10 @@
  * origin, and the response identifies the server.
  */
 import { Pool } from 'undici';
-import { placeOf } from './http.mjs';
+import { readServerIndex } from './http.mjs';
 import { TIMEOUT_MS } from './names.mjs';
 
 export async function openHop({ hopPort }) {
   const pool = new Pool(`http://127.0.0.1:${hopPort}`, { headersTimeout: TIMEOUT_MS });
-  return { ask: async () => placeOf(await pool.request({ path: '/', method: 'GET' })) };
+  return { ask: async () => readServerIndex(await pool.request({ path: '/', method: 'GET' })) };
 }

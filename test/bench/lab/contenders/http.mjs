@@ -4,14 +4,14 @@
  */
 import { subscribe } from 'node:diagnostics_channel';
 
-const byPort = (places) => new Map(places.map(({ place, port }) => [port, place]));
+const byPort = (servers) => new Map(servers.map(({ place, port }) => [port, place]));
 
 /** Calls `attempt` with the server index of each request that an undici client creates. */
-export function countAttempts(places, attempt) {
-  const known = byPort(places);
+export function countAttempts(servers, attempt) {
+  const serverByPort = byPort(servers);
   subscribe('undici:request:create', ({ request }) => {
-    const place = known.get(Number(new URL(request.origin).port));
-    if (place !== undefined) attempt(place);
+    const serverIndex = serverByPort.get(Number(new URL(request.origin).port));
+    if (serverIndex !== undefined) attempt(serverIndex);
   });
 }
 
@@ -19,16 +19,16 @@ export function countAttempts(places, attempt) {
  * Calls `attempt` with the server index of each request that is sent, for pools whose origin does
  * not identify the server. Requests that got no connection are not counted.
  */
-export function countSent(places, attempt) {
-  const known = byPort(places);
+export function countSent(servers, attempt) {
+  const serverByPort = byPort(servers);
   subscribe('undici:client:sendHeaders', ({ socket }) => {
-    const place = known.get(socket.remotePort);
-    if (place !== undefined) attempt(place);
+    const serverIndex = serverByPort.get(socket.remotePort);
+    if (serverIndex !== undefined) attempt(serverIndex);
   });
 }
 
 /** Returns the index of the server that responded. Throws unless the status is 200. */
-export async function placeOf({ statusCode, headers, body }) {
+export async function readServerIndex({ statusCode, headers, body }) {
   await body.dump();
   if (statusCode === 200) return Number(headers['x-place']);
   throw new Error(`the server responded with status ${statusCode}`);

@@ -3,15 +3,15 @@
  * load process.
  */
 import { openDispatcher } from './dispatcher.mjs';
-import { openFixedGrpc, openRollGrpc } from './grpc.mjs';
+import { openFixedGrpc, openRollcallGrpc } from './grpc.mjs';
 import { openHop } from './hop.mjs';
 import { NAMES } from './names.mjs';
 import { openPolicy } from './policy.mjs';
 import { openBalanced, openRoundRobin } from './undici.mjs';
 
-const OTHERS = {
+const OPENERS = {
   dispatcher: openDispatcher,
-  'grpc-rollcall': openRollGrpc,
+  'grpc-rollcall': openRollcallGrpc,
   'grpc-round-robin': openFixedGrpc,
   'undici-balanced': openBalanced,
   'undici-round-robin': openRoundRobin,
@@ -24,7 +24,7 @@ const OTHERS = {
  * `reporter.attemptFromNow()(index)` counts one whose server is only known later, and
  * `reporter.note(text)` records any other event.
  */
-export async function open(config, told) {
+export async function open(config, reporter) {
   if (!NAMES.includes(config.contender)) throw new Error(`unknown contender ${config.contender}`);
-  return (OTHERS[config.contender] ?? openPolicy)(config, told);
+  return (OPENERS[config.contender] ?? openPolicy)(config, reporter);
 }

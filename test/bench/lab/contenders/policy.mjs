@@ -3,21 +3,21 @@
  * connection pool per instance.
  */
 import { Pool } from 'undici';
-import { countAttempts, placeOf } from './http.mjs';
+import { countAttempts, readServerIndex } from './http.mjs';
 import { ATTEMPT_MS, TIMEOUT_MS } from './names.mjs';
 import { openView } from './view.mjs';
 
 /** Number of distinct request keys, for the consistent-hash policies. */
 const KEYS = 1000;
 
-export async function openPolicy(config, told) {
-  countAttempts(config.places, told.attempt);
-  const discovery = await openView(config, { balancer: config.contender, told });
+export async function openPolicy(config, reporter) {
+  countAttempts(config.places, reporter.attempt);
+  const discovery = await openView(config, { balancer: config.contender, told: reporter });
   const pools = new Map();
-  discovery.subscribe(({ instances }) => retire(pools, instances));
+  discovery.subscribe(({ instances }) => closeStalePools(pools, instances));
   const call = async (instance, { signal }) => {
     const pool = poolFor(pools, instance);
-    return placeOf(await pool.request({ path: '/', method: 'GET', signal }));
+    return readServerIndex(await pool.request({ path: '/', method: 'GET', signal }));
   };
   const options = { idempotent: true, timeoutMs: TIMEOUT_MS, attemptTimeoutMs: ATTEMPT_MS };
   return { ask: (n) => discovery.run(call, { ...options, key: `key-${n % KEYS}` }) };
@@ -33,10 +33,10 @@ function poolFor(pools, { url }) {
 }
 
 /** Closes the pools of instances that have left. */
-function retire(pools, instances) {
-  const there = new Set(instances.map(({ url }) => url));
+function closeStalePools(pools, instances) {
+  const currentUrls = new Set(instances.map(({ url }) => url));
   for (const [url, pool] of pools) {
-    if (there.has(url)) continue;
+    if (currentUrls.has(url)) continue;
     pools.delete(url);
     pool.close().catch(() => undefined);
   }

@@ -4,7 +4,7 @@
  * next server, as with a DNS name that has many addresses. Both use undici's retry interceptor.
  */
 import { BalancedPool, buildConnector, interceptors, RoundRobinPool } from 'undici';
-import { countAttempts, countSent, placeOf } from './http.mjs';
+import { countAttempts, countSent, readServerIndex } from './http.mjs';
 import { ATTEMPT_MS, ATTEMPTS_MAX } from './names.mjs';
 
 const RETRY = {
@@ -15,29 +15,32 @@ const RETRY = {
 };
 const TIMEOUTS = { headersTimeout: ATTEMPT_MS };
 /** Connections per server for RoundRobinPool. It matches the concurrency of a busy server. */
-const CONNECTIONS_EACH = 10;
+const CONNECTIONS_PER_SERVER = 10;
 
-export async function openBalanced({ fixed }, told) {
-  countAttempts(fixed, told.attempt);
+export async function openBalanced({ fixed }, reporter) {
+  countAttempts(fixed, reporter.attempt);
   const origins = fixed.map(({ port }) => `http://127.0.0.1:${port}`);
-  return asked(new BalancedPool(origins, TIMEOUTS), origins[0]);
+  return toContender(new BalancedPool(origins, TIMEOUTS), origins[0]);
 }
 
-export async function openRoundRobin({ fixed }, told) {
-  countSent(fixed, told.attempt);
+export async function openRoundRobin({ fixed }, reporter) {
+  countSent(fixed, reporter.attempt);
   const connect = buildConnector({});
-  let turn = 0;
+  let nextIndex = 0;
   const next = (options, done) => {
-    const { port } = fixed[turn++ % fixed.length];
+    const { port } = fixed[nextIndex++ % fixed.length];
     connect({ ...options, hostname: '127.0.0.1', port: String(port) }, done);
   };
-  const connections = fixed.length * CONNECTIONS_EACH;
+  const connections = fixed.length * CONNECTIONS_PER_SERVER;
   const origin = 'http://lab.internal';
-  return asked(new RoundRobinPool(origin, { ...TIMEOUTS, connections, connect: next }), origin);
+  return toContender(
+    new RoundRobinPool(origin, { ...TIMEOUTS, connections, connect: next }),
+    origin,
+  );
 }
 
-function asked(pool, origin) {
+function toContender(pool, origin) {
   const retrying = pool.compose(interceptors.retry(RETRY));
   const request = { origin, path: '/', method: 'GET' };
-  return { ask: async () => placeOf(await retrying.request(request)) };
+  return { ask: async () => readServerIndex(await retrying.request(request)) };
 }

@@ -4,16 +4,16 @@
  */
 import { connect } from '../../../../dist/client/index.js';
 
-export async function openView({ endpoints, cacheDir, balancing, living }, terms) {
-  const { balancer, told } = terms;
-  const roll = connect(endpoints, { cacheDir });
-  const discovery = roll.discover('lab', { balancer, balancing });
+export async function openView({ endpoints, cacheDir, balancing, living }, options) {
+  const { balancer, told: reporter } = options;
+  const client = connect(endpoints, { cacheDir });
+  const discovery = client.discover('lab', { balancer, balancing });
   let state;
   discovery.subscribe((set) => {
-    if (set.state !== state) told.note(`state ${set.state}`);
+    if (set.state !== state) reporter.note(`state ${set.state}`);
     state = set.state;
   });
-  discovery.watchHealth(({ type, id, reason }) => told.note(`${type} ${id ?? ''}: ${reason}`));
+  discovery.watchHealth(({ type, id, reason }) => reporter.note(`${type} ${id ?? ''}: ${reason}`));
   await discovery.ready({ min: living });
   return discovery;
 }

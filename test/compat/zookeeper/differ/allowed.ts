@@ -7,65 +7,69 @@ import type { Value } from '../../../support/zookeeper/answers.js';
 import { getOpcode, OPCODES, type ZkRequest } from '../../../support/zookeeper/asks.js';
 import type { Difference } from './compare.js';
 
-interface Allowed {
+interface AllowedDifference {
   readonly name: string;
-  readonly covers: (difference: Difference, ask: ZkRequest) => boolean;
+  readonly covers: (difference: Difference, request: ZkRequest) => boolean;
 }
 
-export const ALLOWED: readonly Allowed[] = [
+export const ALLOWED_DIFFERENCES: readonly AllowedDifference[] = [
   {
-    name: 'invalid paths',
-    covers: ({ place, expected, found }, ask) =>
-      isImpossible(pathAt(place, ask), ask) &&
-      (!isChange(ask) || (isRefusal(expected) && isRefusal(found))),
+    name: 'impossible paths',
+    covers: ({ fieldPath, expected, found }, request) =>
+      isInvalidPath(pathAt(fieldPath, request), request) &&
+      (!isWrite(request) || (isErrorCode(expected) && isErrorCode(found))),
   },
   {
-    name: 'invalid operations in a transaction',
-    covers: ({ place, expectedEntry }, ask) =>
-      ask.op === 'multi' &&
-      /^body\.(error|result)$/.test(place) &&
+    name: 'nonsense in a transaction',
+    covers: ({ fieldPath, expectedEntry }, request) =>
+      request.op === 'multi' &&
+      /^body\.(error|result)$/.test(fieldPath) &&
       expectedEntry?.what === 'answer' &&
       expectedEntry.kind === MARSHALLING_ERROR,
   },
   {
-    name: 'built-in nodes',
-    covers: ({ place }, ask) =>
-      pathAt(place, ask)?.startsWith('/zookeeper') === true &&
-      /\.(c|m|p)zxid|\.(c|m)time|\.(c|a)version/.test(place),
+    name: 'nodes from the start',
+    covers: ({ fieldPath }, request) =>
+      pathAt(fieldPath, request)?.startsWith('/zookeeper') === true &&
+      /\.(c|m|p)zxid|\.(c|m)time|\.(c|a)version/.test(fieldPath),
   },
   {
-    name: 'counts of unreadable nodes',
-    covers: ({ place, expected, found }, ask) =>
-      ask.op === 'getAllChildrenNumber' &&
-      place === 'body.result' &&
+    name: 'counts of what may not be read',
+    covers: ({ fieldPath, expected, found }, request) =>
+      request.op === 'getAllChildrenNumber' &&
+      fieldPath === 'body.result' &&
       isCount(expected) &&
       isCount(found) &&
       found < expected,
   },
   {
-    name: 'existence of unreadable nodes',
-    covers: ({ place, expectedEntry }, ask) =>
-      getOpcode(ask) === OPCODES.exists &&
-      place.startsWith('body.') &&
+    name: 'existence of what may not be read',
+    covers: ({ fieldPath, expectedEntry }, request) =>
+      getOpcode(request) === OPCODES.exists &&
+      fieldPath.startsWith('body.') &&
       expectedEntry?.what === 'answer' &&
       expectedEntry.kind === NO_AUTH,
   },
   {
-    name: 'create2 in a transaction',
-    covers: ({ place }, ask) => {
-      const part = /^body\.result\.(\d+)\.(type|body)$/.exec(place)?.[1];
-      return ask.op === 'multi' && part !== undefined && ask.parts[Number(part)]?.op === 'create2';
+    name: 'stats of what a transaction creates',
+    covers: ({ fieldPath }, request) => {
+      const part = /^body\.result\.(\d+)\.(type|body)$/.exec(fieldPath)?.[1];
+      return (
+        request.op === 'multi' &&
+        part !== undefined &&
+        request.parts[Number(part)]?.op === 'create2'
+      );
     },
   },
   {
     name: 'pings',
-    covers: ({ place }, ask) => getOpcode(ask) === OPCODES.ping && place === 'zxid',
+    covers: ({ fieldPath }, request) => getOpcode(request) === OPCODES.ping && fieldPath === 'zxid',
   },
   {
-    name: 'watches of other clients',
-    covers: ({ place, expected, found }, ask) =>
-      getOpcode(ask) === OPCODES.checkWatches &&
-      place === 'body.error' &&
+    name: 'watches of others',
+    covers: ({ fieldPath, expected, found }, request) =>
+      getOpcode(request) === OPCODES.checkWatches &&
+      fieldPath === 'body.error' &&
       expected === 0 &&
       found === NO_WATCHER,
   },
@@ -78,17 +82,17 @@ const NO_WATCHER = -121;
 export function isAllowed(difference: Difference): boolean {
   const { expectedEntry, foundEntry } = difference;
   if (expectedEntry?.what !== 'answer' || foundEntry?.what !== 'answer') return false;
-  return ALLOWED.some(({ covers }) => covers(difference, expectedEntry.ask));
+  return ALLOWED_DIFFERENCES.some(({ covers }) => covers(difference, expectedEntry.ask));
 }
 
-const isChange = (ask: ZkRequest): boolean =>
-  'data' in ask || 'version' in ask || ask.op === 'multi';
+const isWrite = (request: ZkRequest): boolean =>
+  'data' in request || 'version' in request || request.op === 'multi';
 const isCount = (value: Value): value is number => typeof value === 'number' && value >= 0;
-const isRefusal = (value: Value): boolean => typeof value === 'number' && value < 0;
+const isErrorCode = (value: Value): boolean => typeof value === 'number' && value < 0;
 /** Returns true for paths that ZooKeeper's client libraries reject before sending a request. */
-function isImpossible(path: string | null | undefined, ask: ZkRequest): boolean {
+function isInvalidPath(path: string | null | undefined, request: ZkRequest): boolean {
   if (path === undefined) return false;
-  if (path === null) return getOpcode(ask) === OPCODES.addWatch;
+  if (path === null) return getOpcode(request) === OPCODES.addWatch;
   if (!/^\/([^/]+(\/[^/]+)*)?$/.test(path)) return true;
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for.
   return /\/\.\.?(\/|$)|[\u0000-\u001f\u007f-\u009f\ud800-\uf8ff\ufff0-\uffff]/.test(path);
@@ -98,9 +102,9 @@ function isImpossible(path: string | null | undefined, ask: ZkRequest): boolean 
  * Returns the node path of the request, or of the transaction operation, that the differing
  * response field belongs to.
  */
-function pathAt(place: string, ask: ZkRequest): string | null | undefined {
-  if (ask.op === 'cut') return pathAt(place, ask.of);
-  if ('path' in ask) return ask.path;
-  const part = /^body\.result\.(\d+)\./.exec(place)?.[1];
-  return 'parts' in ask && part !== undefined ? ask.parts[Number(part)]?.path : undefined;
+function pathAt(fieldPath: string, request: ZkRequest): string | null | undefined {
+  if (request.op === 'cut') return pathAt(fieldPath, request.of);
+  if ('path' in request) return request.path;
+  const part = /^body\.result\.(\d+)\./.exec(fieldPath)?.[1];
+  return 'parts' in request && part !== undefined ? request.parts[Number(part)]?.path : undefined;
 }

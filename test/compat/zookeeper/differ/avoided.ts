@@ -5,24 +5,28 @@
  */
 import type { ZkRequest } from '../../../support/zookeeper/asks.js';
 import { ALICE } from './draw-access.js';
-import { credentialOf, OPEN } from './janitor.js';
+import { credentialOf, OPEN_ACL } from './janitor.js';
 import type { Step } from './steps.js';
 
-interface Avoided {
+interface AvoidedCase {
   readonly name: string;
   readonly steps: readonly Step[];
 }
 
-const ask = (client: number, ...asks: readonly ZkRequest[]): Step => ({ do: 'ask', client, asks });
-const create = (path: string, acl = OPEN): ZkRequest => ({
+const requestStep = (client: number, ...asks: readonly ZkRequest[]): Step => ({
+  do: 'ask',
+  client,
+  asks,
+});
+const create = (path: string, acl = OPEN_ACL): ZkRequest => ({
   op: 'create',
   path,
   data: '',
   acl,
   flags: 0,
 });
-const set: ZkRequest = { op: 'setData', path: '~', data: '', version: -1 };
-const resume = {
+const setDataRequest: ZkRequest = { op: 'setData', path: '~', data: '', version: -1 };
+const restoreWatchesRequest = {
   op: 'setWatches2',
   seen: 0,
   data: [],
@@ -31,7 +35,7 @@ const resume = {
   recursive: [],
 } as const;
 
-export const AVOIDED: readonly Avoided[] = [
+export const AVOIDED_CASES: readonly AvoidedCase[] = [
   {
     name: 'clients of another cluster',
     steps: [{ do: 'greet', client: 0, as: 'from the future' }],
@@ -39,34 +43,38 @@ export const AVOIDED: readonly Avoided[] = [
   {
     name: 'missed events',
     steps: [
-      ask(0, { op: 'exists', path: '~', watch: false }),
+      requestStep(0, { op: 'exists', path: '~', watch: false }),
       { do: 'drop', client: 0 },
-      ask(1, create('~/a')),
-      ask(0, { ...resume, persistent: ['~'] }),
+      requestStep(1, create('~/a')),
+      requestStep(0, { ...restoreWatchesRequest, persistent: ['~'] }),
     ],
   },
   {
     name: 'two watch types on one path',
     steps: [
-      ask(0, { op: 'addWatch', path: '~', mode: 0 }, { op: 'exists', path: '~', watch: true }),
-      ask(0, set, set),
+      requestStep(
+        0,
+        { op: 'addWatch', path: '~', mode: 0 },
+        { op: 'exists', path: '~', watch: true },
+      ),
+      requestStep(0, setDataRequest, setDataRequest),
     ],
   },
   {
     name: 'unreadable watch events',
     steps: [
-      ask(0, { op: 'exists', path: '~/s', watch: true }),
-      ask(1, create('~/s', [ALICE])),
-      ask(0, { op: 'auth', scheme: 'digest', credential: credentialOf('alice') }),
-      ask(1, { op: 'delete', path: '~/s', version: -1 }),
+      requestStep(0, { op: 'exists', path: '~/s', watch: true }),
+      requestStep(1, create('~/s', [ALICE])),
+      requestStep(0, { op: 'auth', scheme: 'digest', credential: credentialOf('alice') }),
+      requestStep(1, { op: 'delete', path: '~/s', version: -1 }),
     ],
   },
   {
-    name: 'watches on unreadable nodes',
-    steps: [ask(0, create('~/s', [ALICE]), { op: 'addWatch', path: '~/s', mode: 0 })],
+    name: 'watches where nothing may be read',
+    steps: [requestStep(0, create('~/s', [ALICE]), { op: 'addWatch', path: '~/s', mode: 0 })],
   },
   {
-    name: 'unknown permission bits',
-    steps: [ask(0, create('~/a', [{ ...OPEN[0]!, perms: 255 }]))],
+    name: 'permissions that mean nothing',
+    steps: [requestStep(0, create('~/a', [{ ...OPEN_ACL[0]!, perms: 255 }]))],
   },
 ];

@@ -5,38 +5,41 @@
  */
 import type { Value } from '../../../support/zookeeper/answers.js';
 import { getOpcode, OPCODES } from '../../../support/zookeeper/asks.js';
-import type { Entry, Log, Recording } from './player.js';
+import type { ConnectionLog, Entry, Recording } from './player.js';
 import { ZxidPairs } from './zxid-pairs.js';
 
 export interface Difference {
   readonly client: number;
   readonly step: number;
   /** Path of the differing field within the entry, such as "body.result.stat.version". */
-  readonly place: string;
+  readonly fieldPath: string;
   readonly expected: Value;
   readonly found: Value;
   readonly expectedEntry: Entry | undefined;
   readonly foundEntry: Entry | undefined;
 }
 
-interface Place {
+interface EntryPair {
   readonly client: number;
   readonly expected: Entry | undefined;
   readonly found: Entry | undefined;
 }
 
 export function compare(expected: Recording, found: Recording): readonly Difference[] {
-  const pairs = new ZxidPairs();
+  const zxidPairs = new ZxidPairs();
   const length = Math.max(expected.length, found.length);
   const connections = Array.from({ length }, (_, i) => [expected[i], found[i]] as const);
-  const places = connections.flatMap(([a, b]) => placesOf(a, b));
-  places.sort((a, b) => stepOf(a) - stepOf(b));
-  const bodies = places.flatMap((place) => differences(place, pairs));
-  const headers = places.flatMap((place) => headerDifference(place, pairs));
+  const entryPairs = connections.flatMap(([a, b]) => pairEntries(a, b));
+  entryPairs.sort((a, b) => stepOf(a) - stepOf(b));
+  const bodies = entryPairs.flatMap((entryPair) => findBodyDifferences(entryPair, zxidPairs));
+  const headers = entryPairs.flatMap((entryPair) => findHeaderDifference(entryPair, zxidPairs));
   return [...bodies, ...headers].sort((a, b) => a.step - b.step);
 }
 
-function placesOf(expected: Log | undefined, found: Log | undefined): readonly Place[] {
+function pairEntries(
+  expected: ConnectionLog | undefined,
+  found: ConnectionLog | undefined,
+): readonly EntryPair[] {
   const length = Math.max(expected?.entries.length ?? 0, found?.entries.length ?? 0);
   const client = (expected ?? found)!.client;
   return Array.from({ length }, (_, i) => {
@@ -44,30 +47,31 @@ function placesOf(expected: Log | undefined, found: Log | undefined): readonly P
   });
 }
 
-function stepOf({ expected, found }: Place): number {
+function stepOf({ expected, found }: EntryPair): number {
   return Math.min(expected?.step ?? Number.MAX_VALUE, found?.step ?? Number.MAX_VALUE);
 }
 
-function differences(place: Place, pairs: ZxidPairs): Difference[] {
-  const { expected, found } = place;
+function findBodyDifferences(entryPair: EntryPair, zxidPairs: ZxidPairs): Difference[] {
+  const { expected, found } = entryPair;
   if (expected?.what !== found?.what) {
-    return [differenceAt(place, 'what', expected?.what ?? null, found?.what ?? null)];
+    return [createDifference(entryPair, 'what', expected?.what ?? null, found?.what ?? null)];
   }
-  const problems: Difference[] = [];
-  const walk = (a: Value, b: Value, at: string): void => {
+  const mismatches: Difference[] = [];
+  const walk = (a: Value, b: Value, fieldPath: string): void => {
     if (typeof a === 'bigint' && typeof b === 'bigint') {
-      if (!pairs.join(a, b)) problems.push(differenceAt(place, at, a, b));
+      if (!zxidPairs.add(a, b)) mismatches.push(createDifference(entryPair, fieldPath, a, b));
     } else if (isFields(a) && isFields(b)) {
       const names = new Set([...Object.keys(a), ...Object.keys(b)]);
-      for (const name of names) walk(a[name] ?? null, b[name] ?? null, `${at}.${name}`);
-    } else if (a !== b) problems.push(differenceAt(place, at, a, b));
+      for (const name of names) walk(a[name] ?? null, b[name] ?? null, `${fieldPath}.${name}`);
+    } else if (a !== b) mismatches.push(createDifference(entryPair, fieldPath, a, b));
   };
   walk(bodyOf(expected), bodyOf(found), 'body');
-  if (isChange(expected) && isChange(found)) walk(expected.zxid, found.zxid, 'zxid');
-  return problems;
+  if (isSuccessfulWrite(expected) && isSuccessfulWrite(found))
+    walk(expected.zxid, found.zxid, 'zxid');
+  return mismatches;
 }
 
-const CHANGES: ReadonlySet<string> = new Set([
+const WRITE_OPS: ReadonlySet<string> = new Set([
   'create',
   'create2',
   'createContainer',
@@ -81,32 +85,37 @@ const CHANGES: ReadonlySet<string> = new Set([
  * Returns true for the response to a successful write. Its zxid identifies the write itself, not
  * just a state that includes it.
  */
-function isChange(entry: Entry | undefined): entry is Entry & { readonly what: 'answer' } {
-  return entry?.what === 'answer' && entry.kind === 0 && CHANGES.has(entry.ask.op);
+function isSuccessfulWrite(entry: Entry | undefined): entry is Entry & { readonly what: 'answer' } {
+  return entry?.what === 'answer' && entry.kind === 0 && WRITE_OPS.has(entry.ask.op);
 }
 
 /**
  * Compares the zxids in two response headers. Both must be equally recent relative to every write
  * that any client has seen.
  */
-function headerDifference(place: Place, pairs: ZxidPairs): Difference[] {
-  const { expected, found } = place;
+function findHeaderDifference(entryPair: EntryPair, zxidPairs: ZxidPairs): Difference[] {
+  const { expected, found } = entryPair;
   if (expected?.what !== 'answer' || found?.what !== 'answer') return [];
   // Responses to auth requests and to unknown operations do not refer to any state.
   if (getOpcode(expected.ask) === OPCODES.auth || expected.zxid < 0n) return [];
-  if (pairs.isSamePoint(expected.zxid, found.zxid)) return [];
-  return [differenceAt(place, 'zxid', expected.zxid, found.zxid)];
+  if (zxidPairs.isSamePoint(expected.zxid, found.zxid)) return [];
+  return [createDifference(entryPair, 'zxid', expected.zxid, found.zxid)];
 }
 
-function differenceAt(place: Place, at: string, expected: Value, found: Value): Difference {
+function createDifference(
+  entryPair: EntryPair,
+  fieldPath: string,
+  expected: Value,
+  found: Value,
+): Difference {
   return {
-    client: place.client,
-    step: stepOf(place),
-    place: at,
+    client: entryPair.client,
+    step: stepOf(entryPair),
+    fieldPath,
     expected,
     found,
-    expectedEntry: place.expected,
-    foundEntry: place.found,
+    expectedEntry: entryPair.expected,
+    foundEntry: entryPair.found,
   };
 }
 

@@ -12,8 +12,8 @@ import {
   type HandshakeResponse,
   RawClient,
 } from '../../../support/zookeeper/raw-client.js';
-import { Janitor, OPEN } from './janitor.js';
-import { type Greeting, rooted, type Step } from './steps.js';
+import { Janitor, OPEN_ACL } from './janitor.js';
+import { type HandshakeVariant, resolvePaths, type Step } from './steps.js';
 
 export type Entry = { readonly step: number } & (
   | ClientObservation
@@ -21,13 +21,13 @@ export type Entry = { readonly step: number } & (
 );
 
 /** The messages received on one connection, in order. */
-export interface Log {
+export interface ConnectionLog {
   readonly client: number;
   entries: readonly Entry[];
 }
 
 /** The logs of all connections, in the order in which the connections were opened. */
-export type Recording = readonly Readonly<Log>[];
+export type Recording = readonly Readonly<ConnectionLog>[];
 
 interface Client {
   readonly number: number;
@@ -42,11 +42,13 @@ const TIMEOUT_MS = 60_000;
 /**
  * Timeout of a session that is meant to expire: long enough for its few requests to complete first.
  */
-const MORTAL_TIMEOUT_MS = 4_000;
+const EXPIRING_SESSION_TIMEOUT_MS = 4_000;
 const POLL_MS = 50;
-const STATELESS: ReadonlySet<number> = new Set([OPCODES.auth, OPCODES.ping]);
+const OPCODES_WITHOUT_ZXID: ReadonlySet<number> = new Set([OPCODES.auth, OPCODES.ping]);
 const UNIMPLEMENTED = -6;
-const GREETINGS: Readonly<Record<Exclude<Greeting, 'wrong password'>, Partial<Handshake>>> = {
+const HANDSHAKE_OVERRIDES: Readonly<
+  Record<Exclude<HandshakeVariant, 'wrong password'>, Partial<Handshake>>
+> = {
   'unknown session': { session: 12_345n },
   'from the future': { lastZxid: 2n ** 52n },
   'old client': { isReadOnly: undefined },
@@ -55,14 +57,14 @@ const GREETINGS: Readonly<Record<Exclude<Greeting, 'wrong password'>, Partial<Ha
 };
 
 export function play(port: number, root: string, steps: readonly Step[]): Promise<Recording> {
-  return new Player(port, root).play(rooted(steps, root));
+  return new Player(port, root).play(resolvePaths(steps, root));
 }
 
 class Player {
   readonly #port: number;
   readonly #root: string;
   readonly #clients = new Map<number, Client>();
-  readonly #logs: Log[] = [];
+  readonly #logs: ConnectionLog[] = [];
   /** Stable names for session IDs, used in the recording. */
   readonly #sessions = new Map<bigint, string>([[0n, 'none']]);
   #janitor!: Janitor;
@@ -74,105 +76,107 @@ class Player {
   }
 
   async play(steps: readonly Step[]): Promise<Recording> {
-    this.#janitor = await Janitor.hire(this.#port, this.#root);
+    this.#janitor = await Janitor.connect(this.#port, this.#root);
     for (const step of steps) {
-      await this.#do(step, this.#client(step.client));
+      await this.#runStep(step, this.#client(step.client));
       this.#step++;
     }
-    await this.#settle(this.#all);
+    await this.#flushEvents(this.#allClients);
     const recording = this.#logs.map((log) => ({ ...log }));
-    for (const client of this.#all) await this.#close(client);
+    for (const client of this.#allClients) await this.#close(client);
     await this.#janitor.cleanUp();
     return recording;
   }
 
-  #do(step: Step, client: Client): Promise<void> {
+  #runStep(step: Step, client: Client): Promise<void> {
     switch (step.do) {
       case 'ask':
-        return this.#ask(client, step.asks);
+        return this.#send(client, step.asks);
       case 'drop':
         return this.#drop(client);
       case 'take over':
         return this.#takeOver(client);
       case 'close':
-        return this.#unordered(() => this.#close(client));
+        return this.#withSortedEvents(() => this.#close(client));
       case 'expire':
-        return this.#unordered(() => this.#expire(client, step.asks));
+        return this.#withSortedEvents(() => this.#expire(client, step.asks));
       case 'outlive':
-        return this.#unordered(() => this.#outlive(client, step));
+        return this.#withSortedEvents(() => this.#awaitNodeExpiry(client, step));
       case 'greet':
-        return this.#greetAs(client, step.as);
+        return this.#tryHandshake(client, step.as);
       case 'spoil':
-        return this.#spoil(client, step.bytes);
+        return this.#sendCorruptBytes(client, step.bytes);
     }
   }
 
-  get #all(): readonly Client[] {
+  get #allClients(): readonly Client[] {
     return [...this.#clients.values()];
   }
 
   #client(number: number): Client {
-    const known = this.#clients.get(number);
-    if (known !== undefined) return known;
+    const existing = this.#clients.get(number);
+    if (existing !== undefined) return existing;
     const client = { number, connection: undefined, session: NO_SESSION, zxids: [] };
     this.#clients.set(number, client);
     return client;
   }
 
-  async #ask(client: Client, asks: readonly ZkRequest[]): Promise<void> {
-    const connection = await this.#connected(client);
-    if (asks.some((ask) => 'seen' in ask && ask.seen === 'everything')) {
-      await this.#settle([client]);
+  async #send(client: Client, asks: readonly ZkRequest[]): Promise<void> {
+    const connection = await this.#ensureConnected(client);
+    if (asks.some((request) => 'seen' in request && request.seen === 'everything')) {
+      await this.#flushEvents([client]);
     }
-    await connection.ask(asks, (ask) => lastSeen(client, ask));
+    await connection.ask(asks, (request) => lastSeenZxid(client, request));
   }
 
   /**
    * Returns the client's connection. Reconnects with the previous session if needed, or with a new
    * one if that has expired.
    */
-  async #connected(client: Client): Promise<RawClient> {
+  async #ensureConnected(client: Client): Promise<RawClient> {
     if (client.connection !== undefined && !client.connection.isClosed) return client.connection;
     const hadSession = client.session !== NO_SESSION;
     // As in every client library, a new session starts with no last-seen zxid.
     if (!hadSession) client.zxids = [];
-    const welcome = await this.#greet(client, { ...client.session });
-    if (welcome !== undefined) client.session = welcome.session === 0n ? NO_SESSION : welcome;
-    const isOver = welcome?.session === 0n && hadSession;
-    if (isOver) await client.connection!.untilClosed();
-    return isOver ? this.#connected(client) : client.connection!;
+    const handshakeResponse = await this.#handshake(client, { ...client.session });
+    if (handshakeResponse !== undefined)
+      client.session = handshakeResponse.session === 0n ? NO_SESSION : handshakeResponse;
+    const isExpired = handshakeResponse?.session === 0n && hadSession;
+    if (isExpired) await client.connection!.untilClosed();
+    return isExpired ? this.#ensureConnected(client) : client.connection!;
   }
 
-  async #greet(
+  async #handshake(
     client: Client,
-    changes: Partial<Handshake>,
+    overrides: Partial<Handshake>,
   ): Promise<HandshakeResponse | undefined> {
-    const log: Log = { client: client.number, entries: [] };
+    const log: ConnectionLog = { client: client.number, entries: [] };
     this.#logs.push(log);
     const connection = this.#dial(client, log);
     client.connection = connection;
     const lastZxid = client.zxids.at(-1) ?? 0n;
-    const usual = { ...NO_SESSION, timeoutMs: TIMEOUT_MS, lastZxid, isReadOnly: false };
-    const welcome = await connection.sendHandshake({ ...usual, ...changes });
-    if (welcome !== undefined) this.#note(log, { what: 'welcome', body: this.#tell(welcome) });
-    return welcome;
+    const defaults = { ...NO_SESSION, timeoutMs: TIMEOUT_MS, lastZxid, isReadOnly: false };
+    const handshakeResponse = await connection.sendHandshake({ ...defaults, ...overrides });
+    if (handshakeResponse !== undefined)
+      this.#record(log, { what: 'welcome', body: this.#normalizeHandshake(handshakeResponse) });
+    return handshakeResponse;
   }
 
-  #dial(client: Client, log: Log): RawClient {
+  #dial(client: Client, log: ConnectionLog): RawClient {
     return new RawClient(this.#port, {
       nameSession: (id) => this.#sessions.get(id) ?? `unknown ${id}`,
-      onObservation: (heard) => {
-        if (heard.what === 'answer' && showsState(heard)) client.zxids.push(heard.zxid);
-        this.#note(log, heard);
+      onObservation: (message) => {
+        if (message.what === 'answer' && carriesZxid(message)) client.zxids.push(message.zxid);
+        this.#record(log, message);
       },
     });
   }
 
-  #note(log: Log, heard: ClientObservation | { what: 'welcome'; body: Value }): void {
-    log.entries = [...log.entries, { step: this.#step, ...heard }];
+  #record(log: ConnectionLog, message: ClientObservation | { what: 'welcome'; body: Value }): void {
+    log.entries = [...log.entries, { step: this.#step, ...message }];
   }
 
-  #tell({ session, password, timeoutMs, isReadOnly }: HandshakeResponse): Value {
+  #normalizeHandshake({ session, password, timeoutMs, isReadOnly }: HandshakeResponse): Value {
     const name = this.#sessions.get(session) ?? `session ${this.#sessions.size}`;
     this.#sessions.set(session, name);
     const hasPassword = password.some((byte) => byte !== 0);
@@ -186,19 +190,19 @@ class Player {
   }
 
   async #drop(client: Client): Promise<void> {
-    await this.#settle([client]);
+    await this.#flushEvents([client]);
     await client.connection?.abandon();
   }
 
   async #takeOver(client: Client): Promise<void> {
-    const first = await this.#connected(client);
-    await this.#settle([client]);
-    await this.#greet(client, client.session);
+    const first = await this.#ensureConnected(client);
+    await this.#flushEvents([client]);
+    await this.#handshake(client, client.session);
     await first.untilClosed();
   }
 
   async #close(client: Client): Promise<void> {
-    const connection = await this.#connected(client);
+    const connection = await this.#ensureConnected(client);
     await connection.ask([{ op: 'closeSession' }], () => 0n);
     await connection.untilClosed();
     client.session = NO_SESSION;
@@ -210,17 +214,22 @@ class Player {
    */
   async #expire(client: Client, asks: readonly ZkRequest[]): Promise<void> {
     await this.#close(client);
-    const welcome = await this.#greet(client, { timeoutMs: MORTAL_TIMEOUT_MS });
-    client.session = welcome ?? NO_SESSION;
+    const handshakeResponse = await this.#handshake(client, {
+      timeoutMs: EXPIRING_SESSION_TIMEOUT_MS,
+    });
+    client.session = handshakeResponse ?? NO_SESSION;
     const path = `${this.#root}-mortal-${this.#step}`;
-    const mark: ZkRequest = { op: 'create', path, data: '', acl: OPEN, flags: 1 };
-    await this.#ask(client, [...asks, mark]);
+    const createMarker: ZkRequest = { op: 'create', path, data: '', acl: OPEN_ACL, flags: 1 };
+    await this.#send(client, [...asks, createMarker]);
     await client.connection!.abandon();
     await this.#untilGone(path);
   }
 
-  async #outlive(client: Client, { asks, path }: Extract<Step, { do: 'outlive' }>): Promise<void> {
-    await this.#ask(client, asks);
+  async #awaitNodeExpiry(
+    client: Client,
+    { asks, path }: Extract<Step, { do: 'outlive' }>,
+  ): Promise<void> {
+    await this.#send(client, asks);
     await this.#untilGone(path);
   }
 
@@ -232,22 +241,22 @@ class Player {
    * Tries an unusual handshake on a separate connection. If the server accepts it, the session is
    * closed immediately.
    */
-  async #greetAs(client: Client, greeting: Greeting): Promise<void> {
-    await this.#connected(client);
+  async #tryHandshake(client: Client, variant: HandshakeVariant): Promise<void> {
+    await this.#ensureConnected(client);
     await this.#drop(client);
-    const own = { ...client.session, password: Buffer.alloc(16, 7) };
-    const changes = greeting === 'wrong password' ? own : GREETINGS[greeting];
-    const welcome = await this.#greet(client, changes);
+    const wrongPassword = { ...client.session, password: Buffer.alloc(16, 7) };
+    const overrides = variant === 'wrong password' ? wrongPassword : HANDSHAKE_OVERRIDES[variant];
+    const handshakeResponse = await this.#handshake(client, overrides);
     const { connection } = client;
-    if (welcome !== undefined && welcome.session !== 0n) {
+    if (handshakeResponse !== undefined && handshakeResponse.session !== 0n) {
       await connection!.ask([{ op: 'closeSession' }], () => 0n);
     }
     await connection!.untilClosed();
   }
 
-  async #spoil(client: Client, bytes: string): Promise<void> {
-    const connection = await this.#connected(client);
-    await this.#settle([client]);
+  async #sendCorruptBytes(client: Client, bytes: string): Promise<void> {
+    const connection = await this.#ensureConnected(client);
+    await this.#flushEvents([client]);
     await connection.sendInvalidBytes(Buffer.from(bytes, 'hex'));
   }
 
@@ -255,19 +264,19 @@ class Player {
    * Sends a sync from each connected client. Once it completes, all events caused by earlier
    * requests have arrived.
    */
-  async #settle(clients: readonly Client[]): Promise<void> {
+  async #flushEvents(clients: readonly Client[]): Promise<void> {
     const open = clients.filter(({ connection }) => connection?.isClosed === false);
-    await Promise.all(open.map((client) => this.#ask(client, [{ op: 'sync', path: '/' }])));
+    await Promise.all(open.map((client) => this.#send(client, [{ op: 'sync', path: '/' }])));
   }
 
-  async #unordered(act: () => Promise<void>): Promise<void> {
-    await this.#settle(this.#all);
+  async #withSortedEvents(action: () => Promise<void>): Promise<void> {
+    await this.#flushEvents(this.#allClients);
     const before = this.#logs.map(({ entries }) => entries.length);
-    await act();
-    await this.#settle(this.#all);
+    await action();
+    await this.#flushEvents(this.#allClients);
     this.#logs.forEach((log, i) => {
       const from = before[i] ?? 0;
-      log.entries = [...log.entries.slice(0, from), ...eventsSorted(log.entries.slice(from))];
+      log.entries = [...log.entries.slice(0, from), ...sortEvents(log.entries.slice(from))];
     });
   }
 }
@@ -276,19 +285,19 @@ class Player {
  * Returns whether a response carries a zxid that clients track. ZooKeeper puts none in auth, ping
  * and "unimplemented" responses.
  */
-function showsState({ ask, kind }: Extract<ClientObservation, { what: 'answer' }>): boolean {
-  return !STATELESS.has(getOpcode(ask)) && kind !== UNIMPLEMENTED;
+function carriesZxid({ ask, kind }: Extract<ClientObservation, { what: 'answer' }>): boolean {
+  return !OPCODES_WITHOUT_ZXID.has(getOpcode(ask)) && kind !== UNIMPLEMENTED;
 }
 
 /** Sorts the events among themselves and leaves the responses in their positions. */
-function eventsSorted(entries: readonly Entry[]): Entry[] {
+function sortEvents(entries: readonly Entry[]): Entry[] {
   const events = entries.filter(({ what }) => what === 'event');
   const byBody = (entry: Entry): string => ('body' in entry ? JSON.stringify(entry.body) : '');
   events.sort((a, b) => (byBody(a) < byBody(b) ? -1 : 1));
   return entries.map((entry) => (entry.what === 'event' ? events.shift()! : entry));
 }
 
-function lastSeen(client: Client, ask: ZkRequest): bigint {
-  if (!('seen' in ask) || ask.seen === 'nothing') return 0n;
-  return client.zxids.at(ask.seen === 'everything' ? -1 : -1 - ask.seen) ?? 0n;
+function lastSeenZxid(client: Client, request: ZkRequest): bigint {
+  if (!('seen' in request) || request.seen === 'nothing') return 0n;
+  return client.zxids.at(request.seen === 'everything' ? -1 : -1 - request.seen) ?? 0n;
 }

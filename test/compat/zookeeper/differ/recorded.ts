@@ -12,31 +12,34 @@ import type { Step } from './steps.js';
  * Opcodes that cannot be replayed, because their requests contain zxids of the server used for the
  * recording.
  */
-const BOUND: ReadonlySet<number> = new Set([OPCODES.setWatches, OPCODES.setWatches2]);
+const UNREPLAYABLE_OPCODES: ReadonlySet<number> = new Set([
+  OPCODES.setWatches,
+  OPCODES.setWatches2,
+]);
 
 const READS = ['exists', 'getData', 'getChildren', 'getChildren2'] as const;
 
-export function stepsSaid(client: string): readonly Step[] {
-  const asked = readCapture(client).filter(
+export function loadRecordedSteps(client: string): readonly Step[] {
+  const requests = readCapture(client).filter(
     ({ sender, isConnect }) => sender === 'client' && !isConnect,
   );
-  return asked.filter(({ frame }) => !BOUND.has(opcodeIn(frame))).map(stepOf);
+  return requests.filter(({ frame }) => !UNREPLAYABLE_OPCODES.has(readOpcode(frame))).map(toStep);
 }
 
-const opcodeIn = (frame: Buffer): number => frame.readInt32BE(4);
+const readOpcode = (frame: Buffer): number => frame.readInt32BE(4);
 
-function stepOf({ connection, frame }: CapturedFrame): Step {
-  const [client, opcode] = [Number(connection), opcodeIn(frame)];
+function toStep({ connection, frame }: CapturedFrame): Step {
+  const [client, opcode] = [Number(connection), readOpcode(frame)];
   if (opcode === OPCODES.closeSession) return { do: 'close', client };
-  return { do: 'ask', client, asks: [askOf(opcode, frame.subarray(8))] };
+  return { do: 'ask', client, asks: [decodeRequest(opcode, frame.subarray(8))] };
 }
 
 /**
  * Decodes read requests, because the differences allowed for them depend on their path. Other
  * requests are replayed as raw bytes.
  */
-function askOf(opcode: number, body: Buffer): ZkRequest {
-  const op = READS.find((one) => OPCODES[one] === opcode);
+function decodeRequest(opcode: number, body: Buffer): ZkRequest {
+  const op = READS.find((name) => OPCODES[name] === opcode);
   if (op === undefined) return { op: 'raw', opcode, body: body.toString('hex') };
   const reader = new WireReader(body);
   return { op, path: reader.text(), watch: reader.flag() };

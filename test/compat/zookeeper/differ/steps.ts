@@ -27,12 +27,12 @@ export type Step =
       readonly asks: readonly ZkRequest[];
       readonly path: string;
     }
-  | { readonly do: 'greet'; readonly client: number; readonly as: Greeting }
+  | { readonly do: 'greet'; readonly client: number; readonly as: HandshakeVariant }
   /** Writes raw bytes, given in hex, without any framing. */
   | { readonly do: 'spoil'; readonly client: number; readonly bytes: string };
 
 /** Handshakes that the server rejects, or that differ from those of current clients. */
-export type Greeting =
+export type HandshakeVariant =
   | 'wrong password'
   | 'unknown session'
   | 'from the future'
@@ -40,10 +40,10 @@ export type Greeting =
   | 'short timeout'
   | 'long timeout';
 
-export function rooted(steps: readonly Step[], root: string): readonly Step[] {
+export function resolvePaths(steps: readonly Step[], root: string): readonly Step[] {
   return JSON.parse(JSON.stringify(steps).replaceAll('"~', `"${root}`)) as Step[];
 }
 
-export function requestsOf(steps: readonly Step[]): number {
+export function countRequests(steps: readonly Step[]): number {
   return steps.reduce((sum, step) => sum + ('asks' in step ? step.asks.length : 1), 0);
 }

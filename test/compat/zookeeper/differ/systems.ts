@@ -7,35 +7,35 @@ import { TestCluster } from '../../../support/cluster.js';
 import { until } from '../../../support/drill.js';
 import { freePorts } from '../../../support/ports.js';
 import { startStandalone } from '../../../support/zookeeper/standalone.js';
-import type { Systems } from './differ.js';
+import type { ServerPorts } from './differ.js';
 import { Janitor } from './janitor.js';
 
-export type OnEnd = (end: () => Promise<void>) => void;
+export type RegisterCleanup = (cleanup: () => Promise<void>) => void;
 
-export async function startSystems(onEnd: OnEnd): Promise<Systems> {
-  const isProof = process.env.ROLLCALL_TEST_AGAINST === 'zookeeper';
+export async function startServers(onEnd: RegisterCleanup): Promise<ServerPorts> {
+  const isSelfCheck = process.env.ROLLCALL_TEST_AGAINST === 'zookeeper';
   const [expected, found] = await Promise.all([
     startZooKeeper(onEnd),
-    isProof ? startZooKeeper(onEnd) : startRollcall(onEnd),
+    isSelfCheck ? startZooKeeper(onEnd) : startRollcall(onEnd),
   ]);
   return { expected, found };
 }
 
-async function startZooKeeper(onEnd: OnEnd): Promise<number> {
+async function startZooKeeper(onEnd: RegisterCleanup): Promise<number> {
   const { port, stop } = await startStandalone();
   onEnd(stop);
   // ZooKeeper does not count its built-in /zookeeper node among the root's created children. Create
   // and delete one node to align the counter with Rollcall's.
-  const janitor = await Janitor.hire(port, '/counted');
+  const janitor = await Janitor.connect(port, '/counted');
   await janitor.cleanUp();
   return port;
 }
 
-async function startRollcall(onEnd: OnEnd): Promise<number> {
+async function startRollcall(onEnd: RegisterCleanup): Promise<number> {
   const [port] = (await freePorts(1)) as [number];
   const flags = ['--zookeeper', '--zookeeper-port', String(port)];
   await TestCluster.start({ members: 1, flags, onEnd });
-  await until(() => Janitor.isWelcome(port), 'the ZooKeeper adapter accepts sessions');
-  await until(() => Janitor.keepsNull(port), 'the cluster version has been raised');
+  await until(() => Janitor.acceptsSessions(port), 'the ZooKeeper adapter accepts sessions');
+  await until(() => Janitor.preservesNull(port), 'the cluster version has been raised');
   return port;
 }

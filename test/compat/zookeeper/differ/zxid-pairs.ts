@@ -8,14 +8,15 @@ export class ZxidPairs {
   readonly #pairs: (readonly [bigint, bigint])[] = [];
 
   /** Records that `a` corresponds to `b`. Returns false if that contradicts the existing pairs. */
-  join(a: bigint, b: bigint): boolean {
+  add(a: bigint, b: bigint): boolean {
     // Zxid 0 stands for the state before the first write and matches only 0.
     if (a === 0n || b === 0n) return a === b;
-    const at = this.#after(0, a - 1n);
-    const next = this.#pairs[at];
+    const index = this.#upperBound(0, a - 1n);
+    const next = this.#pairs[index];
     if (next?.[0] === a) return next[1] === b;
-    const isBetween = (this.#pairs[at - 1]?.[1] ?? -1n) < b && (next === undefined || b < next[1]);
-    if (isBetween) this.#pairs.splice(at, 0, [a, b]);
+    const isBetween =
+      (this.#pairs[index - 1]?.[1] ?? -1n) < b && (next === undefined || b < next[1]);
+    if (isBetween) this.#pairs.splice(index, 0, [a, b]);
     return isBetween;
   }
 
@@ -24,11 +25,11 @@ export class ZxidPairs {
    * history.
    */
   isSamePoint(a: bigint, b: bigint): boolean {
-    return this.#after(0, a) === this.#after(1, b);
+    return this.#upperBound(0, a) === this.#upperBound(1, b);
   }
 
   /** Returns the index of the first pair whose zxid on `side` is greater than `zxid`. */
-  #after(side: 0 | 1, zxid: bigint): number {
+  #upperBound(side: 0 | 1, zxid: bigint): number {
     let [low, high] = [0, this.#pairs.length];
     while (low < high) {
       const middle = (low + high) >> 1;

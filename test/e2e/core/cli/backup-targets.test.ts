@@ -13,25 +13,25 @@ import { temporaryDirectory } from '../../../support/temporary-directory.js';
 const execFile = promisify(start);
 
 test('writeBackup writes into a pipe or device instead of replacing it with a regular file', async () => {
-  const folder = temporaryDirectory();
-  await writeBackup(join(folder, 'whole'), generateBackupBlocks(createSampleState()));
-  const whole = readFileSync(join(folder, 'whole'));
-  const pipe = join(folder, 'pipe');
+  const dir = temporaryDirectory();
+  await writeBackup(join(dir, 'whole'), generateBackupBlocks(createSampleState()));
+  const expectedBytes = readFileSync(join(dir, 'whole'));
+  const pipe = join(dir, 'pipe');
   execFileSync('mkfifo', [pipe]);
-  const reading = execFile('cat', [pipe], { encoding: 'buffer', timeout: 10_000 });
+  const pipeReader = execFile('cat', [pipe], { encoding: 'buffer', timeout: 10_000 });
   await writeBackup(pipe, generateBackupBlocks(createSampleState()));
   expect(lstatSync(pipe).isFIFO()).toBe(true);
-  expect((await reading).stdout.equals(whole)).toBe(true);
+  expect((await pipeReader).stdout.equals(expectedBytes)).toBe(true);
 });
 
 test('writeBackup leaves no partial file when the disk is full', async (context) => {
   skipIfMissing(context, tmpfsMissing);
   const disk = SmallDisk.mount('tmpfs', 64 * 1024);
-  async function* large() {
+  async function* oversizedBackup() {
     yield* generateBackupBlocks(createSampleState());
     yield new Uint8Array(100_000);
   }
-  const saved = writeBackup(join(disk.path, 'roll'), large());
-  await expect(saved).rejects.toMatchObject({ code: 'ENOSPC' });
+  const pendingSave = writeBackup(join(disk.path, 'roll'), oversizedBackup());
+  await expect(pendingSave).rejects.toMatchObject({ code: 'ENOSPC' });
   expect(readdirSync(disk.path)).toEqual([]);
 });

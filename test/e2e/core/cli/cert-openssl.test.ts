@@ -9,13 +9,13 @@ const { pathOf } = setUpCertCommand();
 
 it('a member certificate passes openssl’s strict verification as server and client, by host name and by IP', (context) => {
   skipIfMissing(context, opensslMissing);
-  const verify = (...terms: string[]) =>
+  const verify = (...args: string[]) =>
     execFileSync('openssl', [
       'verify',
       '-x509_strict',
       '-CAfile',
       pathOf('ca.crt'),
-      ...terms,
+      ...args,
       pathOf('r1.crt'),
     ]).toString();
   expect(verify('-purpose', 'sslserver', '-verify_hostname', 'r1.example')).toMatch(/: OK\n$/);

@@ -20,8 +20,8 @@ import { DURATION, normalizeOutput } from '../../../support/process-output.js';
 import { type Process, Processes } from '../../../support/processes.js';
 
 const processes = new Processes();
-const FAST = '--check-interval 100ms --check-timeout 200ms --check-fall 2'.split(' ');
-const PATIENCE = { timeout: 15_000, interval: 25 };
+const FAST_CHECK_FLAGS = '--check-interval 100ms --check-timeout 200ms --check-fall 2'.split(' ');
+const POLL_OPTIONS = { timeout: 15_000, interval: 25 };
 
 let closeCluster: () => Promise<void>;
 let client: Client;
@@ -50,84 +50,84 @@ function register(service: string, port: number, ...options: string[]): Process 
     '--port',
     `${port}`,
     ...options,
-    ...FAST,
+    ...FAST_CHECK_FLAGS,
   );
 }
 
-async function stateOf(service: string): Promise<string | undefined> {
+async function getState(service: string): Promise<string | undefined> {
   const { instances } = await client.instances(service);
   return instances.find(({ id }) => id === 'a')?.state;
 }
 
-async function until(service: string, state: string | undefined): Promise<void> {
-  await expect.poll(() => stateOf(service), PATIENCE).toBe(state);
+async function waitForState(service: string, state: string | undefined): Promise<void> {
+  await expect.poll(() => getState(service), POLL_OPTIONS).toBe(state);
 }
 
 describe('an already running server', () => {
   it('`register --check` sets UP and DOWN from an HTTP check, and deregisters on exit', async () => {
-    let answer = (response: ServerResponse): unknown => response.writeHead(503).end();
-    const port = await startHttpServer((_, response) => void answer(response));
+    let respond = (response: ServerResponse): unknown => response.writeHead(503).end();
+    const port = await startHttpServer((_, response) => void respond(response));
     const registrar = register('http', port, '--check', '/health');
-    await until('http', 'STARTING');
-    answer = (response) => response.end('well');
-    await until('http', 'UP');
-    answer = (response) => response.writeHead(500).end();
-    await until('http', 'DOWN');
-    answer = (response) => response.end('well');
-    await until('http', 'UP');
+    await waitForState('http', 'STARTING');
+    respond = (response) => response.end('well');
+    await waitForState('http', 'UP');
+    respond = (response) => response.writeHead(500).end();
+    await waitForState('http', 'DOWN');
+    respond = (response) => response.end('well');
+    await waitForState('http', 'UP');
     // Accept the request but never respond.
-    answer = () => undefined;
-    await until('http', 'DOWN');
+    respond = () => undefined;
+    await waitForState('http', 'DOWN');
     // Wait for the log line before sending the signal. It is printed only after the cluster
     // responds, and the signal would cancel that call.
-    await expect.poll(() => registrar.err, PATIENCE).toMatch(/DOWN\b.*\b200ms\b.*\n$/);
+    await expect.poll(() => registrar.err, POLL_OPTIONS).toMatch(/DOWN\b.*\b200ms\b.*\n$/);
     registrar.kill('SIGINT');
     const { code, err } = await registrar.ended;
     expect(code).toBe(0);
     expect(err).toMatch(/http\/a DOWN\b.*\b500\b/);
     expect(err).toMatch(/http\/a DOWN\b.*\b200ms\b/);
-    await until('http', undefined);
+    await waitForState('http', undefined);
   });
 
   it('`register --check tcp://` sets UP and DOWN from whether the port accepts connections', async () => {
     const port = await findClosedPort();
     register('tcp', port, '--check', `tcp://127.0.0.1:${port}`);
-    await until('tcp', 'STARTING');
+    await waitForState('tcp', 'STARTING');
     const first = createServer((socket) => socket.end()).listen(port, '127.0.0.1');
-    await until('tcp', 'UP');
+    await waitForState('tcp', 'UP');
     first.close();
-    await until('tcp', 'DOWN');
+    await waitForState('tcp', 'DOWN');
     await listen(
       createServer((socket) => socket.end()),
       port,
     );
-    await until('tcp', 'UP');
+    await waitForState('tcp', 'UP');
   });
 
   it('`register --check grpc://` sets UP and DOWN from the gRPC health service', async () => {
     const health = new HealthImplementation({ 'a.B': 'SERVING' });
     const { port } = await startGrpcServer(health);
     register('grpc', port, '--check', `grpc://127.0.0.1:${port}/a.B`);
-    await until('grpc', 'UP');
+    await waitForState('grpc', 'UP');
     health.setStatus('a.B', 'NOT_SERVING');
-    await until('grpc', 'DOWN');
+    await waitForState('grpc', 'DOWN');
     health.setStatus('a.B', 'SERVING');
-    await until('grpc', 'UP');
+    await waitForState('grpc', 'UP');
   });
 
   it('`register` exits with code 1 and reports REPLACED when its instance is taken over', async () => {
     const port = await startHttpServer((_, response) => response.end());
-    const former = register('taken', port, '--check', '/');
-    await until('taken', 'UP');
+    const oldRegistrar = register('taken', port, '--check', '/');
+    await waitForState('taken', 'UP');
     register('taken', await findClosedPort(), '--check', '/', '--takeover');
-    const { code, err } = await former.ended;
+    const { code, err } = await oldRegistrar.ended;
     expect(code).toBe(1);
     expect(err).toMatch(/taken\/a.*REPLACED/);
-    await until('taken', 'STARTING');
+    await waitForState('taken', 'STARTING');
   });
 });
 
-const SERVER = `
+const SERVER_SCRIPT = `
   let status = 200;
   process.on('SIGUSR2', () => (status = 503));
   const { createServer } = require('node:http');
@@ -136,76 +136,89 @@ const SERVER = `
 
 describe('a wrapped command', () => {
   it('a wrapped command’s state follows its health check, and it drains before it receives SIGTERM', async () => {
-    const words = ['--id', 'a', '--check', '/health', ...FAST, '--', 'node', '-e', SERVER];
-    const registrar = processes.start('register', 'wrapped', ...words);
-    const line = await registrar.until(({ lines }) => lines.find((each) => each.startsWith('pid')));
-    await until('wrapped', 'UP');
+    const args = [
+      '--id',
+      'a',
+      '--check',
+      '/health',
+      ...FAST_CHECK_FLAGS,
+      '--',
+      'node',
+      '-e',
+      SERVER_SCRIPT,
+    ];
+    const registrar = processes.start('register', 'wrapped', ...args);
+    const line = await registrar.until(({ lines }) =>
+      lines.find((outputLine) => outputLine.startsWith('pid')),
+    );
+    await waitForState('wrapped', 'UP');
     process.kill(Number(line.split(' ')[1]), 'SIGUSR2');
-    await until('wrapped', 'DOWN');
+    await waitForState('wrapped', 'DOWN');
     registrar.kill('SIGTERM');
     expect((await registrar.ended).code).toBe(143);
     expect(registrar.err).toMatch(/wrapped.*SIGTERM.*draining/i);
-    await until('wrapped', undefined);
+    await waitForState('wrapped', undefined);
   });
 });
 
 describe('a static instance', () => {
   it('a static instance stays registered after `register --static` exits, until it is deregistered', async () => {
-    const words = ['static', '--id', 'a', '--port', '80', '--static', '--tag', 'v=1'];
-    words.push('--named-port', 'metrics=9100', '--zone', 'a', '--weight', '5', '--state', 'DOWN');
-    const { code, out } = await processes.run('register', ...words);
+    const args = ['static', '--id', 'a', '--port', '80', '--static', '--tag', 'v=1'];
+    args.push('--named-port', 'metrics=9100', '--zone', 'a', '--weight', '5', '--state', 'DOWN');
+    const { code, out } = await processes.run('register', ...args);
     expect(code).toBe(0);
     expect(out).toContain('rollcall deregister static/a');
-    const shown = await processes.run('instances', 'static', '-o', 'yaml');
-    const told = {
+    const listing = await processes.run('instances', 'static', '-o', 'yaml');
+    const expectedFields = {
       tags: { v: '1' },
       ports: { metrics: 9100 },
       zone: 'a',
       weight: 5,
       state: 'DOWN',
     };
-    expect(parse(shown.out)).toMatchObject([told]);
-    const dry = await processes.run('register', ...words, '--dry-run');
-    expect(dry.out).toContain('static');
+    expect(parse(listing.out)).toMatchObject([expectedFields]);
+    const dryRun = await processes.run('register', ...args, '--dry-run');
+    expect(dryRun.out).toContain('static');
     await client.deregister('static', 'a');
-    expect(await stateOf('static')).toBeUndefined();
+    expect(await getState('static')).toBeUndefined();
   });
 
   it('a static instance follows its health check, and keeps its last state when `register` exits', async () => {
     let status = 200;
     const port = await startHttpServer((_, response) => response.writeHead(status).end());
-    const keeper = register('kept', port, '--static', '--check', '/');
-    await until('kept', 'UP');
+    const checkProcess = register('kept', port, '--static', '--check', '/');
+    await waitForState('kept', 'UP');
     status = 500;
-    await until('kept', 'DOWN');
-    keeper.kill('SIGTERM');
-    const { code, err } = await keeper.ended;
+    await waitForState('kept', 'DOWN');
+    checkProcess.kill('SIGTERM');
+    const { code, err } = await checkProcess.ended;
     expect(code).toBe(0);
     expect(normalizeOutput(err.trimEnd().split('\n').at(-1))).toMatchInlineSnapshot(
       `"rollcall: kept/a stays DOWN"`,
     );
-    expect(await stateOf('kept')).toBe('DOWN');
+    expect(await getState('kept')).toBe('DOWN');
   });
 });
 
 describe('a server behind NAT or port mapping', () => {
-  const outer = '203.0.113.7:32768';
-  const URL_THERE = `http://${outer}`;
-  const urlOf = async (service: string) => (await client.instances(service)).instances[0]?.url;
+  const advertisedAddress = '203.0.113.7:32768';
+  const ADVERTISED_URL = `http://${advertisedAddress}`;
+  const getUrl = async (service: string) => (await client.instances(service)).instances[0]?.url;
 
   it('`register --advertise` checks the local port but registers the advertised address', async () => {
     const port = await startHttpServer((_, response) => response.end());
-    register('outer', port, '--advertise', outer, '--check', '/health');
-    await until('outer', 'UP');
-    expect(await urlOf('outer')).toBe(URL_THERE);
+    register('outer', port, '--advertise', advertisedAddress, '--check', '/health');
+    await waitForState('outer', 'UP');
+    expect(await getUrl('outer')).toBe(ADVERTISED_URL);
   });
 
   it('a wrapped command with --advertise turns UP once it listens on its local port', async () => {
-    const serve = "require('http').createServer((_, to) => to.end()).listen(process.env.PORT)";
-    const words = ['--advertise', outer, '--', process.execPath, '-e', serve];
-    processes.start('register', 'outer-wrapped', '--id', 'a', ...words);
-    await until('outer-wrapped', 'UP');
-    expect(await urlOf('outer-wrapped')).toBe(URL_THERE);
+    const serverScript =
+      "require('http').createServer((_, to) => to.end()).listen(process.env.PORT)";
+    const args = ['--advertise', advertisedAddress, '--', process.execPath, '-e', serverScript];
+    processes.start('register', 'outer-wrapped', '--id', 'a', ...args);
+    await waitForState('outer-wrapped', 'UP');
+    expect(await getUrl('outer-wrapped')).toBe(ADVERTISED_URL);
   });
 
   it('`register --advertise` rejects a value that is not HOST:PORT', async () => {
@@ -219,12 +232,12 @@ describe('a dry run', () => {
   it('`register --dry-run` shows who holds the ID, fails as a real run would, and changes nothing', async () => {
     const port = await startHttpServer((_, response) => response.end());
     register('dry', port);
-    await until('dry', 'UP');
-    const words = ['register', 'dry', '--id', 'a', '--port', '1', '--dry-run'];
-    const refused = await processes.run(...words);
-    expect(refused.code).toBe(1);
-    expect(refused.out).toContain(`127.0.0.1:${port}`);
-    expect(normalizeOutput(refused.out, { duration: DURATION })).toMatchInlineSnapshot(`
+    await waitForState('dry', 'UP');
+    const args = ['register', 'dry', '--id', 'a', '--port', '1', '--dry-run'];
+    const conflictingRun = await processes.run(...args);
+    expect(conflictingRun.code).toBe(1);
+    expect(conflictingRun.out).toContain(`127.0.0.1:${port}`);
+    expect(normalizeOutput(conflictingRun.out, { duration: DURATION })).toMatchInlineSnapshot(`
       "would register dry/a
         at       http://127.0.0.1:1
         because  the whole cluster runs on this machine
@@ -234,10 +247,10 @@ describe('a dry run', () => {
         its id   held by 127.0.0.1:<port>, UP since rev <revision>, session <session> (rollcall register pid <pid> on <host>)
         so       the id is in use by a live registration: 127.0.0.1:<port>"
     `);
-    expect(refused.err).toContain('--takeover');
-    const allowed = await processes.run(...words, '--takeover');
-    expect(allowed.code).toBe(0);
-    expect(normalizeOutput(allowed.out, { duration: DURATION })).toMatchInlineSnapshot(`
+    expect(conflictingRun.err).toContain('--takeover');
+    const takeoverRun = await processes.run(...args, '--takeover');
+    expect(takeoverRun.code).toBe(0);
+    expect(normalizeOutput(takeoverRun.out, { duration: DURATION })).toMatchInlineSnapshot(`
       "would register dry/a
         at       http://127.0.0.1:1
         because  the whole cluster runs on this machine
@@ -251,13 +264,13 @@ describe('a dry run', () => {
   });
 
   it('`register --dry-run` reports that only local checks ran when the cluster is unreachable', async () => {
-    const line = ['--endpoints', '127.0.0.1:1', 'register', 'dry', '--dry-run'];
-    const { code, err, out } = await processes.run(...line, '--port', '1');
+    const baseArgs = ['--endpoints', '127.0.0.1:1', 'register', 'dry', '--dry-run'];
+    const { code, err, out } = await processes.run(...baseArgs, '--port', '1');
     expect({ code, out }).toEqual({ code: 3, out: '' });
     expect(normalizeOutput(err)).toMatchInlineSnapshot(`
       "error: the local checks passed, but the cluster did not respond: no member responded in time at 127.0.0.1:1
         hint: see whether its members run, or name the client addresses (port 8655) of others with --endpoints or ROLLCALL_ENDPOINTS; \`rollcall dev\` starts a cluster to try things out"
     `);
-    expect((await processes.run(...line, '--port', '0')).code).toBe(2);
+    expect((await processes.run(...baseArgs, '--port', '0')).code).toBe(2);
   });
 });

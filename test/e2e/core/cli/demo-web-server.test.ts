@@ -24,18 +24,18 @@ test('a demo server stopped before its registration is confirmed still drains an
 
   const server = spawn(process.execPath, [PROGRAM, proxy.address, 'blue'], { stdio: 'inherit' });
   onTestFinished(() => void server.kill('SIGKILL'));
-  const seen: string[] = [];
+  const steps: string[] = [];
   for await (const event of client.watchInstances('web')) {
-    seen.push(...stepOf(event));
+    steps.push(...toSteps(event));
     if (event.type === 'join') server.kill('SIGTERM');
     if (event.type === 'leave') break;
   }
-  expect(seen).toEqual(['join', 'DRAINING', 'closed']);
+  expect(steps).toEqual(['join', 'DRAINING', 'closed']);
   if (server.exitCode === null) await once(server, 'exit');
   expect(server.exitCode).toBe(0);
 });
 
-function stepOf(event: InstanceEvent): string[] {
+function toSteps(event: InstanceEvent): string[] {
   if (event.type === 'change') return [event.instance.state];
   if (event.type === 'leave') return [event.reason];
   return event.type === 'join' ? ['join'] : [];

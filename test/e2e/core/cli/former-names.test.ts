@@ -4,8 +4,8 @@ import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 
 const main = fileURLToPath(new URL('../../../../dist/cli/main.js', import.meta.url));
-const run = (...line: string[]) =>
-  execFileSync(process.execPath, [main, ...line], { encoding: 'utf8' });
+const run = (...args: string[]) =>
+  execFileSync(process.execPath, [main, ...args], { encoding: 'utf8' });
 
 it('--help and tab completion accept a command’s former name', () => {
   expect(run('member', 'transfer-leader', '--help')).toContain('rollcall members transfer-leader');

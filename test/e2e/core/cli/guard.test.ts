@@ -5,15 +5,15 @@
 import { expect, it } from 'vitest';
 import { startGuarded } from '../../../../src/cli/exec/run.js';
 
-const shell = (script: string, environment: NodeJS.ProcessEnv = process.env) =>
+const runShell = (script: string, environment: NodeJS.ProcessEnv = process.env) =>
   startGuarded(['sh', '-c', script], environment);
 
 it('startGuarded passes the command’s exit code through', async () => {
-  expect(await shell('exit 7').exited).toBe(7);
+  expect(await runShell('exit 7').exited).toBe(7);
 });
 
 it('startGuarded reports termination by a signal as 128 plus the signal number', async () => {
-  expect(await shell('kill -9 $$').exited).toBe(137);
+  expect(await runShell('kill -9 $$').exited).toBe(137);
 });
 
 it('startGuarded returns 127 for a command that does not exist', async () => {
@@ -28,15 +28,15 @@ it('startGuarded passes arguments without word splitting or expansion', async ()
 });
 
 it('startGuarded runs the command with the given environment', async () => {
-  expect(await shell('[ "$PORT" = 4711 ]', { ...process.env, PORT: '4711' }).exited).toBe(0);
+  expect(await runShell('[ "$PORT" = 4711 ]', { ...process.env, PORT: '4711' }).exited).toBe(0);
 });
 
 it('a guarded command does not inherit the guard’s pipe to the parent process', async () => {
-  expect(await shell('[ ! -e /dev/fd/3 ]').exited).toBe(0);
+  expect(await runShell('[ ! -e /dev/fd/3 ]').exited).toBe(0);
 });
 
 it('startGuarded delivers signals to the command itself', async () => {
-  const command = shell('trap "exit 5" TERM; while :; do sleep 0.05; done');
+  const command = runShell('trap "exit 5" TERM; while :; do sleep 0.05; done');
   const timer = setInterval(() => command.signal('SIGTERM'), 50);
   expect(await command.exited.finally(() => clearInterval(timer))).toBe(5);
 });

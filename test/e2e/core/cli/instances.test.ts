@@ -21,7 +21,7 @@ interface Line {
  * The instance whose `register` process is restarted within its grace period. The other instances
  * use the default grace period.
  */
-const PATIENT = 'c';
+const LONG_GRACE_ID = 'c';
 const GRACE_MS = 6_000;
 
 const processes = new Processes();
@@ -34,7 +34,7 @@ beforeAll(async () => {
   processes.endpoints = cluster.endpoints;
   ports = await freePorts(4);
   watch = processes.start('watch', 'web', '-o', 'json');
-  await seen((line) => line.type === 'snapshot');
+  await waitForEvent((line) => line.type === 'snapshot');
 });
 
 afterAll(async () => {
@@ -42,16 +42,16 @@ afterAll(async () => {
   await closeCluster();
 });
 
-function linesOf(process: Process): Line[] {
+function parseLines(process: Process): Line[] {
   return process.lines.map((text) => JSON.parse(text) as Line);
 }
 
-function seen(wanted: (line: Line) => boolean, after = 0): Promise<Line> {
-  return watch.until((process) => linesOf(process).slice(after).find(wanted));
+function waitForEvent(predicate: (line: Line) => boolean, after = 0): Promise<Line> {
+  return watch.until((process) => parseLines(process).slice(after).find(predicate));
 }
 
-function linesAbout(id: string, after: number): string[] {
-  return linesOf(watch)
+function listEventTypes(id: string, after: number): string[] {
+  return parseLines(watch)
     .slice(after)
     .filter((line) => line.instance?.id === id)
     .map((line) => line.type);
@@ -61,7 +61,7 @@ function register(id: string, port: number): Process {
   const options = ['--id', id, '--port', String(port)];
   // Use a longer grace period, because the restarted process must start within it even on a busy
   // machine.
-  if (id === PATIENT) options.push('--grace', `${GRACE_MS}ms`);
+  if (id === LONG_GRACE_ID) options.push('--grace', `${GRACE_MS}ms`);
   return processes.start('register', 'web', ...options, '--', 'sleep', '600');
 }
 
@@ -71,10 +71,10 @@ describe('the instance list', () => {
   it('`watch` starts with a snapshot, and then reports joins in order with the state STARTING', async () => {
     for (const [i, id] of ['a', 'b', 'c'].entries()) {
       registrars.set(id, register(id, ports[i]!));
-      const join = await seen((line) => line.type === 'join' && line.instance?.id === id);
+      const join = await waitForEvent((line) => line.type === 'join' && line.instance?.id === id);
       expect(join.instance).toMatchObject({ id, port: ports[i], state: 'STARTING' });
     }
-    const lines = linesOf(watch);
+    const lines = parseLines(watch);
     expect(lines[0]).toMatchObject({ type: 'snapshot', instances: [] });
     const revisions = lines.map(({ revision }) => revision);
     expect(revisions).toEqual([...revisions].sort((x, y) => x - y));
@@ -90,34 +90,37 @@ describe('the instance list', () => {
   });
 
   it('an instance is deregistered within 2.6 seconds after its `register` process is killed', async () => {
-    const before = linesOf(watch).length;
-    const killed = performance.now();
+    const linesBefore = parseLines(watch).length;
+    const killedAtMs = performance.now();
     registrars.get('a')!.kill('SIGKILL');
-    const leave = await seen((line) => line.type === 'leave', before);
-    expect(performance.now() - killed).toBeLessThan(2_600);
+    const leave = await waitForEvent((line) => line.type === 'leave', linesBefore);
+    expect(performance.now() - killedAtMs).toBeLessThan(2_600);
     expect(leave).toMatchObject({ reason: 'disconnected', instance: { id: 'a' } });
   });
 
   it('a `register` process restarted within its grace period keeps its position and causes only one change event', async () => {
-    const before = linesOf(watch).length;
-    const killed = performance.now();
-    registrars.get(PATIENT)!.kill('SIGKILL');
-    registrars.set(PATIENT, register(PATIENT, ports[2]!));
-    await seen((line) => line.type === 'change' && line.instance?.id === PATIENT, before);
+    const linesBefore = parseLines(watch).length;
+    const killedAtMs = performance.now();
+    registrars.get(LONG_GRACE_ID)!.kill('SIGKILL');
+    registrars.set(LONG_GRACE_ID, register(LONG_GRACE_ID, ports[2]!));
+    await waitForEvent(
+      (line) => line.type === 'change' && line.instance?.id === LONG_GRACE_ID,
+      linesBefore,
+    );
     // Wait until the first process's grace period has passed. No further event may follow.
-    const leftMs = killed + GRACE_MS + 500 - performance.now();
-    await new Promise((resolve) => setTimeout(resolve, leftMs));
-    expect(linesAbout(PATIENT, before)).toEqual(['change']);
+    const remainingMs = killedAtMs + GRACE_MS + 500 - performance.now();
+    await new Promise((resolve) => setTimeout(resolve, remainingMs));
+    expect(listEventTypes(LONG_GRACE_ID, linesBefore)).toEqual(['change']);
   });
 
   it('an instance expires 9.3 to 10.6 seconds after its `register` process gets SIGSTOP', async () => {
-    const before = linesOf(watch).length;
-    const stopped = performance.now();
+    const linesBefore = parseLines(watch).length;
+    const stoppedAtMs = performance.now();
     registrars.get('b')!.kill('SIGSTOP');
-    const leave = await seen((line) => line.type === 'leave', before);
-    const took = performance.now() - stopped;
+    const leave = await waitForEvent((line) => line.type === 'leave', linesBefore);
+    const elapsedMs = performance.now() - stoppedAtMs;
     expect(leave).toMatchObject({ reason: 'expired', instance: { id: 'b' } });
-    expect(took).toBeGreaterThan(9_300);
-    expect(took).toBeLessThan(10_600);
+    expect(elapsedMs).toBeGreaterThan(9_300);
+    expect(elapsedMs).toBeLessThan(10_600);
   });
 });

@@ -21,10 +21,10 @@ import { freeBasePort } from '../../../support/ports.js';
 import { extractNumbers, normalizeOutput } from '../../../support/process-output.js';
 import { Process } from '../../../support/processes.js';
 
-function temporaryFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-e2e-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
+function createTempDir(): string {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-e2e-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  return dir;
 }
 
 /**
@@ -32,130 +32,139 @@ function temporaryFolder(): string {
  * leftovers.
  */
 function start(cwd: string, ...args: string[]): Process {
-  const started = new Process(args, { ...process.env, TMPDIR: cwd, NO_COLOR: '1' }, { cwd });
+  const child = new Process(args, { ...process.env, TMPDIR: cwd, NO_COLOR: '1' }, { cwd });
   onTestFinished(async () => {
-    started.kill('SIGKILL');
-    await started.ended;
+    child.kill('SIGKILL');
+    await child.ended;
   });
-  return started;
+  return child;
 }
 
-const readyLine = ({ lines }: Process) => lines.find((line) => line.startsWith('ready  '));
+const findReadyLine = ({ lines }: Process) => lines.find((line) => line.startsWith('ready  '));
 
-async function answers(httpAddress: string): Promise<boolean> {
+async function isLive(httpAddress: string): Promise<boolean> {
   return fetch(`http://${httpAddress}/livez`).then(
     ({ ok }) => ok,
     () => false,
   );
 }
 
-async function until(condition: () => Promise<boolean> | boolean, what: string): Promise<void> {
+async function until(
+  condition: () => Promise<boolean> | boolean,
+  description: string,
+): Promise<void> {
   const deadline = performance.now() + 15_000;
   while (!(await condition())) {
-    if (performance.now() > deadline) throw new Error(`timed out waiting until ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out waiting until ${description}`);
     await new Promise((resolve) => setTimeout(resolve, 30));
   }
 }
 
 test('`dev` prints its endpoints when ready, and leaves no files or processes after Ctrl-C', async () => {
-  const folder = temporaryFolder();
+  const dir = createTempDir();
   const base = await freeBasePort();
-  const dev = start(folder, 'dev', '--base-port', String(base));
-  const line = await dev.until(readyLine);
+  const dev = start(dir, 'dev', '--base-port', String(base));
+  const line = await dev.until(findReadyLine);
   const endpoints = [base, base + 10, base + 20].map((port) => `127.0.0.1:${port}`).join();
   expect(line).toMatch(new RegExp(`^ready  ${endpoints} .*\\d+\\.\\d s$`));
-  expect(readFileSync(join(folder, '.rollcall', 'endpoint'), 'utf8').trim()).toBe(endpoints);
-  const guests = [0, 1, 2].map((i) => `127.0.0.1:${2181 + base - 8655 + i}`).join();
-  await dev.until(({ lines }) => lines.find((line) => line === `zookeeper  ${guests}`));
+  expect(readFileSync(join(dir, '.rollcall', 'endpoint'), 'utf8').trim()).toBe(endpoints);
+  const zooKeeperAddresses = [0, 1, 2].map((i) => `127.0.0.1:${2181 + base - 8655 + i}`).join();
+  await dev.until(({ lines }) => lines.find((line) => line === `zookeeper  ${zooKeeperAddresses}`));
   dev.kill('SIGINT');
   expect((await dev.ended).code).toBe(0);
-  expect(readdirSync(folder)).toEqual([]);
+  expect(readdirSync(dir)).toEqual([]);
   for (const port of [base, base + 10, base + 20]) {
-    expect(await answers(`127.0.0.1:${port + 2}`)).toBe(false);
+    expect(await isLive(`127.0.0.1:${port + 2}`)).toBe(false);
   }
 });
 
 test('`dev --consul` accepts Consul health checks against every local address without extra flags', async () => {
   const base = await freeBasePort();
   const args = ['--base-port', String(base), '--members', '1', '--consul'];
-  const dev = start(temporaryFolder(), 'dev', ...args);
-  const line = await dev.until(({ lines }) => lines.find((one) => one.startsWith('consul  ')));
+  const dev = start(createTempDir(), 'dev', ...args);
+  const line = await dev.until(({ lines }) =>
+    lines.find((outputLine) => outputLine.startsWith('consul  ')),
+  );
   const url = `http://${line.replace('consul  ', '')}/v1/agent/service/register`;
-  const own = Object.values(networkInterfaces()).flatMap((found) => found ?? []);
-  for (const { address } of own.filter(({ family }) => family === 'IPv4')) {
+  const localAddresses = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  for (const { address } of localAddresses.filter(({ family }) => family === 'IPv4')) {
     const Check = { HTTP: `http://${address}:${base + 2}/livez`, Interval: '10s' };
     const body = JSON.stringify({ Name: 'web', Port: 1, Check });
-    const said = await fetch(url, { method: 'PUT', body });
-    expect([said.status, await said.text()]).toEqual([200, '']);
+    const response = await fetch(url, { method: 'PUT', body });
+    expect([response.status, await response.text()]).toEqual([200, '']);
   }
 });
 
 test('`dev --demo --release` sends some traffic to a bad version and then rolls it back', async () => {
-  const folder = temporaryFolder();
+  const dir = createTempDir();
   const base = String(await freeBasePort());
-  const demo = start(folder, 'dev', '--demo', '--release', '--base-port', base);
-  const line = (text: string) => demo.until(({ lines }) => lines.find((one) => one.includes(text)));
-  await line('version=8 has 5 % of the users');
-  expect(await line('nobody gets version=8 any more')).toMatch(/version=8\D+\d+\D+\d+/);
+  const demo = start(dir, 'dev', '--demo', '--release', '--base-port', base);
+  const waitForLine = (text: string) =>
+    demo.until(({ lines }) => lines.find((outputLine) => outputLine.includes(text)));
+  await waitForLine('version=8 has 5 % of the users');
+  expect(await waitForLine('nobody gets version=8 any more')).toMatch(/version=8\D+\d+\D+\d+/);
   demo.kill('SIGINT');
   expect((await demo.ended).code).toBe(0);
 });
 
 test('`dev` interrupted before it is ready exits promptly instead of waiting for its startup timeout', async () => {
-  const folder = temporaryFolder();
-  const dev = start(folder, 'dev', '--base-port', String(await freeBasePort()));
+  const dir = createTempDir();
+  const dev = start(dir, 'dev', '--base-port', String(await freeBasePort()));
   await dev.until(({ lines }) => lines[0]);
   dev.kill('SIGINT');
-  const begin = performance.now();
+  const startMs = performance.now();
   expect((await dev.ended).code).toBe(0);
-  expect(performance.now() - begin).toBeLessThan(12_000);
-  expect(readdirSync(folder)).toEqual([]);
+  expect(performance.now() - startMs).toBeLessThan(12_000);
+  expect(readdirSync(dir)).toEqual([]);
 });
 
 test('members of a local cluster exit when the `dev` supervisor is killed', async () => {
-  const folder = temporaryFolder();
+  const dir = createTempDir();
   const base = await freeBasePort();
-  const dev = start(folder, 'dev', '--members', '1', '--base-port', String(base));
-  await dev.until(readyLine);
-  expect(await answers(`127.0.0.1:${base + 2}`)).toBe(true);
+  const dev = start(dir, 'dev', '--members', '1', '--base-port', String(base));
+  await dev.until(findReadyLine);
+  expect(await isLive(`127.0.0.1:${base + 2}`)).toBe(true);
   dev.kill('SIGKILL');
-  await until(async () => !(await answers(`127.0.0.1:${base + 2}`)), 'the member exits');
+  await until(async () => !(await isLive(`127.0.0.1:${base + 2}`)), 'the member exits');
 });
 
 test('`dev` keeps an explicit data directory and restarts the cluster from it', async () => {
-  const folder = temporaryFolder();
+  const dir = createTempDir();
   const base = String(await freeBasePort());
   for (let i = 0; i < 2; i++) {
-    const dev = start(folder, 'dev', '--members', '1', '--base-port', base, '--data-dir', 'kept');
-    await dev.until(readyLine);
+    const dev = start(dir, 'dev', '--members', '1', '--base-port', base, '--data-dir', 'kept');
+    await dev.until(findReadyLine);
     dev.kill('SIGTERM');
     expect((await dev.ended).code).toBe(0);
-    expect(existsSync(join(folder, 'kept', 'r1'))).toBe(true);
+    expect(existsSync(join(dir, 'kept', 'r1'))).toBe(true);
   }
 });
 
 test('`dev` grows a cluster from one member to three in the same data directory, and refuses to shrink it', async () => {
-  const folder = temporaryFolder();
+  const dir = createTempDir();
   const base = await freeBasePort();
-  const place = ['--base-port', String(base), '--data-dir', 'kept'];
-  const alone = start(folder, 'dev', '--members', '1', ...place);
-  await alone.until(readyLine);
+  const commonArgs = ['--base-port', String(base), '--data-dir', 'kept'];
+  const singleMemberRun = start(dir, 'dev', '--members', '1', ...commonArgs);
+  await singleMemberRun.until(findReadyLine);
   const client = connect(`127.0.0.1:${base}`);
   await client.create('/kept', 'x');
   await client.close();
-  alone.kill('SIGTERM');
-  await alone.ended;
+  singleMemberRun.kill('SIGTERM');
+  await singleMemberRun.ended;
 
-  const grown = start(folder, 'dev', ...place);
-  await grown.until(readyLine);
-  const last = connect(`127.0.0.1:${base + 20}`);
-  onTestFinished(() => last.close());
-  expect(await last.get('/kept')).toBeDefined();
-  await until(async () => (await last.members()).every(({ voter }) => voter), 'all three members are voters');
-  grown.kill('SIGTERM');
-  await grown.ended;
+  const threeMemberRun = start(dir, 'dev', ...commonArgs);
+  await threeMemberRun.until(findReadyLine);
+  const thirdMemberClient = connect(`127.0.0.1:${base + 20}`);
+  onTestFinished(() => thirdMemberClient.close());
+  expect(await thirdMemberClient.get('/kept')).toBeDefined();
+  await until(
+    async () => (await thirdMemberClient.members()).every(({ voter }) => voter),
+    'all three members are voters',
+  );
+  threeMemberRun.kill('SIGTERM');
+  await threeMemberRun.ended;
 
-  const { code, err } = await start(folder, 'dev', '--members', '1', ...place).ended;
+  const { code, err } = await start(dir, 'dev', '--members', '1', ...commonArgs).ended;
   expect(code).toBe(2);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: kept contains the data of a cluster of 3 members
@@ -164,26 +173,25 @@ test('`dev` grows a cluster from one member to three in the same data directory,
 });
 
 test('`dev` names a port that is in use and suggests a free --base-port', async () => {
-  const folder = temporaryFolder();
+  const dir = createTempDir();
   const base = await freeBasePort();
-  const other = createServer().listen(base + 11, '127.0.0.1');
-  onTestFinished(() => void other.close());
-  await new Promise((resolve) => other.once('listening', resolve));
-  const { code, err } = await start(folder, 'dev', '--base-port', String(base)).ended;
+  const blockingServer = createServer().listen(base + 11, '127.0.0.1');
+  onTestFinished(() => void blockingServer.close());
+  await new Promise((resolve) => blockingServer.once('listening', resolve));
+  const { code, err } = await start(dir, 'dev', '--base-port', String(base)).ended;
   expect(code).toBe(2);
   expect(extractNumbers(err)).toContain(base + 11);
   expect(err).toMatch(/--base-port \d+/);
-  expect(existsSync(join(folder, '.rollcall'))).toBe(false);
+  expect(existsSync(join(dir, '.rollcall'))).toBe(false);
 });
 
 test.each(['dev', 'demo'])(
   '`%s` exits with an error when the data directory cannot be created',
   async (command) => {
-    const folder = temporaryFolder();
+    const dir = createTempDir();
     const base = String(await freeBasePort());
     const data = '/proc/rollcall/data';
-    const { code, err } = await start(folder, command, '--base-port', base, '--data-dir', data)
-      .ended;
+    const { code, err } = await start(dir, command, '--base-port', base, '--data-dir', data).ended;
     expect(code).toBe(1);
     expect(err).toContain(data);
     expect(err).toContain('--data-dir');
@@ -193,11 +201,11 @@ test.each(['dev', 'demo'])(
 );
 
 test('`dev` exits and shows the member’s error when a member cannot start', async () => {
-  const folder = temporaryFolder();
-  mkdirSync(join(folder, 'data'));
-  writeFileSync(join(folder, 'data', 'r2'), 'no folder');
+  const dir = createTempDir();
+  mkdirSync(join(dir, 'data'));
+  writeFileSync(join(dir, 'data', 'r2'), 'no folder');
   const base = String(await freeBasePort());
-  const { code, err } = await start(folder, 'dev', '--base-port', base, '--data-dir', 'data').ended;
+  const { code, err } = await start(dir, 'dev', '--base-port', base, '--data-dir', 'data').ended;
   expect(code).toBe(1);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: <tmp>/data/r2 is not a directory
@@ -208,12 +216,12 @@ test('`dev` exits and shows the member’s error when a member cannot start', as
 });
 
 test('`dev` runs in a read-only working directory and prints the ROLLCALL_ENDPOINTS value to use', async () => {
-  const folder = temporaryFolder();
+  const dir = createTempDir();
   const base = await freeBasePort();
   const args = ['dev', '--members', '1', '--base-port', String(base)];
-  const dev = new Process(args, { ...process.env, TMPDIR: folder }, { cwd: '/proc' });
+  const dev = new Process(args, { ...process.env, TMPDIR: dir }, { cwd: '/proc' });
   onTestFinished(() => void dev.kill('SIGKILL'));
-  await dev.until(readyLine);
+  await dev.until(findReadyLine);
   dev.kill('SIGTERM');
   const { code, err } = await dev.ended;
   expect(code).toBe(0);
@@ -221,7 +229,7 @@ test('`dev` runs in a read-only working directory and prints the ROLLCALL_ENDPOI
 });
 
 test('`serve` rejects invalid flags with a message and creates no data directory', async () => {
-  const folder = temporaryFolder();
+  const dir = createTempDir();
   const flags = [
     '--name',
     'r1',
@@ -232,10 +240,10 @@ test('`serve` rejects invalid flags with a message and creates no data directory
     '--listen',
     '::',
   ];
-  const { code, err } = await start(folder, 'serve', ...flags).ended;
+  const { code, err } = await start(dir, 'serve', ...flags).ended;
   expect(code).toBe(2);
   expect(err).toMatch(/--initial-members.*\br1\b/);
-  expect(existsSync(join(folder, 'd'))).toBe(false);
+  expect(existsSync(join(dir, 'd'))).toBe(false);
 });
 
 test('a member exits cleanly on SIGTERM while it waits for the other initial members', async () => {

@@ -10,29 +10,29 @@ import { normalizeOutput } from '../../../support/process-output.js';
 import type { Process } from '../../../support/processes.js';
 
 /** Timeout of the session that holds a lock. */
-const SESSION_MS = 10_000;
+const SESSION_TIMEOUT_MS = 10_000;
 
 const rig = useSingleMemberCluster();
 const { processes } = rig;
 
-const said = (process: Process, text: string): Promise<string> =>
+const waitForLine = (process: Process, text: string): Promise<string> =>
   process.until(({ lines }) => lines.find((line) => line.includes(text)));
 
 /**
  * Starts a command under the lock and waits until it prints that it holds the lock. If `onTerm` is
  * given, the command runs that script on SIGTERM from then on.
  */
-const holding = async (name: string, onTerm?: string): Promise<Process> => {
+const startLockHolder = async (name: string, onTerm?: string): Promise<Process> => {
   const script =
     onTerm === undefined
       ? 'echo mine $$; exec sleep 60'
       : `trap "${onTerm}" TERM; echo mine $$; while :; do sleep 0.1; done`;
   const process = processes.start('lock', name, '--', 'sh', '-c', script);
-  await said(process, 'mine');
+  await waitForLine(process, 'mine');
   return process;
 };
 
-const inLine = async (name: string): Promise<number> =>
+const getQueueLength = async (name: string): Promise<number> =>
   (await rig.client.list(`/locks/${name}`)).nodes.length;
 
 function isAlive(pid: number): boolean {
@@ -46,23 +46,27 @@ function isAlive(pid: number): boolean {
 
 describe('a command run under `rollcall lock`', () => {
   it('`lock` waits for the previous holder to exit, and returns its own command’s exit code', async () => {
-    const first = await holding('turns', 'date +%s%N; exit 7');
+    const first = await startLockHolder('turns', 'date +%s%N; exit 7');
     const second = processes.start('lock', 'turns', '--', 'date', '+%s%N');
     await second.until(({ err }) => (err.includes('/locks/turns') ? true : undefined));
     first.kill('SIGTERM');
-    const [one, other] = [await first.ended, await second.ended];
-    expect([one.code, other.code]).toEqual([7, 0]);
-    expect(BigInt(other.out)).toBeGreaterThan(BigInt(one.out.split('\n')[1]!));
+    const [firstResult, secondResult] = [await first.ended, await second.ended];
+    expect([firstResult.code, secondResult.code]).toEqual([7, 0]);
+    expect(BigInt(secondResult.out)).toBeGreaterThan(BigInt(firstResult.out.split('\n')[1]!));
   });
 
   it('`lock` skips the command when the lock is not acquired in time, exiting with 1 or the code given by -E', async () => {
-    const holder = await holding('busy');
-    const [now, late] = await Promise.all([
+    const holder = await startLockHolder('busy');
+    const [nonBlockingRun, timedOutRun] = await Promise.all([
       processes.run('lock', '-n', 'busy', '--', 'echo', 'never'),
       processes.run('lock', 'busy', '--timeout', '1', '-E', '99', '--', 'echo', 'never'),
     ]);
-    expect([now.code, late.code, now.out + late.out]).toEqual([1, 99, '']);
-    expect(normalizeOutput(late.err).split('\n').at(-1)).toMatchInlineSnapshot(
+    expect([nonBlockingRun.code, timedOutRun.code, nonBlockingRun.out + timedOutRun.out]).toEqual([
+      1,
+      99,
+      '',
+    ]);
+    expect(normalizeOutput(timedOutRun.err).split('\n').at(-1)).toMatchInlineSnapshot(
       `"error: /locks/busy was not acquired in 1s: another process holds it"`,
     );
     holder.kill('SIGTERM');
@@ -71,28 +75,28 @@ describe('a command run under `rollcall lock`', () => {
 
   it('`lock` passes the path and an increasing fencing token to the command, and releases on exit', async () => {
     const script = 'echo $ROLLCALL_LOCK $ROLLCALL_FENCING_TOKEN';
-    const seen = [];
+    const outputs = [];
     for (let i = 0; i < 2; i++) {
       const { out } = await processes.run('lock', '/own/place', '--', 'sh', '-c', script);
-      seen.push(out.trim().split(' '));
+      outputs.push(out.trim().split(' '));
     }
-    expect(seen.map(([path]) => path)).toEqual(['/own/place', '/own/place']);
-    expect(Number(seen[1]![1])).toBeGreaterThan(Number(seen[0]![1]));
+    expect(outputs.map(([path]) => path)).toEqual(['/own/place', '/own/place']);
+    expect(Number(outputs[1]![1])).toBeGreaterThan(Number(outputs[0]![1]));
   });
 
   it('`lock` leaves the queue when it gets SIGTERM while waiting', async () => {
-    const holder = await holding('line');
-    const waiting = processes.start('lock', 'line', '--', 'true');
-    await expect.poll(() => inLine('line'), { timeout: 15_000 }).toBe(2);
-    waiting.kill('SIGTERM');
-    await waiting.ended;
-    expect(await inLine('line')).toBe(1);
+    const holder = await startLockHolder('line');
+    const waiter = processes.start('lock', 'line', '--', 'true');
+    await expect.poll(() => getQueueLength('line'), { timeout: 15_000 }).toBe(2);
+    waiter.kill('SIGTERM');
+    await waiter.ended;
+    expect(await getQueueLength('line')).toBe(1);
     holder.kill('SIGTERM');
     await holder.ended;
   });
 
   it('when `lock` is killed, its command exits before the next waiter gets the lock', async () => {
-    const holder = await holding('killed');
+    const holder = await startLockHolder('killed');
     const pid = Number(holder.lines[0]!.split(' ')[1]);
     holder.kill('SIGKILL');
     const next = processes.start('lock', 'killed', '--', 'sh', '-c', `kill -0 ${pid} || echo gone`);
@@ -100,7 +104,7 @@ describe('a command run under `rollcall lock`', () => {
   });
 
   it('`lock` terminates its command and exits with 123 when the lock node is deleted', async () => {
-    const holder = await holding('taken', 'echo told; exit 0');
+    const holder = await startLockHolder('taken', 'echo told; exit 0');
     await rig.client.delete('/locks/taken', { recursive: true });
     const { code, out, err } = await holder.ended;
     expect([code, out]).toEqual([123, expect.stringContaining('told')]);
@@ -111,27 +115,27 @@ describe('a command run under `rollcall lock`', () => {
 
   it('`lock` waits while the cluster hangs, and runs the command once it responds', async () => {
     rig.cluster.signal('r1', 'SIGSTOP');
-    const waiting = processes.start('lock', 'patient', '--', 'echo', 'ran');
+    const waiter = processes.start('lock', 'patient', '--', 'echo', 'ran');
     try {
-      await waiting.until(({ err }) =>
+      await waiter.until(({ err }) =>
         /waiting for .*, and for the cluster: .*a member that hangs/.test(err) ? true : undefined,
       );
     } finally {
       rig.cluster.signal('r1', 'SIGCONT');
     }
-    expect(await waiting.ended).toMatchObject({ code: 0, out: 'ran\n' });
+    expect(await waiter.ended).toMatchObject({ code: 0, out: 'ran\n' });
   });
 
   it('when the cluster hangs, `lock` sends SIGTERM and then SIGKILL to its command before the session can expire', async () => {
-    const holder = await holding('deaf', 'echo told');
+    const holder = await startLockHolder('deaf', 'echo told');
     const pid = Number(holder.lines[0]!.split(' ')[1]);
     rig.cluster.signal('r1', 'SIGSTOP');
-    const since = performance.now();
+    const startMs = performance.now();
     try {
-      await said(holder, 'told');
+      await waitForLine(holder, 'told');
       expect(isAlive(pid)).toBe(true);
       while (isAlive(pid)) await sleep(20);
-      expect(performance.now() - since).toBeLessThan(SESSION_MS);
+      expect(performance.now() - startMs).toBeLessThan(SESSION_TIMEOUT_MS);
       expect((await holder.ended).code).toBe(3);
     } finally {
       rig.cluster.signal('r1', 'SIGCONT');

@@ -11,15 +11,18 @@ test('an output file that is a pipe is written to and stays a pipe, even through
   execFileSync('mkfifo', [pathTo('pipe')]);
   symlinkSync('pipe', pathTo('link'));
   for (const name of ['pipe', 'link']) {
-    const [read] = await Promise.all([readFile(pathTo('pipe'), 'utf8'), write(name, name)]);
-    expect(read).toBe(name);
+    const [content] = await Promise.all([readFile(pathTo('pipe'), 'utf8'), write(name, name)]);
+    expect(content).toBe(name);
   }
   expect(lstatSync(pathTo('pipe')).isFIFO()).toBe(true);
   expect(readdirSync(dir).sort()).toEqual(['link', 'pipe']);
 });
 
 test('replacing an output file as root preserves its owner', async (context) => {
-  skipIfMissing(context, process.getuid?.() === 0 ? undefined : 'only root can change the owner of a file');
+  skipIfMissing(
+    context,
+    process.getuid?.() === 0 ? undefined : 'only root can change the owner of a file',
+  );
   const { pathTo, write } = setUpWrites();
   writeFileSync(pathTo('file'), 'old');
   execFileSync('chown', ['1234:2345', pathTo('file')]);

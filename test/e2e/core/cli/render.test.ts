@@ -19,19 +19,20 @@ import { beforeEach, expect, it, onTestFinished } from 'vitest';
 import { useSingleMemberCluster } from '../../../support/one-member.js';
 import { normalizeOutput } from '../../../support/process-output.js';
 
-const PATIENCE = { timeout: 15_000, interval: 25 };
-let folder: string;
+const POLL_OPTIONS = { timeout: 15_000, interval: 25 };
+let dir: string;
 
 const rig = useSingleMemberCluster();
 const { processes } = rig;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-render-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  dir = mkdtempSync(join(tmpdir(), 'rollcall-render-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
 });
 
-const at = (name: string): string => join(folder, name);
-const read = (name: string): string => (existsSync(at(name)) ? readFileSync(at(name), 'utf8') : '');
+const pathOf = (name: string): string => join(dir, name);
+const read = (name: string): string =>
+  existsSync(pathOf(name)) ? readFileSync(pathOf(name), 'utf8') : '';
 /**
  * Registers each instance on its own port, because two instances at the same address count as one
  * server.
@@ -43,51 +44,53 @@ const register = (service: string, id: string) =>
  * Writes a template that lists a service's instance IDs, and returns the TEMPLATE:OUT argument for
  * the command.
  */
-function template(service: string): string {
-  writeFileSync(at(`${service}.in`), `{{#service ${service}}}{{id}} {{/service ${service}}}`);
-  return `${at(`${service}.in`)}:${at(service)}`;
+function writeTemplate(service: string): string {
+  writeFileSync(pathOf(`${service}.in`), `{{#service ${service}}}{{id}} {{/service ${service}}}`);
+  return `${pathOf(`${service}.in`)}:${pathOf(service)}`;
 }
 
 it('`render` rewrites only the files that changed, and runs the reload command after writing', async () => {
-  writeFileSync(at('one'), 'old');
-  chmodSync(at('one'), 0o664);
+  writeFileSync(pathOf('one'), 'old');
+  chmodSync(pathOf('one'), 0o664);
   await register('one', 'a');
   await register('two', 'b');
-  const tell = `cat ${at('one')} ${at('two')} >> ${at('told')}; echo >> ${at('told')}`;
-  processes.start('render', template('one'), template('two'), '--exec', tell);
-  await expect.poll(() => read('told'), PATIENCE).toBe('a b \n');
-  const untouched = statSync(at('two')).ino;
+  const reloadCommand = `cat ${pathOf('one')} ${pathOf('two')} >> ${pathOf('told')}; echo >> ${pathOf('told')}`;
+  processes.start('render', writeTemplate('one'), writeTemplate('two'), '--exec', reloadCommand);
+  await expect.poll(() => read('told'), POLL_OPTIONS).toBe('a b \n');
+  const inodeBefore = statSync(pathOf('two')).ino;
   await register('one', 'c');
-  await expect.poll(() => read('told'), PATIENCE).toBe('a b \na c b \n');
-  expect(statSync(at('two')).ino).toBe(untouched);
-  expect(statSync(at('one')).mode & 0o777).toBe(0o664);
-  expect(readdirSync(folder).sort()).toEqual(['one', 'one.in', 'told', 'two', 'two.in']);
+  await expect.poll(() => read('told'), POLL_OPTIONS).toBe('a b \na c b \n');
+  expect(statSync(pathOf('two')).ino).toBe(inodeBefore);
+  expect(statSync(pathOf('one')).mode & 0o777).toBe(0o664);
+  expect(readdirSync(dir).sort()).toEqual(['one', 'one.in', 'told', 'two', 'two.in']);
 });
 
 it('`render` does not run the reload command for a change that affects no file', async () => {
   const server = await register('calm', 'a');
-  const tell = `echo told >> ${at('told')}`;
-  processes.start('render', template('calm'), '--exec', tell);
-  await expect.poll(() => read('told'), PATIENCE).toBe('told\n');
+  const reloadCommand = `echo told >> ${pathOf('told')}`;
+  processes.start('render', writeTemplate('calm'), '--exec', reloadCommand);
+  await expect.poll(() => read('told'), POLL_OPTIONS).toBe('told\n');
   await server.set({ tags: { version: '2' } });
   // Wait longer than the debounce interval.
   await sleep(500);
   await register('calm', 'b');
-  await expect.poll(() => read('calm'), PATIENCE).toBe('a b ');
-  await expect.poll(() => read('told'), PATIENCE).toBe('told\ntold\n');
+  await expect.poll(() => read('calm'), POLL_OPTIONS).toBe('a b ');
+  await expect.poll(() => read('told'), POLL_OPTIONS).toBe('told\ntold\n');
 });
 
 it('`render` retries a failed reload command until it succeeds, with the latest output', async () => {
   await register('fails', 'a');
-  const tell = `test -e ${at('ready')} && cp ${at('fails')} ${at('taken')}`;
-  const rendering = processes.start('render', template('fails'), '--exec', tell);
-  await rendering.until(({ err }) => (err.match(/ended with 1/g)?.length ?? 0) >= 2 || undefined);
+  const reloadCommand = `test -e ${pathOf('ready')} && cp ${pathOf('fails')} ${pathOf('taken')}`;
+  const renderProcess = processes.start('render', writeTemplate('fails'), '--exec', reloadCommand);
+  await renderProcess.until(
+    ({ err }) => (err.match(/ended with 1/g)?.length ?? 0) >= 2 || undefined,
+  );
   await register('fails', 'b');
-  await expect.poll(() => read('fails'), PATIENCE).toBe('a b ');
-  writeFileSync(at('ready'), '');
-  await expect.poll(() => read('taken'), PATIENCE).toBe('a b ');
-  rendering.kill('SIGTERM');
-  expect((await rendering.ended).code).toBe(143);
+  await expect.poll(() => read('fails'), POLL_OPTIONS).toBe('a b ');
+  writeFileSync(pathOf('ready'), '');
+  await expect.poll(() => read('taken'), POLL_OPTIONS).toBe('a b ');
+  renderProcess.kill('SIGTERM');
+  expect((await renderProcess.ended).code).toBe(143);
 });
 
 it('`render` treats an unknown service as empty and prints a warning with a suggestion', async () => {
@@ -95,7 +98,7 @@ it('`render` treats an unknown service as empty and prints a warning with a sugg
   const { code, out, err } = await processes.run(
     'render',
     '--once',
-    template('shpo').split(':')[0]!,
+    writeTemplate('shpo').split(':')[0]!,
   );
   expect({ code, out }).toEqual({ code: 0, out: '' });
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
@@ -106,13 +109,13 @@ it('`render` treats an unknown service as empty and prints a warning with a sugg
 
 it('`render --once` prints the output to stdout, and exits with 1 when the reload command fails', async () => {
   await register('shown', 'a');
-  const place = template('shown');
-  const shown = await processes.run('render', '--once', place.split(':')[0]!);
-  expect(shown).toMatchObject({ code: 0, out: 'a ' });
-  const failed = await processes.run('render', '--once', place, '--exec', 'exit 7');
-  expect(failed.code).toBe(1);
+  const templateArg = writeTemplate('shown');
+  const stdoutRun = await processes.run('render', '--once', templateArg.split(':')[0]!);
+  expect(stdoutRun).toMatchObject({ code: 0, out: 'a ' });
+  const failedRun = await processes.run('render', '--once', templateArg, '--exec', 'exit 7');
+  expect(failedRun.code).toBe(1);
   expect(
-    normalizeOutput(failed.err)
+    normalizeOutput(failedRun.err)
       .split('\n')
       .filter((line) => line.includes('exit 7')),
   ).toMatchInlineSnapshot(`
@@ -124,39 +127,39 @@ it('`render --once` prints the output to stdout, and exits with 1 when the reloa
 });
 
 it('`render` rejects conflicting output paths, malformed arguments and invalid templates', async () => {
-  const place = template('wrong');
-  const [path] = place.split(':') as [string];
-  const refused = async (...places: string[]) => {
-    const { code, err } = await processes.run('render', '--once', ...places);
+  const templateArg = writeTemplate('wrong');
+  const [path] = templateArg.split(':') as [string];
+  const getUsageError = async (...templateArgs: string[]) => {
+    const { code, err } = await processes.run('render', '--once', ...templateArgs);
     expect(code).toBe(2);
     return normalizeOutput(err);
   };
-  expect(await refused(`${path}:${path}`)).toMatchInlineSnapshot(`
+  expect(await getUsageError(`${path}:${path}`)).toMatchInlineSnapshot(`
     "error: <tmp>/wrong.in would be overwritten: it is a template, or the output of another template
       hint: give each template its own output file"
   `);
-  expect(await refused(place, place)).toMatchInlineSnapshot(`
+  expect(await getUsageError(templateArg, templateArg)).toMatchInlineSnapshot(`
     "error: <tmp>/wrong would be overwritten: it is a template, or the output of another template
       hint: give each template its own output file"
   `);
-  expect(await refused(`${place}:more`)).toMatchInlineSnapshot(`
+  expect(await getUsageError(`${templateArg}:more`)).toMatchInlineSnapshot(`
     "error: "<tmp>/wrong.in:<tmp>/wrong:more" is not TEMPLATE or TEMPLATE:OUT
       hint: specify a template, optionally followed by :OUT"
   `);
   writeFileSync(path, '{{#service web}}\n{{adress}}\n{{/service web}}');
-  expect(await refused(place)).toMatchInlineSnapshot(`
+  expect(await getUsageError(templateArg)).toMatchInlineSnapshot(`
     "error: <tmp>/wrong.in: line 2: servers have no field "adress"; did you mean address?
       hint: see \`rollcall render --help\`"
   `);
-  const missing = await processes.run('render', '--once', at('nothing'));
-  expect(missing).toMatchObject({ code: 1 });
-  expect(missing.err).toContain('no such file');
-  const nowhere = await processes.run('render', '--once', `${template('web')}/of/none`);
-  expect(nowhere).toMatchObject({ code: 1 });
+  const missingTemplateRun = await processes.run('render', '--once', pathOf('nothing'));
+  expect(missingTemplateRun).toMatchObject({ code: 1 });
+  expect(missingTemplateRun.err).toContain('no such file');
+  const badOutputRun = await processes.run('render', '--once', `${writeTemplate('web')}/of/none`);
+  expect(badOutputRun).toMatchObject({ code: 1 });
 });
 
 it('`render` turns a traffic split into equivalent weights, and omits a version at 0 %', async () => {
-  const split = (weight: number) =>
+  const setSplit = (weight: number) =>
     rig.client.admin.setService('shared', {
       fields: { 'split.tag': 'version=8', 'split.weight': `${weight}`, 'split.seed': 's' },
     });
@@ -166,11 +169,11 @@ it('`render` turns a traffic split into equivalent weights, and omits a version 
       { address: '10.0.0.1', port: id.charCodeAt(0), tags: { version } },
       { id },
     );
-  await split(20);
+  await setSplit(20);
   const text = '{{#service shared}}{{id}}:{{weight}} {{/service shared}}';
-  writeFileSync(at('shared.in'), text);
-  processes.start('render', `${at('shared.in')}:${at('shared')}`);
-  await expect.poll(() => read('shared'), PATIENCE).toBe('a:256 b:256 c:128 ');
-  await split(0);
-  await expect.poll(() => read('shared'), PATIENCE).toBe('a:100 b:100 ');
+  writeFileSync(pathOf('shared.in'), text);
+  processes.start('render', `${pathOf('shared.in')}:${pathOf('shared')}`);
+  await expect.poll(() => read('shared'), POLL_OPTIONS).toBe('a:256 b:256 c:128 ');
+  await setSplit(0);
+  await expect.poll(() => read('shared'), POLL_OPTIONS).toBe('a:100 b:100 ');
 });

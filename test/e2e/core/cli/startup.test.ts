@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 
 it('building the CLI’s commands does not load gRPC, which would slow down --help and --version', () => {
   const program = new URL('../../../../dist/cli/program.js', import.meta.url);
-  const text = `
+  const script = `
     import { createRequire } from 'node:module';
     const { createProgram } = await import('${program}');
     console.log((await createProgram()).commands.length);
@@ -12,7 +12,7 @@ it('building the CLI’s commands does not load gRPC, which would slow down --he
   `;
   const [commands, ...loaded] = execFileSync(
     process.execPath,
-    ['--input-type=module', '--eval', text],
+    ['--input-type=module', '--eval', script],
     { encoding: 'utf8' },
   ).split('\n');
   expect(Number(commands)).toBeGreaterThan(20);

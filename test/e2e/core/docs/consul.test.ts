@@ -7,21 +7,21 @@ import { hasCommand } from '../../../support/languages.js';
 import { skipIfMissing } from '../../../support/needs.js';
 import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
 
-const PAGE = new URL('../../../../docs/compatibility/consul.md', import.meta.url);
+const DOC_URL = new URL('../../../../docs/compatibility/consul.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;
 
 test('the curl commands in the Consul guide register, list and deregister a service', async (context) => {
   skipIfMissing(context, hasCommand('curl --version') ? undefined : 'not here: curl');
   const consul = await ConsulHarness.start();
   onTestFinished(() => consul.stop());
-  const page = await readFile(PAGE, 'utf8');
-  const answers: string[] = [];
-  for (const [, command] of page.matchAll(COMMAND)) {
+  const markdown = await readFile(DOC_URL, 'utf8');
+  const responses: string[] = [];
+  for (const [, command] of markdown.matchAll(COMMAND)) {
     const line = command!.replace('127.0.0.1:8500', consul.base.replace('http://', ''));
     const { stdout } = await promisify(execFile)('bash', ['-c', `${line} --fail-with-body`]);
-    answers.push(stdout);
+    responses.push(stdout);
   }
-  const [registered, found, services, deregistered] = answers;
+  const [registered, found, services, deregistered] = responses;
   expect([registered, deregistered]).toEqual(['', '']);
   expect(JSON.parse(found!)).toMatchObject([{ Service: { ID: 'web-1', Port: 8080 } }]);
   expect(JSON.parse(services!)).toEqual({ web: ['v=1'] });

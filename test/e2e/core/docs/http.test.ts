@@ -14,14 +14,16 @@ import { hasCommand } from '../../../support/languages.js';
 import { skipIfMissing } from '../../../support/needs.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 
-const PAGE = new URL('../../../../docs/reference/http.md', import.meta.url);
+const DOC_URL = new URL('../../../../docs/reference/http.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;
-const LIST = /```text\n(.*?)```/s;
+const ROUTE_LIST_PATTERN = /```text\n(.*?)```/s;
 /** Contents of `.curlrc`. The time limit is needed because watch streams never end on their own. */
-const SETTINGS = 'max-time = 2\nwrite-out = "\\n%{http_code}"\n';
-const OUT_OF_TIME = 28;
+const CURL_CONFIG = 'max-time = 2\nwrite-out = "\\n%{http_code}"\n';
+const CURL_TIMEOUT_EXIT_CODE = 28;
 
-test('every curl command in the HTTP reference returns 200 with the documented kind of body', { timeout: 60_000 }, async (context) => {
+test('every curl command in the HTTP reference returns 200 with the documented kind of body', {
+  timeout: 60_000,
+}, async (context) => {
   skipIfMissing(context, hasCommand('curl --version') ? undefined : 'not here: curl');
   const harness = await Harness.start({ extraListeners: [startHttpServer] });
   const home = await mkdtemp(join(tmpdir(), 'rollcall-curl-'));
@@ -29,32 +31,32 @@ test('every curl command in the HTTP reference returns 200 with the documented k
     await harness.stop();
     await rm(home, { recursive: true });
   });
-  await writeFile(join(home, '.curlrc'), SETTINGS);
+  await writeFile(join(home, '.curlrc'), CURL_CONFIG);
   const port = harness.member.protocolServers[1]!.address.split(':')[1]!;
-  const page = await readFile(PAGE, 'utf8');
-  const commands = [...page.matchAll(COMMAND)].map(([, command]) => command!);
+  const markdown = await readFile(DOC_URL, 'utf8');
+  const commands = [...markdown.matchAll(COMMAND)].map(([, command]) => command!);
   expect(commands.length).toBeGreaterThan(20);
   for (const command of commands) {
-    const { answer, status } = await run(command.replaceAll('8657', port), home);
-    expect(status, `${command}\n${answer}`).toBe('200');
-    if (command.includes('watch=true')) expect(answer).toMatch(/^id: .+\nevent: snapshot\ndata: /);
-    else if (command.includes('text/plain')) expect(answer).toBe('http://127.0.0.1:8081\n');
-    else if (command.endsWith('/limits')) expect(answer).toBe('max=5');
-    else expect(JSON.parse(answer), command).toBeTypeOf('object');
+    const { body, status } = await runCurl(command.replaceAll('8657', port), home);
+    expect(status, `${command}\n${body}`).toBe('200');
+    if (command.includes('watch=true')) expect(body).toMatch(/^id: .+\nevent: snapshot\ndata: /);
+    else if (command.includes('text/plain')) expect(body).toBe('http://127.0.0.1:8081\n');
+    else if (command.endsWith('/limits')) expect(body).toBe('max=5');
+    else expect(JSON.parse(body), command).toBeTypeOf('object');
   }
 });
 
-async function run(command: string, home: string) {
+async function runCurl(command: string, home: string) {
   const env = { ...process.env, CURL_HOME: home };
   const { stdout } = await promisify(execFile)('bash', ['-c', command], { env }).catch((error) => {
-    if (error.code === OUT_OF_TIME && command.includes('watch=true')) return error;
+    if (error.code === CURL_TIMEOUT_EXIT_CODE && command.includes('watch=true')) return error;
     throw error;
   });
   const end = stdout.lastIndexOf('\n');
-  return { answer: stdout.slice(0, end) as string, status: stdout.slice(end + 1) as string };
+  return { body: stdout.slice(0, end) as string, status: stdout.slice(end + 1) as string };
 }
 
 test('the HTTP reference lists every route that the member serves', async () => {
-  const [, list] = LIST.exec(await readFile(PAGE, 'utf8'))!;
+  const [, list] = ROUTE_LIST_PATTERN.exec(await readFile(DOC_URL, 'utf8'))!;
   expect(list, 'put this list into docs/reference/http.md').toBe(ROUTES_TEXT);
 });

@@ -14,21 +14,21 @@ import { startTestCluster, type TestCluster } from '../../../../src/testing/inde
 import { freePorts } from '../../../support/ports.js';
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
-const TEXT = readFileSync(join(ROOT, 'docs', 'guides', 'integrations.md'), 'utf8');
-const BLOCKS = [...TEXT.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, text]) => text!);
+const GUIDE_TEXT = readFileSync(join(ROOT, 'docs', 'guides', 'integrations.md'), 'utf8');
+const CODE_BLOCKS = [...GUIDE_TEXT.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, text]) => text!);
 const run = promisify(execFile);
 
-let folder: string;
+let dir: string;
 let cluster: TestCluster;
 let server: Server;
 let env: NodeJS.ProcessEnv;
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-integrations-'));
-  mkdirSync(join(folder, 'node_modules'));
-  symlinkSync(ROOT, join(folder, 'node_modules', 'rollcall'));
+  dir = mkdtempSync(join(tmpdir(), 'rollcall-integrations-'));
+  mkdirSync(join(dir, 'node_modules'));
+  symlinkSync(ROOT, join(dir, 'node_modules', 'rollcall'));
   for (const name of ['undici', 'fastify']) {
-    symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
+    symlinkSync(join(ROOT, 'node_modules', name), join(dir, 'node_modules', name));
   }
   cluster = await startTestCluster({ members: 1 });
   env = { ...process.env, ROLLCALL_ENDPOINTS: cluster.endpoints.join() };
@@ -39,7 +39,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await cluster.close();
   server.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(dir, { recursive: true, force: true });
 });
 
 test.each([
@@ -48,27 +48,30 @@ test.each([
   ['createAgent(', 'orders of /today'],
 ])(
   'the integrations guide example that uses %s calls the service and exits',
-  async (part, printed) => {
-    const [program, ...more] = BLOCKS.filter((text) => text.includes(part));
-    expect(more).toEqual([]);
-    writeFileSync(join(folder, 'caller.mjs'), program!);
-    const { stdout } = await run(process.execPath, ['caller.mjs'], { cwd: folder, env });
-    expect(stdout).toBe(printed);
+  async (marker, expectedOutput) => {
+    const [program, ...otherMatches] = CODE_BLOCKS.filter((text) => text.includes(marker));
+    expect(otherMatches).toEqual([]);
+    writeFileSync(join(dir, 'caller.mjs'), program!);
+    const { stdout } = await run(process.execPath, ['caller.mjs'], { cwd: dir, env });
+    expect(stdout).toBe(expectedOutput);
   },
   30_000,
 );
 
 test('the serve() example of the integrations guide registers the application and deregisters it on SIGTERM', async () => {
   const [port] = await freePorts(1);
-  const program = BLOCKS.find((text) => text.includes('serve('))!.replace('8080', String(port));
-  writeFileSync(join(folder, 'server.mjs'), program);
-  const child = spawn(process.execPath, ['server.mjs'], { cwd: folder, env });
+  const program = CODE_BLOCKS.find((text) => text.includes('serve('))!.replace(
+    '8080',
+    String(port),
+  );
+  writeFileSync(join(dir, 'server.mjs'), program);
+  const child = spawn(process.execPath, ['server.mjs'], { cwd: dir, env });
   onTestFinished(() => void child.kill('SIGKILL'));
   const web = cluster.connect().discover('web');
   const { url } = (await web.ready({ timeoutMs: 20_000 })).pick();
   expect(await (await fetch(url)).text()).toBe('hello');
-  const ended = new Promise((resolve) => child.once('exit', resolve));
+  const exited = new Promise((resolve) => child.once('exit', resolve));
   child.kill('SIGTERM');
-  expect(await ended).toBe(0);
+  expect(await exited).toBe(0);
   await expect.poll(() => web.instances).toEqual([]);
 });

@@ -40,17 +40,17 @@ async function startChild(name: string): Promise<ChildProcess> {
  * Sends `total` requests, twenty at a time, and returns the failures. Runs `actions[n]` once, just
  * before request number `n`.
  */
-async function load(
-  ask: () => Promise<unknown>,
+async function runLoad(
+  sendRequest: () => Promise<unknown>,
   total: number,
-  acts: Readonly<Record<number, () => void>>,
+  actions: Readonly<Record<number, () => void>>,
 ): Promise<readonly string[]> {
   const failures: string[] = [];
-  let begun = 0;
+  let startedCount = 0;
   const worker = async () => {
-    while (begun < total) {
-      acts[begun++]?.();
-      await ask().catch((error: unknown) => failures.push(String(error)));
+    while (startedCount < total) {
+      actions[startedCount++]?.();
+      await sendRequest().catch((error: unknown) => failures.push(String(error)));
     }
   };
   await Promise.all(Array.from({ length: 20 }, worker));
@@ -58,28 +58,32 @@ async function load(
 }
 
 test('no idempotent request through the undici dispatcher fails when servers are killed under load', async () => {
-  const doomed = [await startChild('a'), await startChild('b')];
+  const victims = [await startChild('a'), await startChild('b')];
   await startChild('c');
   const dispatcher = createDispatcher(world.discovery);
-  const ask = async () => {
+  const sendRequest = async () => {
     const request = { origin: 'http://web.rollcall', path: '/', method: 'GET' as const };
     const { statusCode, body } = await dispatcher.request(request);
     expect([statusCode, await body.text()]).toEqual([200, 'ok']);
   };
-  const failures = await load(ask, 1_500, {
-    300: () => doomed[0]!.kill('SIGKILL'),
-    800: () => doomed[1]!.kill('SIGKILL'),
+  const failures = await runLoad(sendRequest, 1_500, {
+    300: () => victims[0]!.kill('SIGKILL'),
+    800: () => victims[1]!.kill('SIGKILL'),
   });
   expect(failures).toEqual([]);
   await dispatcher.close();
 });
 
 test('no request through createFetch fails when a server is killed under load', async () => {
-  const doomed = await startChild('a');
+  const victim = await startChild('a');
   await startChild('b');
-  const ask = createFetch(world.discovery);
-  const failures = await load(async () => expect(await (await ask('/')).text()).toBe('ok'), 600, {
-    200: () => doomed.kill('SIGKILL'),
-  });
+  const sendRequest = createFetch(world.discovery);
+  const failures = await runLoad(
+    async () => expect(await (await sendRequest('/')).text()).toBe('ok'),
+    600,
+    {
+      200: () => victim.kill('SIGKILL'),
+    },
+  );
   expect(failures).toEqual([]);
 });

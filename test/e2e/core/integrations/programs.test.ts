@@ -29,9 +29,9 @@ test('a program exits after closing its client and gRPC channel, even if other i
   ]);
   onTestFinished(() => names[Symbol.asyncDispose]());
   onTestFinished(() => web[Symbol.asyncDispose]());
-  const roll = cluster.connect();
+  const client = cluster.connect();
   for (const { name, port } of [names, web])
-    await roll.register(name, { address: '127.0.0.1', port });
+    await client.register(name, { address: '127.0.0.1', port });
 
   const { ended, output } = run('calls', cluster.endpoints.join());
   expect(await ended).toEqual([0, null]);
@@ -44,11 +44,16 @@ test.each([
   ['integrations/http', /\/node_modules\/(?!undici\/)/],
   ['integrations/metrics', /\/node_modules\//],
   ['integrations/opentelemetry', /\/node_modules\/(?!@opentelemetry\/api\/)/],
-])('importing %s loads no unneeded library and no client or server code', async (entry, needless) => {
-  const { ended, output } = run('loads', entry);
-  expect(await ended).toEqual([0, null]);
-  const loaded = output().split('\n');
-  expect(loaded.some((url) => url.includes(`/dist/${entry}/index.js`))).toBe(true);
-  const members = /\/dist\/(client|server|cli|raft|storage|transport|state)\//;
-  expect(loaded.filter((url) => needless.test(url) || members.test(url))).toEqual([]);
-});
+])(
+  'importing %s loads no unneeded library and no client or server code',
+  async (entry, unneededPattern) => {
+    const { ended, output } = run('loads', entry);
+    expect(await ended).toEqual([0, null]);
+    const loaded = output().split('\n');
+    expect(loaded.some((url) => url.includes(`/dist/${entry}/index.js`))).toBe(true);
+    const serverModulePattern = /\/dist\/(client|server|cli|raft|storage|transport|state)\//;
+    expect(
+      loaded.filter((url) => unneededPattern.test(url) || serverModulePattern.test(url)),
+    ).toEqual([]);
+  },
+);

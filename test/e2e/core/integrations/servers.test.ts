@@ -10,9 +10,9 @@ import { recordLifecycle, useServeFixture } from '../../../support/integrations/
 
 const stage = useServeFixture();
 
-async function start(service: string, slowMs: number, ...habit: string[]) {
+async function start(service: string, slowMs: number, ...behaviorArgs: string[]) {
   const path = fileURLToPath(new URL('../../../support/programs/served-app.mjs', import.meta.url));
-  const args = [path, stage.cluster.endpoints.join(), service, String(slowMs), ...habit];
+  const args = [path, stage.cluster.endpoints.join(), service, String(slowMs), ...behaviorArgs];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   onTestFinished(() => void child.kill('SIGKILL'));
   const ended = once(child, 'exit');
@@ -25,24 +25,24 @@ test.each(['SIGTERM', 'SIGINT'] as const)(
   'on a repeated %s, a served application finishes in-flight requests, deregisters and exits with 0',
   async (signal) => {
     const { child, ended, url } = await start(signal, 600);
-    const told = await recordLifecycle(stage.client, signal);
-    const arrived = once(child.stdout, 'data');
-    const late = fetch(url).then((response) => response.text());
-    await arrived;
+    const getEvents = await recordLifecycle(stage.client, signal);
+    const requestArrived = once(child.stdout, 'data');
+    const slowResponse = fetch(url).then((response) => response.text());
+    await requestArrived;
     child.kill(signal);
     await new Promise((resolve) => setTimeout(resolve, 50));
     child.kill(signal);
-    expect(await late).toBe('late');
-    expect(await told()).toEqual(['DRAINING', 'closed']);
+    expect(await slowResponse).toBe('late');
+    expect(await getEvents()).toEqual(['DRAINING', 'closed']);
     expect(await ended).toEqual([0, null]);
   },
 );
 
 test('a second Ctrl-C after a delay terminates a served application immediately, despite in-flight requests', async () => {
   const { child, ended, url } = await start('hurried', 60_000);
-  const arrived = once(child.stdout, 'data');
+  const requestArrived = once(child.stdout, 'data');
   fetch(url).catch(() => undefined);
-  await arrived;
+  await requestArrived;
   child.kill('SIGINT');
   await new Promise((resolve) => setTimeout(resolve, 1_000));
   expect(child.signalCode).toBeNull();
@@ -52,17 +52,17 @@ test('a second Ctrl-C after a delay terminates a served application immediately,
 
 test('a served application terminates on SIGINT even if its own code left a handle open', async () => {
   const { child, ended } = await start('open', 0, 'open');
-  const told = await recordLifecycle(stage.client, 'open');
+  const getEvents = await recordLifecycle(stage.client, 'open');
   child.kill('SIGINT');
-  expect(await told()).toEqual(['DRAINING', 'closed']);
+  expect(await getEvents()).toEqual(['DRAINING', 'closed']);
   expect(await ended).toEqual([null, 'SIGINT']);
 });
 
 test('an application that installs its own signal handler decides when the process exits', async () => {
   const { child, ended } = await start('handles', 0, 'handles');
-  const told = await recordLifecycle(stage.client, 'handles');
+  const getEvents = await recordLifecycle(stage.client, 'handles');
   child.kill('SIGINT');
-  expect(await told()).toEqual(['DRAINING', 'closed']);
+  expect(await getEvents()).toEqual(['DRAINING', 'closed']);
   expect(await ended).toEqual([7, null]);
 });
 
@@ -87,6 +87,6 @@ test('importing integrations/servers loads no framework and no client code other
   await once(child, 'close');
   const loaded = output.split('\n');
   expect(loaded.some((url) => url.includes('/dist/integrations/servers/serve.js'))).toBe(true);
-  const others = /\/node_modules\/|\/dist\/client\/(?!core\/(log|context)\.js)/;
-  expect(loaded.filter((url) => others.test(url))).toEqual([]);
+  const unneededPattern = /\/node_modules\/|\/dist\/client\/(?!core\/(log|context)\.js)/;
+  expect(loaded.filter((url) => unneededPattern.test(url))).toEqual([]);
 });

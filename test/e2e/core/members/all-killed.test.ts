@@ -18,8 +18,8 @@ import { LiveInstances } from '../../../support/live-roll.js';
 import { TreeMirror } from '../../../support/tree-mirror.js';
 import { WriteLoad } from '../../../support/write-load.js';
 
-const NONE = { lost: [], twice: [], unwanted: [] };
-const ORDERS = [
+const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
+const RESTART_ORDERS = [
   ['r3', 'r1', 'r2'],
   ['r2', 'r3', 'r1'],
   ['r1', 'r3', 'r2'],
@@ -42,14 +42,14 @@ test('writes, sessions and watches survive when all members are killed under loa
   const client = connect(endpoints);
   onTestFinished(() => client.close());
   const session = await client.session({ timeoutMs: SESSION_MS, graceMs: 2_000 });
-  const held = await session.create('/held', 'mine');
-  const roll = await LiveInstances.start({
+  const ephemeralNode = await session.create('/held', 'mine');
+  const catalog = await LiveInstances.start({
     endpoints,
     clients: 5,
     sessionTimeoutMs: SESSION_MS,
     onEnd: onTestFinished,
   });
-  await until(() => roll.size === 5, 'the watcher sees all instances');
+  await until(() => catalog.size === 5, 'the watcher sees all instances');
   const load = await WriteLoad.start(client, { timeoutMs: 40_000 });
   const mirror = TreeMirror.start({ endpoints, path: '/load', onEnd: onTestFinished });
   const gaps: number[] = [];
@@ -57,7 +57,7 @@ test('writes, sessions and watches survive when all members are killed under loa
     await sleep(scaled(500, 3_000));
     const startMs = performance.now();
     const count = load.count;
-    await restartAll(cluster, ORDERS[i % ORDERS.length]!);
+    await restartAll(cluster, RESTART_ORDERS[i % RESTART_ORDERS.length]!);
     await until(() => load.count > count + 20, 'writes are acknowledged again', 30_000);
     gaps.push(load.longestGapMs(startMs, performance.now()));
     printProgress(
@@ -67,17 +67,17 @@ test('writes, sessions and watches survive when all members are killed under loa
   await sleep(scaled(300, 2_000));
   await load.stop();
 
-  expect(await load.compare()).toEqual(NONE);
+  expect(await load.compare()).toEqual(NO_DISCREPANCIES);
   expect(load.failures).toEqual([]);
 
   await until(() => session.state === 'CONNECTED', 'the session is connected again');
   const found = await session.get('/held');
   expect(found?.stat.owner).toBe(session.id);
-  expect(found?.stat.createRevision).toBe(held.stat.createRevision);
+  expect(found?.stat.createRevision).toBe(ephemeralNode.stat.createRevision);
   await session.set('/held', 'still mine');
-  await until(() => roll.registered === 5, 'all instances are registered');
-  expect(roll.leaves).toEqual([]);
-  expect(roll.disruptions).toEqual([]);
+  await until(() => catalog.registered === 5, 'all instances are registered');
+  expect(catalog.leaves).toEqual([]);
+  expect(catalog.disruptions).toEqual([]);
 
   const nodes = new Set([...(await listAll(client)), '/load']);
   await until(() => mirror.nodes.size === nodes.size, 'the watch has seen everything');
@@ -86,12 +86,12 @@ test('writes, sessions and watches survive when all members are killed under loa
   recordMeasurement('writes acknowledged, 200 a second', load.count);
   recordMeasurement(
     `no acknowledgements while all were down and started (${gaps.length})`,
-    gapText(gaps),
+    formatGaps(gaps),
   );
   recordMeasurement('snapshots marked as replacing what was missed', mirror.resyncs);
 }, 180_000);
 
-const gapText = (gaps: readonly number[]) => gaps.map((gap) => formatSeconds(gap)).join(', ');
+const formatGaps = (gaps: readonly number[]) => gaps.map((gap) => formatSeconds(gap)).join(', ');
 
 async function listAll(client: ReturnType<typeof connect>): Promise<string[]> {
   const paths: string[] = [];

@@ -11,31 +11,31 @@ import { freeBasePort, freePorts } from '../../../support/ports.js';
 import { exitMessage, normalizeOutput } from '../../../support/process-output.js';
 import { Process } from '../../../support/processes.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'rollcall-configuration-'));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), 'rollcall-configuration-'));
+afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
-function file(name: string, lines: readonly string[]): string {
-  const path = join(folder, name);
+function writeLines(name: string, lines: readonly string[]): string {
+  const path = join(dir, name);
   writeFileSync(path, `${lines.join('\n')}\n`);
   return path;
 }
 
 function start(args: readonly string[], variables: Record<string, string> = {}): Process {
   const environment = { ...process.env, NO_COLOR: '1', ...variables };
-  const started = new Process(args, environment, { cwd: folder });
+  const child = new Process(args, environment, { cwd: dir });
   onTestFinished(async () => {
-    started.kill('SIGKILL');
-    await started.ended;
+    child.kill('SIGKILL');
+    await child.ended;
   });
-  return started;
+  return child;
 }
 
-const data = join(folder, 'r1');
+const data = join(dir, 'r1');
 const MEMBERS = ['initial-members:', '  r1: 127.0.0.1:9656'];
-const GOOD = ['name: r1', `data-dir: ${data}`, ...MEMBERS];
+const VALID_CONFIG = ['name: r1', `data-dir: ${data}`, ...MEMBERS];
 
 test('config check prints every setting with its source as a table, JSON or YAML', async () => {
-  const path = file('good.yaml', [...GOOD, 'http-port: 9657']);
+  const path = writeLines('good.yaml', [...VALID_CONFIG, 'http-port: 9657']);
   const check = ['config', 'check', path, '--join', '127.0.0.1:9700,127.0.0.1:9701'];
   const { code, out } = await start(check, { ROLLCALL_CLIENT_PORT: '9655' }).ended;
   expect(code).toBe(0);
@@ -59,7 +59,7 @@ test('config check prints every setting with its source as a table, JSON or YAML
 
 test('config check reports all errors at once and exits with 1, and serve exits with 2', async () => {
   const lines = ['nmae: r1', 'client-port: -1', 'listen: 0.0.0.0', ...MEMBERS];
-  const path = file('bad.yaml', lines);
+  const path = writeLines('bad.yaml', lines);
   const check = await start(['config', 'check', path]).ended;
   expect(check.code).toBe(1);
   const serve = await start(['serve', '--config', path]).ended;
@@ -71,19 +71,22 @@ test('config check reports all errors at once and exits with 1, and serve exits 
 });
 
 test.each([
-  ['below a file', () => join(file('file', []), 'data')],
+  ['below a file', () => join(writeLines('file', []), 'data')],
   ['in an unwritable directory', () => '/proc/rollcall'],
-])('serve exits with 1 and explains why when the data directory is %s', async (_where, place) => {
-  const path = file('place.yaml', ['name: r1', `data-dir: ${place()}`, ...MEMBERS]);
-  const { code, err } = await start(['serve', '--config', path]).ended;
-  expect(code).toBe(1);
-  expect(normalizeOutput(exitMessage(err))).toMatchSnapshot();
-  expect(err).not.toMatch(/^\s+at /m);
-});
+])(
+  'serve exits with 1 and explains why when the data directory is %s',
+  async (_description, getDataDir) => {
+    const path = writeLines('place.yaml', ['name: r1', `data-dir: ${getDataDir()}`, ...MEMBERS]);
+    const { code, err } = await start(['serve', '--config', path]).ended;
+    expect(code).toBe(1);
+    expect(normalizeOutput(exitMessage(err))).toMatchSnapshot();
+    expect(err).not.toMatch(/^\s+at /m);
+  },
+);
 
 test('a member starts and serves requests from the config file named by ROLLCALL_CONFIG', async () => {
   const [client, peer, http] = await freePorts(3);
-  const path = file('serve.yaml', [
+  const path = writeLines('serve.yaml', [
     'name: r1',
     `data-dir: ${data}`,
     `initial-members: {r1: "127.0.0.1:${peer}"}`,
@@ -92,19 +95,19 @@ test('a member starts and serves requests from the config file named by ROLLCALL
     'log-level: warn',
   ]);
   start(['serve'], { ROLLCALL_CONFIG: path });
-  const roll = connect(`127.0.0.1:${client}`);
-  onTestFinished(() => roll.close());
-  expect((await roll.get('/', { timeoutMs: 15_000 }))?.path).toBe('/');
+  const sdkClient = connect(`127.0.0.1:${client}`);
+  onTestFinished(() => sdkClient.close());
+  expect((await sdkClient.get('/', { timeoutMs: 15_000 }))?.path).toBe('/');
 });
 
 test('rollcall dev does not pass member settings from the environment to its members', async () => {
   const base = await freeBasePort();
   const variables = {
-    ROLLCALL_CONFIG: file('none.yaml', ['nmae: r1']),
+    ROLLCALL_CONFIG: writeLines('none.yaml', ['nmae: r1']),
     ROLLCALL_LISTEN: 'nowhere',
   };
   const args = ['dev', '--members', '1', '--base-port', String(base), '--for', '20s'];
-  const dev = start(args, { ...variables, TMPDIR: folder });
+  const dev = start(args, { ...variables, TMPDIR: dir });
   const ready = await dev.until(({ lines }) => lines.find((line) => line.startsWith('ready  ')));
   expect(ready).toContain(`127.0.0.1:${base}`);
   dev.kill('SIGINT');

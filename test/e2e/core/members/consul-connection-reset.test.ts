@@ -4,18 +4,20 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
 
 test('a Consul request whose connection is reset before accept has no source address and cannot change instances of other clients', async () => {
-  const own = await ConsulHarness.start();
-  onTestFinished(() => own.stop());
-  await own.client.register('of-the-sdk', { address: '10.0.0.7', port: 1 });
-  const counted = vi.spyOn(own.harness.member.metrics, 'request');
+  const consul = await ConsulHarness.start();
+  onTestFinished(() => consul.stop());
+  await consul.client.register('of-the-sdk', { address: '10.0.0.7', port: 1 });
+  const requestMetricSpy = vi.spyOn(consul.harness.member.metrics, 'request');
   const request = 'PUT /v1/agent/maintenance?enable=true HTTP/1.1\r\nhost: localhost\r\n\r\n';
-  const hasty = `const socket = require('node:net').connect(${new URL(own.base).port}, '127.0.0.1');
+  const resetScript = `const socket = require('node:net').connect(${new URL(consul.base).port}, '127.0.0.1');
     socket.write(${JSON.stringify(request)}, () => socket.resetAndDestroy());`;
   // The member runs in this process, so it accepts no connection until the child process has
   // exited.
-  execFileSync(process.execPath, ['--eval', hasty]);
+  execFileSync(process.execPath, ['--eval', resetScript]);
   const codes = () =>
-    counted.mock.calls.filter(([name]) => name.includes('maintenance')).map(([, code]) => code);
+    requestMetricSpy.mock.calls
+      .filter(([name]) => name.includes('maintenance'))
+      .map(([, code]) => code);
   await expect.poll(codes).toEqual(['OK']);
-  expect((await own.client.instances('of-the-sdk')).instances).toMatchObject([{ state: 'UP' }]);
+  expect((await consul.client.instances('of-the-sdk')).instances).toMatchObject([{ state: 'UP' }]);
 });

@@ -12,10 +12,10 @@ import { Process, Processes } from '../../../support/processes.js';
 const processes = new Processes();
 afterAll(() => processes.stopAll());
 
-function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-ends-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  return folder;
+function createTempDir(): string {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-ends-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  return dir;
 }
 
 it.each(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGUSR2'] as const)(
@@ -27,7 +27,7 @@ it.each(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGUSR2'] as const)(
       '--name',
       'r1',
       '--data-dir',
-      newFolder(),
+      createTempDir(),
       '--client-port',
       `${client}`,
       '--initial-members',
@@ -48,14 +48,14 @@ it.each(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGUSR2'] as const)(
 );
 
 it('rollcall dev stops and removes its files on SIGQUIT', async () => {
-  const folder = newFolder();
+  const dir = createTempDir();
   const [base] = await freePorts(1);
   const args = ['dev', '--members', '1', '--base-port', String(base)];
-  const dev = new Process(args, { ...process.env, TMPDIR: folder }, { cwd: folder });
+  const dev = new Process(args, { ...process.env, TMPDIR: dir }, { cwd: dir });
   onTestFinished(() => dev.kill('SIGKILL'));
   await dev.until(({ lines }) => lines.find((line) => line.startsWith('ready')));
-  expect(existsSync(join(folder, '.rollcall'))).toBe(true);
+  expect(existsSync(join(dir, '.rollcall'))).toBe(true);
   dev.kill('SIGQUIT');
   expect((await dev.ended).code).toBe(0);
-  expect(existsSync(join(folder, '.rollcall'))).toBe(false);
+  expect(existsSync(join(dir, '.rollcall'))).toBe(false);
 });

@@ -17,36 +17,36 @@ import {
 import { LiveInstances } from '../../../support/live-roll.js';
 import { WriteLoad } from '../../../support/write-load.js';
 
-const REGISTRARS = 6;
-const NONE = { lost: [], twice: [], unwanted: [] };
+const REGISTERED_CLIENTS = 6;
+const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 /**
  * Longest write pause that correctness allows: well within the 10 s session timeout. The reported
  * measurements show the actual failover time.
  */
 const GAP_MS_MAX = 8_000;
 /** How long to keep measuring after a fault, before anything else disturbs the cluster. */
-const AFTERMATH_MS = scaled(700, 2_000);
+const POST_FAULT_MS = scaled(700, 2_000);
 const REST_MS = scaled(300, 2_000);
 const HANG_MS = scaled(3_000, 5_000);
 
 let cluster: TestCluster;
 let client: Client;
-let roll: LiveInstances;
-const closings: (() => Promise<void>)[] = [];
+let catalog: LiveInstances;
+const cleanups: (() => Promise<void>)[] = [];
 
 /** All faults share one cluster, which must have recovered fully from the earlier ones. */
 beforeAll(async () => {
-  const onEnd = (close: () => Promise<void>) => void closings.push(close);
+  const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
   cluster = await TestCluster.start({ onEnd });
   const { endpoints } = cluster;
   client = connect(endpoints);
   onEnd(() => client.close());
-  roll = await LiveInstances.start({ endpoints, clients: REGISTRARS, onEnd });
-  await until(() => roll.size === REGISTRARS, 'the watcher sees all instances');
+  catalog = await LiveInstances.start({ endpoints, clients: REGISTERED_CLIENTS, onEnd });
+  await until(() => catalog.size === REGISTERED_CLIENTS, 'the watcher sees all instances');
 });
 
 afterAll(async () => {
-  for (const close of closings.reverse()) await close();
+  for (const close of cleanups.reverse()) await close();
 });
 
 async function startLoad(parent: string): Promise<WriteLoad> {
@@ -56,25 +56,28 @@ async function startLoad(parent: string): Promise<WriteLoad> {
   return load;
 }
 
-async function check(load: WriteLoad): Promise<void> {
+async function verifyLoad(load: WriteLoad): Promise<void> {
   await load.stop();
-  expect(await load.compare()).toEqual(NONE);
+  expect(await load.compare()).toEqual(NO_DISCREPANCIES);
   expect(load.failures).toEqual([]);
   expect(load.count).toBeGreaterThan(100);
-  expect(roll.leaves).toEqual([]);
-  expect(roll.disruptions).toEqual([]);
-  expect(roll.size).toBe(REGISTRARS);
+  expect(catalog.leaves).toEqual([]);
+  expect(catalog.disruptions).toEqual([]);
+  expect(catalog.size).toBe(REGISTERED_CLIENTS);
 }
 
 /**
  * Injects a fault and returns the longest pause between two write acknowledgements around it, in
  * milliseconds.
  */
-async function gapAround(load: WriteLoad, blow: () => Promise<unknown>): Promise<number> {
+async function measureWriteGap(
+  load: WriteLoad,
+  injectFault: () => Promise<unknown>,
+): Promise<number> {
   const startMs = performance.now();
   const count = load.count;
-  await blow();
-  await sleep(AFTERMATH_MS);
+  await injectFault();
+  await sleep(POST_FAULT_MS);
   await until(() => load.count > count, 'writes are acknowledged again', 15_000);
   return load.longestGapMs(startMs, performance.now());
 }
@@ -84,7 +87,7 @@ test('killing the leader under load loses or duplicates no write and deregisters
   const gaps: number[] = [];
   for (let i = 0; i < scaled(1, 10); i++) {
     const leader = await cluster.untilLeader();
-    const gapMs = await gapAround(load, () => cluster.kill(leader));
+    const gapMs = await measureWriteGap(load, () => cluster.kill(leader));
     gaps.push(gapMs);
     printProgress(`kill ${i + 1} of ${leader}: ${formatSeconds(gapMs)} without an acknowledgement`);
     cluster.start(leader);
@@ -92,7 +95,7 @@ test('killing the leader under load loses or duplicates no write and deregisters
     await sleep(REST_MS);
   }
   const longestMs = load.longestGapMs(0, performance.now());
-  await check(load);
+  await verifyLoad(load);
   recordMeasurement('writes acknowledged, 200 a second', load.count);
   recordMeasurement(
     `longest gap per kill -9 of the leader (${gaps.length})`,
@@ -106,11 +109,11 @@ test('a hung leader loses or duplicates no write, expires no session and serves 
   const load = await startLoad('/load-hung');
   await client.create('/hung', '');
   const gaps: number[] = [];
-  const answers: string[] = [];
+  const readOutcomes: string[] = [];
   for (let i = 0; i < scaled(1, 5); i++) {
     const leader = await cluster.untilLeader();
-    const gapMs = await gapAround(load, async () => {
-      answers.push(await hang(leader, `written while it hung, ${i}`));
+    const gapMs = await measureWriteGap(load, async () => {
+      readOutcomes.push(await hangLeaderAndRead(leader, `written while it hung, ${i}`));
     });
     gaps.push(gapMs);
     printProgress(
@@ -119,12 +122,15 @@ test('a hung leader loses or duplicates no write, expires no session and serves 
     await cluster.untilReady(leader);
     await sleep(REST_MS);
   }
-  await check(load);
+  await verifyLoad(load);
   recordMeasurement(
     `longest gap per leader hung for ${formatSeconds(HANG_MS)} (${gaps.length})`,
     summarizeDurations(gaps),
   );
-  recordMeasurement('  reads that it was asked while it hung, and answered', answers.join(', '));
+  recordMeasurement(
+    '  reads that it was asked while it hung, and answered',
+    readOutcomes.join(', '),
+  );
   expect(Math.max(...gaps)).toBeLessThan(GAP_MS_MAX);
 }, 120_000);
 
@@ -132,22 +138,22 @@ test('a hung leader loses or duplicates no write, expires no session and serves 
  * Suspends the leader, writes through the other members, sends the leader a read and resumes it.
  * The read must return the acknowledged value or fail. Returns a description of the outcome.
  */
-async function hang(leader: string, text: string): Promise<string> {
+async function hangLeaderAndRead(leader: string, text: string): Promise<string> {
   const pinned = connect(cluster.member(leader).clientAddress, { learnMembers: false });
   onTestFinished(() => pinned.close());
   await pinned.get('/hung');
   cluster.signal(leader, 'SIGSTOP');
   await sleep(HANG_MS - 500);
   await client.set('/hung', text, { timeoutMs: 20_000 });
-  const asked = pinned.get('/hung', { timeoutMs: 10_000 });
+  const pendingRead = pinned.get('/hung', { timeoutMs: 10_000 });
   await sleep(500);
   cluster.signal(leader, 'SIGCONT');
-  const seen = await asked.then(
+  const readResult = await pendingRead.then(
     (node) => Buffer.from(node!.data).toString(),
     (error: unknown) => error,
   );
-  if (seen instanceof Error) return `failed: ${seen.message}`;
-  expect(seen).toBe(text);
+  if (readResult instanceof Error) return `failed: ${readResult.message}`;
+  expect(readResult).toBe(text);
   return 'current';
 }
 
@@ -156,7 +162,7 @@ test('on SIGTERM the leader transfers leadership and exits with 0, and no write 
   const gaps: number[] = [];
   for (let i = 0; i < scaled(1, 5); i++) {
     const leader = await cluster.untilLeader();
-    const gapMs = await gapAround(load, async () => {
+    const gapMs = await measureWriteGap(load, async () => {
       expect(await cluster.stop(leader)).toEqual({ code: 0, signal: null });
     });
     gaps.push(gapMs);
@@ -165,7 +171,7 @@ test('on SIGTERM the leader transfers leadership and exits with 0, and no write 
     await cluster.untilReady(leader);
     await sleep(REST_MS);
   }
-  await check(load);
+  await verifyLoad(load);
   recordMeasurement(
     `longest gap per SIGTERM of the leader (${gaps.length})`,
     summarizeDurations(gaps),

@@ -14,7 +14,7 @@ const CLIENTS = 1_000;
  * Script that opens the connections and prints how many the kernel accepted, once all are connected
  * or after 5 s.
  */
-const CONNECT = `
+const CONNECT_SCRIPT = `
   const [port, clients] = process.argv.slice(1).map(Number);
   let connected = 0;
   const end = () => { console.log(connected); process.exit(); };
@@ -23,7 +23,7 @@ const CONNECT = `
   setTimeout(end, 5_000);
 `;
 
-function roomOfSystem(): number {
+function readSystemBacklogLimit(): number {
   try {
     return Number(readFileSync('/proc/sys/net/core/somaxconn', 'utf8'));
   } catch {
@@ -32,7 +32,8 @@ function roomOfSystem(): number {
 }
 
 test("the listen backlog accepts 1,000 connections while the member's event loop is blocked", async (context) => {
-  if (roomOfSystem() < CLIENTS) return context.skip('net.core.somaxconn is too low on this system');
+  if (readSystemBacklogLimit() < CLIENTS)
+    return context.skip('net.core.somaxconn is too low on this system');
   const listening = await listenForClients(createFakeMemberContext({}), {
     name: 'client',
     onConnection: ({ socket }) => void socket.on('error', () => undefined).destroy(),
@@ -40,6 +41,6 @@ test("the listen backlog accepts 1,000 connections while the member's event loop
   onTestFinished(() => listening.close());
   const port = listening.address.slice(listening.address.lastIndexOf(':') + 1);
   // `spawnSync` blocks this process's event loop while the clients connect.
-  const { stdout } = spawnSync(process.execPath, ['-e', CONNECT, port, String(CLIENTS)]);
+  const { stdout } = spawnSync(process.execPath, ['-e', CONNECT_SCRIPT, port, String(CLIENTS)]);
   expect(Number(stdout)).toBe(CLIENTS);
 });

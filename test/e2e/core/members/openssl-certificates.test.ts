@@ -15,16 +15,16 @@ const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes
 const { certDir, ca, read, getRejectionMessage } = await setUpCredentials();
 
 describe('certificates from a CA created with openssl', () => {
-  const run = (...line: string[]) =>
-    execFileSync('openssl', line, { cwd: certDir.path, stdio: 'pipe' }).toString();
+  const runOpenssl = (...args: string[]) =>
+    execFileSync('openssl', args, { cwd: certDir.path, stdio: 'pipe' }).toString();
   const sign = (names: string, usage: string) => {
     certDir.write(
       'member.cnf',
       `basicConstraints=CA:FALSE\nkeyUsage=critical,digitalSignature\nextendedKeyUsage=${usage}\n` +
         `subjectAltName=${names}\nauthorityKeyIdentifier=keyid\n`,
     );
-    run('req', '-new', ...NEW_KEY, '-subj', '/CN=r1', '-keyout', 'r1.key', '-out', 'r1.csr');
-    run(
+    runOpenssl('req', '-new', ...NEW_KEY, '-subj', '/CN=r1', '-keyout', 'r1.key', '-out', 'r1.csr');
+    runOpenssl(
       'x509',
       '-req',
       '-in',
@@ -50,7 +50,7 @@ describe('certificates from a CA created with openssl', () => {
 
   it('accepts an openssl certificate only if it names the member and allows both serverAuth and clientAuth', async (context) => {
     skipIfMissing(context, opensslMissing);
-    run(
+    runOpenssl(
       'req',
       '-x509',
       ...NEW_KEY,
@@ -63,29 +63,32 @@ describe('certificates from a CA created with openssl', () => {
       '-out',
       'company.crt',
     );
-    const good = sign('DNS:r1.example,URI:rollcall://demo/member/r1', 'serverAuth,clientAuth');
-    await expect(readCredentials(good, Date.now(), r1)).resolves.toMatchObject({
+    const validFiles = sign(
+      'DNS:r1.example,URI:rollcall://demo/member/r1',
+      'serverAuth,clientAuth',
+    );
+    await expect(readCredentials(validFiles, Date.now(), r1)).resolves.toMatchObject({
       identities: [r1],
     });
-    const nobody = sign('DNS:r1.example', 'serverAuth,clientAuth');
+    const withoutMemberUri = sign('DNS:r1.example', 'serverAuth,clientAuth');
     expect(
-      await getRejectionMessage(readCredentials(nobody, Date.now(), r1)),
+      await getRejectionMessage(readCredentials(withoutMemberUri, Date.now(), r1)),
     ).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/r1.crt is a certificate for no member: it must name rollcall://demo/member/r1"`,
     );
-    const half = sign('URI:rollcall://demo/member/r1', 'serverAuth');
-    await expect(readCredentials(half, Date.now(), r1)).rejects.toThrow(
+    const serverAuthOnly = sign('URI:rollcall://demo/member/r1', 'serverAuth');
+    await expect(readCredentials(serverAuthOnly, Date.now(), r1)).rejects.toThrow(
       errorWith('INVALID_ARGUMENT', 'clientAuth'),
     );
   });
 
   it('the openssl commands in the certificates guide produce a valid member certificate', async (context) => {
     skipIfMissing(context, opensslMissing);
-    const page = readFileSync(
+    const markdown = readFileSync(
       new URL('../../../../docs/operations/certificates.md', import.meta.url),
       'utf8',
     );
-    const [recipe] = /(?<=^```sh\n)cat > r1\.ext[\s\S]*?(?=^```$)/m.exec(page) ?? [];
+    const [recipe] = /(?<=^```sh\n)cat > r1\.ext[\s\S]*?(?=^```$)/m.exec(markdown) ?? [];
     for (const name of ['crt', 'key'] as const)
       certDir.write(`ca.${name}`, name === 'key' ? ca.key : ca.cert);
     execFileSync('sh', ['-ec', recipe!], { cwd: certDir.path, stdio: 'pipe' });
@@ -94,7 +97,9 @@ describe('certificates from a CA created with openssl', () => {
     await expect(read({ cert, key }, Date.now(), member)).resolves.toMatchObject({
       identities: [member],
     });
-    expect(run('verify', '-x509_strict', '-CAfile', 'ca.crt', 'r1.crt')).toBe('r1.crt: OK\n');
+    expect(runOpenssl('verify', '-x509_strict', '-CAfile', 'ca.crt', 'r1.crt')).toBe(
+      'r1.crt: OK\n',
+    );
   });
 
   it('ignores a member URI that is embedded in another subject alternative name', (context) => {
@@ -106,7 +111,7 @@ describe('certificates from a CA created with openssl', () => {
         'otherName.1=1.2.3.4;UTF8:a, URI:rollcall://demo/member/any\n' +
         '[n]\nCN="a, URI:rollcall://demo/member/any"\n',
     );
-    run(
+    runOpenssl(
       'req',
       '-x509',
       ...NEW_KEY,
@@ -119,7 +124,7 @@ describe('certificates from a CA created with openssl', () => {
       '-out',
       'f.crt',
     );
-    const { subjectAltName } = new X509Certificate(run('x509', '-in', 'f.crt'));
+    const { subjectAltName } = new X509Certificate(runOpenssl('x509', '-in', 'f.crt'));
     expect(subjectAltName).toContain('URI:rollcall://demo/member/any');
     expect(parseMemberIdentities(subjectAltName)).toEqual([]);
   });

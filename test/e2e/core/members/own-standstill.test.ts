@@ -16,23 +16,23 @@ import { PeerHandshake } from '../../../../src/transport/peer-auth.js';
 import { CLUSTER, memberId } from '../../../support/contract/transport.js';
 import { helloFrame } from '../../../support/raw-link.js';
 
-const history = initialEpoch(CLUSTER);
-const helloOf = (name: string): PeerHello => {
+const clusterEpoch = initialEpoch(CLUSTER);
+const createHello = (name: string): PeerHello => {
   return {
-    history,
+    history: clusterEpoch,
     memberId: memberId(name),
     name,
     protocolVersion: PEER_PROTOCOL_VERSION,
     proof: '',
   };
 };
-const PEER_HELLO = Buffer.concat([PREFACE, helloFrame(helloOf('b'))]);
+const PEER_HELLO = Buffer.concat([PREFACE, helloFrame(createHello('b'))]);
 
 /**
  * Script for a fake peer. It writes the greeting on each connection, and writes the response
  * whenever it receives data.
  */
-const SPEAKER = `
+const FAKE_PEER_SCRIPT = `
 const [port, first, answer] = process.argv.slice(1);
 const speak = (socket) => {
   socket.on('error', () => process.exit());
@@ -46,9 +46,13 @@ else {
   server.listen(0, '127.0.0.1', () => console.log(server.address().port));
 }`;
 
-function speaker(port: number, first: Buffer, answer: Buffer = Buffer.alloc(0)): ChildProcess {
-  const words = [String(port), first.toString('hex'), answer.toString('hex')];
-  const child = spawn(process.execPath, ['-e', SPEAKER, ...words], {
+function spawnFakePeer(
+  port: number,
+  greeting: Buffer,
+  response: Buffer = Buffer.alloc(0),
+): ChildProcess {
+  const args = [String(port), greeting.toString('hex'), response.toString('hex')];
+  const child = spawn(process.execPath, ['-e', FAKE_PEER_SCRIPT, ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   onTestFinished(() => void child.kill('SIGKILL'));
@@ -59,11 +63,11 @@ function speaker(port: number, first: Buffer, answer: Buffer = Buffer.alloc(0)):
  * Returns a connection accepted from a child process, which sends `greeting` and then responds to
  * any data with a pong.
  */
-async function caller(first: Buffer): Promise<Socket> {
+async function acceptFromFakePeer(greeting: Buffer): Promise<Socket> {
   const server: Server = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
   await once(server, 'listening');
-  speaker((server.address() as { port: number }).port, first, encodeFrame('pong'));
+  spawnFakePeer((server.address() as { port: number }).port, greeting, encodeFrame('pong'));
   const [socket] = (await once(server, 'connection')) as [Socket];
   onTestFinished(() => void socket.destroy());
   return socket;
@@ -74,7 +78,7 @@ function accept(socket: Socket) {
   const link = new InboundLink({
     socket,
     authenticatedPeer: undefined,
-    hello: () => helloOf('a'),
+    hello: () => createHello('a'),
     events: {
       activeLink: () => undefined,
       getMemberName: () => undefined,
@@ -93,48 +97,51 @@ function accept(socket: Socket) {
 }
 
 /** Blocks this process's event loop for `ms` milliseconds. */
-function standStill(ms: number): void {
+function blockEventLoop(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 
 test('a peer that responds counts as alive even if the local event loop stalled past the timeout', async () => {
-  const { link, seen } = accept(await caller(PEER_HELLO));
+  const { link, seen } = accept(await acceptFromFakePeer(PEER_HELLO));
   await expect.poll(() => seen.greeted).toBe(true);
   const isAlive = link.isAlive();
-  standStill(700);
+  blockEventLoop(700);
   expect(await isAlive).toBe(true);
 });
 
 test('a hello that arrived during a local event-loop stall does not time out, on inbound and outbound links', async () => {
-  const { seen } = accept(await caller(PEER_HELLO));
-  standStill(2_200);
+  const { seen } = accept(await acceptFromFakePeer(PEER_HELLO));
+  blockEventLoop(2_200);
   await expect.poll(() => seen.greeted || seen.ended).toBe(true);
   expect(seen).toEqual({ greeted: true, ended: false });
 
-  const [line] = (await once(speaker(0, PEER_HELLO).stdout!, 'data')) as [Buffer];
+  const [line] = (await once(spawnFakePeer(0, PEER_HELLO).stdout!, 'data')) as [Buffer];
   const socket = connect(Number(line.toString()), '127.0.0.1');
   await once(socket, 'connect');
-  const said: string[] = [];
+  const linkEvents: string[] = [];
   const link = new OutboundLink({
     socket,
     authenticatedPeer: undefined,
-    hello: helloOf('a'),
+    hello: createHello('a'),
     peer: { id: memberId('b'), name: 'b', peerAddress: '' },
     events: {
       onHello: () => {},
-      up: () => said.push('up'),
+      up: () => linkEvents.push('up'),
       messages: () => {},
-      ended: ({ reason }) => said.push(reason),
+      ended: ({ reason }) => linkEvents.push(reason),
     },
   });
   onTestFinished(() => link.close());
-  standStill(1_200);
-  await expect.poll(() => said).toEqual(['up']);
+  blockEventLoop(1_200);
+  await expect.poll(() => linkEvents).toEqual(['up']);
 });
 
 test('a peer authentication frame that arrived during a local event-loop stall does not time out', async () => {
-  const talk = new PeerHandshake(await caller(Buffer.concat([PREFACE, encodeFrame('proof')])), 300);
-  standStill(500);
-  expect((await talk.receive()).kind).toBe('proof');
-  talk.detach();
+  const handshake = new PeerHandshake(
+    await acceptFromFakePeer(Buffer.concat([PREFACE, encodeFrame('proof')])),
+    300,
+  );
+  blockEventLoop(500);
+  expect((await handshake.receive()).kind).toBe('proof');
+  handshake.detach();
 });

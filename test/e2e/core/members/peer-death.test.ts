@@ -26,14 +26,14 @@ afterEach(async () => {
 });
 
 /** Listens on a free port, prints it, and does nothing else. */
-const LISTENER = `
+const LISTENER_SCRIPT = `
 const server = require('node:net').createServer();
 server.listen({ host: '127.0.0.1', port: 0, backlog: 1 }, () => console.log(server.address().port));`;
 
 /**
  * Script that responds to every peer connection with the bytes given in argv, as a member would.
  */
-const MEMBER = `
+const MEMBER_SCRIPT = `
 const server = require('node:net').createServer((socket) => {
   socket.on('error', () => {});
   socket.once('data', () => socket.write(Buffer.from(process.argv[1], 'hex')));
@@ -41,7 +41,7 @@ const server = require('node:net').createServer((socket) => {
 });
 server.listen(0, '127.0.0.1', () => console.log(server.address().port));`;
 
-async function run(script: string, argument = ''): Promise<[ChildProcess, number]> {
+async function spawnScript(script: string, argument = ''): Promise<[ChildProcess, number]> {
   const child = spawn(process.execPath, ['-e', script, argument], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
@@ -65,8 +65,8 @@ async function listen(onConnection: (socket: Socket) => void): Promise<[Server, 
 
 function probe(port: number): Promise<PeerProbeResult> {
   return new Promise((resolve) => {
-    const made = new PeerLivenessProbe({ host: '127.0.0.1', port }, resolve);
-    cleanups.push(() => made.cancel());
+    const peerProbe = new PeerLivenessProbe({ host: '127.0.0.1', port }, resolve);
+    cleanups.push(() => peerProbe.cancel());
   });
 }
 
@@ -79,11 +79,11 @@ describe('peer failure probe', () => {
   });
 
   it('the probe reports up when the peer accepts the connection, whether or not it sends data', async () => {
-    const [, speaking] = await listen((socket) => socket.end('hello'));
-    expect(await probe(speaking)).toBe('up');
+    const [, respondingPort] = await listen((socket) => socket.end('hello'));
+    expect(await probe(respondingPort)).toBe('up');
     const open: Socket[] = [];
-    const [, silent] = await listen((socket) => open.push(socket));
-    expect(await probe(silent)).toBe('up');
+    const [, idlePort] = await listen((socket) => open.push(socket));
+    expect(await probe(idlePort)).toBe('up');
     for (const socket of open) socket.destroy();
   });
 
@@ -100,7 +100,7 @@ describe('peer failure probe', () => {
   });
 
   it('the probe reports up when the peer process is suspended but its port is open', async () => {
-    const [child, port] = await run(LISTENER);
+    const [child, port] = await spawnScript(LISTENER_SCRIPT);
     child.kill('SIGSTOP');
     expect(await probe(port)).toBe('up');
   });
@@ -108,11 +108,11 @@ describe('peer failure probe', () => {
   it('a cancelled probe never invokes its callback', async () => {
     const [server, port] = await listen(() => {});
     server.close();
-    let said = 0;
-    const made = new PeerLivenessProbe({ host: '127.0.0.1', port }, () => said++);
-    made.cancel();
+    let callbackCount = 0;
+    const peerProbe = new PeerLivenessProbe({ host: '127.0.0.1', port }, () => callbackCount++);
+    peerProbe.cancel();
     expect(await probe(port)).toBe('down');
-    expect(said).toBe(0);
+    expect(callbackCount).toBe(0);
   });
 });
 
@@ -121,7 +121,7 @@ describe('a transport whose peer is a real process', () => {
     const id = memberId('b');
     const hello = helloFrame({ history: initialEpoch(CLUSTER), memberId: id });
     const frame = Buffer.concat([PREFACE, hello]).toString('hex');
-    const [child, port] = await run(MEMBER, frame);
+    const [child, port] = await spawnScript(MEMBER_SCRIPT, frame);
     const transport = await createSocketTransport({
       listen: '127.0.0.1:0',
       self: { id: memberId('a'), name: 'a' },
@@ -137,8 +137,8 @@ describe('a transport whose peer is a real process', () => {
     const exited = once(child, 'exit');
     child.kill('SIGKILL');
     await exited;
-    const died = performance.now();
+    const diedAtMs = performance.now();
     await until(() => expect(recorder.downPeers).toEqual([id]));
-    expect(performance.now() - died).toBeLessThan(500);
+    expect(performance.now() - diedAtMs).toBeLessThan(500);
   });
 });

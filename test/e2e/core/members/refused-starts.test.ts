@@ -15,7 +15,7 @@ import { exitMessage, normalizeOutput } from '../../../support/process-output.js
 import { Process, type ProcessResult } from '../../../support/processes.js';
 import { WriteLoad } from '../../../support/write-load.js';
 
-const NONE = { lost: [], twice: [], unwanted: [] };
+const NO_DISCREPANCIES = { lost: [], twice: [], unwanted: [] };
 let cluster: TestCluster;
 let client: Client;
 let closeCluster: () => Promise<void>;
@@ -40,15 +40,15 @@ afterAll(async () => {
  */
 function serve(flags: Record<string, string | number>): Promise<ProcessResult> {
   const args = Object.entries(flags).flatMap(([flag, value]) => [flag, String(value)]);
-  const started = new Process(['serve', ...args], { ...process.env, NO_COLOR: '1' });
+  const child = new Process(['serve', ...args], { ...process.env, NO_COLOR: '1' });
   onTestFinished(async () => {
-    started.kill('SIGKILL');
-    await started.ended;
+    child.kill('SIGKILL');
+    await child.ended;
   });
-  return started.ended;
+  return child.ended;
 }
 
-async function flagsOfAnother(): Promise<Record<string, string | number>> {
+async function createMemberFlags(): Promise<Record<string, string | number>> {
   const [clientPort, peerPort, httpPort] = await freePorts(3);
   return {
     '--name': 'other',
@@ -62,7 +62,7 @@ async function flagsOfAnother(): Promise<Record<string, string | number>> {
 
 test("C18: a second process on a member's data directory fails to start and reports the PID of the first", async () => {
   const first = cluster.member('r1');
-  const flags = { ...(await flagsOfAnother()), '--data-dir': first.dataDir };
+  const flags = { ...(await createMemberFlags()), '--data-dir': first.dataDir };
   const { code, err } = await serve(flags);
   expect(code).not.toBe(0);
   expect(
@@ -76,10 +76,10 @@ test("C18: a second process on a member's data directory fails to start and repo
 });
 
 test('a member started with --exit-with-parent and no standard input shuts down gracefully', async () => {
-  const flags = await flagsOfAnother();
+  const flags = await createMemberFlags();
   const args = Object.entries(flags).flatMap(([flag, value]) => [flag, String(value)]);
-  const started = new Process(['serve', ...args, '--exit-with-parent'], process.env);
-  const { code, err } = await started.ended;
+  const child = new Process(['serve', ...args, '--exit-with-parent'], process.env);
+  const { code, err } = await child.ended;
   expect(err).not.toContain('Error');
   expect(code).toBe(0);
 });
@@ -87,12 +87,12 @@ test('a member started with --exit-with-parent and no standard input shuts down 
 test.each(['--client-port', '--peer-port', '--http-port'])(
   'when the port of %s is in use, the error names the port and the flag and gives a hint',
   async (flag) => {
-    const squatter = createServer().listen(0, '127.0.0.1');
-    onTestFinished(() => void squatter.close());
-    await new Promise((resolve) => squatter.once('listening', resolve));
-    const address = squatter.address();
+    const portOccupant = createServer().listen(0, '127.0.0.1');
+    onTestFinished(() => void portOccupant.close());
+    await new Promise((resolve) => portOccupant.once('listening', resolve));
+    const address = portOccupant.address();
     const port = typeof address === 'object' && address !== null ? address.port : 0;
-    const flags = { ...(await flagsOfAnother()), [flag]: port };
+    const flags = { ...(await createMemberFlags()), [flag]: port };
     if (flag === '--peer-port') flags['--initial-members'] = `other=127.0.0.1:${port}`;
     const { code, err } = await serve(flags);
     expect(code).not.toBe(0);
@@ -122,7 +122,7 @@ test('C17: a member with a wiped data directory refuses to start, and the other 
   await sleep(500);
   await until(() => load.count > before, 'writes go on');
   await load.stop();
-  expect(await load.compare()).toEqual(NONE);
+  expect(await load.compare()).toEqual(NO_DISCREPANCIES);
   expect(load.failures).toEqual([]);
   await Promise.all(['r1', 'r3'].map((name) => cluster.untilReady(name)));
   expect(await client.members()).toHaveLength(3);

@@ -23,13 +23,13 @@ const PER_SECOND = scaled(500, 2_500);
  */
 const HISTORY_BYTES = scaled(8 * 1024 * 1024, HISTORY_BYTES_MAX);
 /** Padding per change, chosen so that all changes together exceed the event history. */
-const BYTES = Math.ceil((1.3 * HISTORY_BYTES) / CHANGES);
+const PADDING_BYTES = Math.ceil((1.3 * HISTORY_BYTES) / CHANGES);
 const SERVICE = 'slow';
 /**
  * Maximum number of writes in flight. Limits the backlog on a machine that is too slow for the
  * target rate.
  */
-const OPEN_MAX = 200;
+const IN_FLIGHT_MAX = 200;
 
 const WATCH = {
   path: '/rollcall.v1.Tree/Watch',
@@ -42,20 +42,20 @@ const SUBSCRIBE = {
   response: 'SubscribeResponse',
 } as const;
 
-function client(endpoints: string | readonly string[]): Client {
-  const made = connect(endpoints, { learnMembers: false });
-  onTestFinished(() => made.close());
-  return made;
+function connectClient(endpoints: string | readonly string[]): Client {
+  const sdkClient = connect(endpoints, { learnMembers: false });
+  onTestFinished(() => sdkClient.close());
+  return sdkClient;
 }
 
 /**
  * Updates the instances' tags `count` times at a steady rate. Each update carries the time at which
  * it was requested.
  */
-async function change(writer: Client, count: number): Promise<void> {
-  const pad = '.'.repeat(BYTES);
+async function writeChanges(writer: Client, count: number): Promise<void> {
+  const pad = '.'.repeat(PADDING_BYTES);
   const startMs = performance.now();
-  const open = new Set<Promise<unknown>>();
+  const inFlight = new Set<Promise<unknown>>();
   for (let i = 0; i < count; i++) {
     const dueMs = startMs + (i * 1000) / PER_SECOND;
     if (dueMs > performance.now()) await sleep(dueMs - performance.now());
@@ -64,26 +64,26 @@ async function change(writer: Client, count: number): Promise<void> {
     const json = JSON.stringify({ name: SERVICE, id, address: '127.0.0.1', port: 80, tags });
     const set = writer
       .set(`/services/${SERVICE}/${id}`, json, { timeoutMs: 30_000 })
-      .then(() => void open.delete(set));
-    open.add(set);
-    if (open.size >= OPEN_MAX) await Promise.race(open);
+      .then(() => void inFlight.delete(set));
+    inFlight.add(set);
+    if (inFlight.size >= IN_FLIGHT_MAX) await Promise.race(inFlight);
   }
-  await Promise.all(open);
+  await Promise.all(inFlight);
 }
 
-interface Told {
+interface ChangeTags {
   at: string;
   round: string;
 }
 
-const toldBy = (data: Uint8Array): Told => JSON.parse(Buffer.from(data).toString()).tags;
+const parseTags = (data: Uint8Array): ChangeTags => JSON.parse(Buffer.from(data).toString()).tags;
 
 /**
  * Watches the service and records the notification latency of each change in the returned array, in
  * milliseconds.
  */
-function followLags(reader: Client): number[] {
-  const lags: number[] = [];
+function recordLatencies(reader: Client): number[] {
+  const latenciesMs: number[] = [];
   const watch = reader.watch(`/services/${SERVICE}`, { scope: 'children', from: 'now' });
   onTestFinished(() => watch.close());
   void (async () => {
@@ -91,19 +91,19 @@ function followLags(reader: Client): number[] {
       expect(event).not.toMatchObject({ resync: true });
       if (event.type !== 'change') continue;
       for (const { node } of event.changes)
-        lags.push(performance.now() - Number(toldBy(node.data).at));
+        latenciesMs.push(performance.now() - Number(parseTags(node.data).at));
     }
   })();
-  return lags;
+  return latenciesMs;
 }
 
-function quantile(values: readonly number[], share: number): number {
+function quantile(values: readonly number[], fraction: number): number {
   const sorted = [...values].sort((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))]!;
+  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * fraction))]!;
 }
 
-const lagText = (lags: readonly number[]): string =>
-  `p50 ${quantile(lags, 0.5).toFixed(1)} ms, p99 ${quantile(lags, 0.99).toFixed(1)} ms`;
+const formatLatencies = (latenciesMs: readonly number[]): string =>
+  `p50 ${quantile(latenciesMs, 0.5).toFixed(1)} ms, p99 ${quantile(latenciesMs, 0.99).toFixed(1)} ms`;
 
 function residentMb({ pid }: TestMember): number {
   return Number(/^VmRSS:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]) / 1024;
@@ -113,15 +113,15 @@ function residentMb({ pid }: TestMember): number {
  * Samples the member's resident memory every 100 ms. The returned function stops sampling and
  * returns the peak in MB.
  */
-function followMemory(member: TestMember): () => number {
-  let largest = residentMb(member);
+function trackPeakMemory(member: TestMember): () => number {
+  let peakMb = residentMb(member);
   const timer = setInterval(() => {
-    largest = Math.max(largest, residentMb(member));
+    peakMb = Math.max(peakMb, residentMb(member));
   }, 100);
   onTestFinished(() => clearInterval(timer));
   return () => {
     clearInterval(timer);
-    return largest;
+    return peakMb;
   };
 }
 
@@ -130,23 +130,25 @@ test('slow readers get a resync snapshot or coalesced changes, while other watch
   const cluster = await TestCluster.start({ launch });
   const leader = await cluster.untilLeader();
   const member = cluster.members.find(({ name }) => name !== leader)!;
-  const writer = client(cluster.member(leader).clientAddress);
+  const writer = connectClient(cluster.member(leader).clientAddress);
   for (let i = 0; i < INSTANCES; i++)
     await writer.register(SERVICE, { port: 80, address: '127.0.0.1' }, { id: `i${i}` });
 
-  const reader = client(member.clientAddress);
+  const reader = connectClient(member.clientAddress);
   // Wait until the reader's member has applied the last registration. Otherwise the watch would
   // count it as one of the changes.
   expect((await reader.list(`/services/${SERVICE}`)).nodes).toHaveLength(INSTANCES);
-  const lags = followLags(reader);
+  const latenciesMs = recordLatencies(reader);
   // In a full-length run, write as many changes as the slow readers will miss, so that the member's
   // event history is already full when the baseline is measured.
-  const first = scaled(300, CHANGES);
-  await change(writer, first);
-  await until(() => lags.length === first, 'every change is delivered');
-  const before = lags.splice(0);
+  const warmupChanges = scaled(300, CHANGES);
+  await writeChanges(writer, warmupChanges);
+  await until(() => latenciesMs.length === warmupChanges, 'every change is delivered');
+  const baselineLatenciesMs = latenciesMs.splice(0);
   const memoryBeforeMb = residentMb(member);
-  printProgress(`before: ${lagText(before)}, member ${memoryBeforeMb.toFixed(0)} MB`);
+  printProgress(
+    `before: ${formatLatencies(baselineLatenciesMs)}, member ${memoryBeforeMb.toFixed(0)} MB`,
+  );
 
   const watch = new RawStream(member.clientAddress, WATCH, {
     path: `/services/${SERVICE}`,
@@ -156,22 +158,25 @@ test('slow readers get a resync snapshot or coalesced changes, while other watch
   const subscription = new RawStream(member.clientAddress, SUBSCRIBE, { service: SERVICE });
   await Promise.all([watch, subscription].map(firstMessage));
   for (const stream of [watch, subscription]) stream.stop();
-  const largestMb = followMemory(member);
-  await change(writer, CHANGES);
-  await until(() => lags.length === CHANGES, 'every change is delivered to the active watcher');
-  const memoryMb = largestMb();
-  printProgress(`during: ${lagText(lags)}, member ${memoryMb.toFixed(0)} MB`);
+  const stopMemoryTracking = trackPeakMemory(member);
+  await writeChanges(writer, CHANGES);
+  await until(
+    () => latenciesMs.length === CHANGES,
+    'every change is delivered to the active watcher',
+  );
+  const memoryMb = stopMemoryTracking();
+  printProgress(`during: ${formatLatencies(latenciesMs)}, member ${memoryMb.toFixed(0)} MB`);
 
   const nodes = await finalRounds(reader);
   const watched = new Map<string, string>();
-  let isMarked = false;
+  let sawResync = false;
   watch.read(({ kind, snapshot, events }) => {
     if (kind === 'snapshot') {
-      isMarked ||= snapshot!.resync;
-      for (const { node } of snapshot!.nodes) watched.set(node!.path, toldBy(node!.data).round);
+      sawResync ||= snapshot!.resync;
+      for (const { node } of snapshot!.nodes) watched.set(node!.path, parseTags(node!.data).round);
     }
     if (kind === 'events')
-      for (const { node } of events!.events) watched.set(node!.path, toldBy(node!.data).round);
+      for (const { node } of events!.events) watched.set(node!.path, parseTags(node!.data).round);
   });
   const subscribed = new Map<string, string>();
   let messages = 0;
@@ -179,22 +184,27 @@ test('slow readers get a resync snapshot or coalesced changes, while other watch
   subscription.read(({ kind, snapshot, changes }) => {
     messages++;
     if (kind === 'changes') isCoalesced ||= changes!.coalesced;
-    const seen = kind === 'snapshot' ? snapshot!.instances : [];
-    const told = kind === 'changes' ? changes!.changes.map(({ instance }) => instance!) : seen;
-    for (const { id, tags } of told) subscribed.set(`/services/${SERVICE}/${id}`, tags.round!);
+    const snapshotInstances = kind === 'snapshot' ? snapshot!.instances : [];
+    const reportedInstances =
+      kind === 'changes' ? changes!.changes.map(({ instance }) => instance!) : snapshotInstances;
+    for (const { id, tags } of reportedInstances)
+      subscribed.set(`/services/${SERVICE}/${id}`, tags.round!);
   });
   await until(() => isEqual(watched, nodes), 'the slow watch has what the tree has');
   await until(() => isEqual(subscribed, nodes), 'the slow subscription has what the tree has');
-  expect(isMarked).toBe(true);
+  expect(sawResync).toBe(true);
   expect(isCoalesced).toBe(true);
   expect(messages).toBeLessThan(CHANGES / 2);
   expect([watch.failure, subscription.failure]).toEqual([undefined, undefined]);
   recordMeasurement(
-    `changes of ${BYTES} bytes past a watch and a subscription that read nothing`,
+    `changes of ${PADDING_BYTES} bytes past a watch and a subscription that read nothing`,
     CHANGES,
   );
-  recordMeasurement('  latency for the active watcher, before', lagText(before));
-  recordMeasurement('  latency for the active watcher, during', lagText(lags));
+  recordMeasurement(
+    '  latency for the active watcher, before',
+    formatLatencies(baselineLatenciesMs),
+  );
+  recordMeasurement('  latency for the active watcher, during', formatLatencies(latenciesMs));
   recordMeasurement('  member, before', `${memoryBeforeMb.toFixed(0)} MB`);
   recordMeasurement('  member, largest during', `${memoryMb.toFixed(0)} MB`);
   recordMeasurement('  messages that the slow subscription had in the end', messages);
@@ -208,7 +218,7 @@ function firstMessage(
 
 async function finalRounds(reader: Client): Promise<Map<string, string>> {
   const { nodes } = await reader.list(`/services/${SERVICE}`, { withData: true });
-  return new Map(nodes.map(({ path, data }) => [path, toldBy(data).round]));
+  return new Map(nodes.map(({ path, data }) => [path, parseTags(data).round]));
 }
 
 function isEqual(a: ReadonlyMap<string, string>, b: ReadonlyMap<string, string>): boolean {

@@ -32,20 +32,23 @@ describe('storage in a real directory', () => {
 
   async function kill(child: ChildProcess): Promise<void> {
     if (child.exitCode !== null || child.signalCode !== null) return;
-    const gone = once(child, 'exit');
+    const exited = once(child, 'exit');
     child.kill('SIGKILL');
-    await gone;
+    await exited;
   }
 
   /**
    * Returns the lines that the child prints, and kills it mid-operation as soon as `shouldKill`
    * accepts a line.
    */
-  async function listen(child: ChildProcess, enough: (line: string) => boolean): Promise<string[]> {
+  async function readLinesUntilKilled(
+    child: ChildProcess,
+    shouldKill: (line: string) => boolean,
+  ): Promise<string[]> {
     const lines: string[] = [];
     for await (const line of createInterface({ input: child.stdout! })) {
       lines.push(line);
-      if (enough(line)) child.kill('SIGKILL');
+      if (shouldKill(line)) child.kill('SIGKILL');
     }
     return lines;
   }
@@ -53,8 +56,8 @@ describe('storage in a real directory', () => {
   it('only one process can open a data directory, and the lock is released when that process is killed', async () => {
     const child = start('hold');
     await once(child.stdout!, 'data');
-    const refusal = expect(openStorage(directory)).rejects;
-    await refusal.toThrow(errorWith('EBUSY', directory, ` ${child.pid}`));
+    const rejection = expect(openStorage(directory)).rejects;
+    await rejection.toThrow(errorWith('EBUSY', directory, ` ${child.pid}`));
     await kill(child);
     const storage = await openStorage(directory);
     await expect(openStorage(directory)).rejects.toThrow(errorWith('EBUSY', ` ${process.pid}`));
@@ -63,8 +66,8 @@ describe('storage in a real directory', () => {
   });
 
   it('all log entries and checkpoints acknowledged as durable survive kill -9', async () => {
-    const lines = await listen(start('write'), (line) => line === 'log 150');
-    const highest = (kind: string): number =>
+    const lines = await readLinesUntilKilled(start('write'), (line) => line === 'log 150');
+    const highestAcknowledged = (kind: string): number =>
       Math.max(
         ...lines.filter((line) => line.startsWith(kind)).map((line) => +line.split(' ')[1]!),
       );
@@ -74,10 +77,10 @@ describe('storage in a real directory', () => {
     await storage.close();
     expect([recovered.damage, stateDamage]).toEqual([undefined, undefined]);
     const last = recovered.base.index + recovered.runs.length;
-    expect(last).toBeGreaterThanOrEqual(highest('log'));
+    expect(last).toBeGreaterThanOrEqual(highestAcknowledged('log'));
     expect(recovered.hardState.term).toBe(last);
     expect(formatEntries(recovered.runs)).toEqual(expectedEntries(recovered.base.index + 1, last));
-    expect(checkpoint!.snapshot.index).toBeGreaterThanOrEqual(highest('state'));
+    expect(checkpoint!.snapshot.index).toBeGreaterThanOrEqual(highestAcknowledged('state'));
     expect(checkpoint!.snapshot.index).toBeGreaterThan(recovered.base.index);
   });
 });

@@ -17,46 +17,46 @@ const TIMEOUT_MS = 60_000;
 const processes = new Processes();
 let cluster: TestCluster;
 let closeCluster: () => Promise<void>;
-let certs: string;
-let known: readonly string[];
+let certDir: string;
+let tlsFlags: readonly string[];
 
 beforeAll(async () => {
-  certs = join(mkdtempSync(join(tmpdir(), 'rollcall-certs-')), 'certs');
-  await processes.run('cert', 'init', '--dir', certs);
-  await processes.run('cert', 'member', 'r1', '--dir', certs);
-  await processes.run('cert', 'client', 'web', '--dir', certs);
+  certDir = join(mkdtempSync(join(tmpdir(), 'rollcall-certs-')), 'certs');
+  await processes.run('cert', 'init', '--dir', certDir);
+  await processes.run('cert', 'member', 'r1', '--dir', certDir);
+  await processes.run('cert', 'client', 'web', '--dir', certDir);
   cluster = await TestCluster.start({
     members: 1,
-    flags: ['--tls-dir', certs],
+    flags: ['--tls-dir', certDir],
     onEnd: (close) => (closeCluster = close),
   });
   processes.endpoints = cluster.endpoints;
-  const file = (name: string) => join(certs, name);
-  known = ['--ca', file('ca.crt'), '--cert', file('web.crt'), '--key', file('web.key')];
+  const file = (name: string) => join(certDir, name);
+  tlsFlags = ['--ca', file('ca.crt'), '--cert', file('web.crt'), '--key', file('web.key')];
 });
 
 afterAll(async () => {
   await processes.stopAll();
   await closeCluster();
-  rmSync(dirname(certs), { recursive: true });
+  rmSync(dirname(certDir), { recursive: true });
 });
 
 test(
   'the CLI presents its client certificate, and ACLs grant access by that identity',
   async () => {
-    expect(await processes.run(...known, 'status')).toMatchObject({ code: 0, err: '' });
-    await processes.run(...known, 'tree', 'create', '/of-web', 'x');
-    const closed = await processes.run(
-      ...known,
+    expect(await processes.run(...tlsFlags, 'status')).toMatchObject({ code: 0, err: '' });
+    await processes.run(...tlsFlags, 'tree', 'create', '/of-web', 'x');
+    const aclResult = await processes.run(
+      ...tlsFlags,
       'tree',
       'acl',
       '/of-web',
       '--set',
       'cert:web:cdrwa',
     );
-    expect(closed).toMatchObject({ code: 0, err: '' });
-    expect((await processes.run(...known, 'tree', 'get', '/of-web')).out).toContain('x');
-    const ca = known.slice(0, 2);
+    expect(aclResult).toMatchObject({ code: 0, err: '' });
+    expect((await processes.run(...tlsFlags, 'tree', 'get', '/of-web')).out).toContain('x');
+    const ca = tlsFlags.slice(0, 2);
     expect((await processes.run('tree', 'get', '/of-web', ...ca)).err).toContain('DENIED');
   },
   TIMEOUT_MS,
@@ -65,14 +65,14 @@ test(
 test(
   'a program started by a CLI command inherits the client certificate through ROLLCALL_CERT',
   async () => {
-    const child = ['lock', 'job', ...known, '--', 'sh', '-c', 'echo "$ROLLCALL_CERT"'];
-    expect((await processes.run(...child)).out).toBe(`${known[3]}\n`);
+    const child = ['lock', 'job', ...tlsFlags, '--', 'sh', '-c', 'echo "$ROLLCALL_CERT"'];
+    expect((await processes.run(...child)).out).toBe(`${tlsFlags[3]}\n`);
   },
   TIMEOUT_MS,
 );
 
 test('backup save works over TLS', async () => {
-  const saved = await processes.run(...known, 'backup', 'save', join(certs, 'roll.backup'));
+  const saved = await processes.run(...tlsFlags, 'backup', 'save', join(certDir, 'roll.backup'));
   expect(saved).toMatchObject({ code: 0 });
 });
 
@@ -86,9 +86,9 @@ test('a plaintext client of a TLS-only member gets UNAUTHENTICATED with a hint t
 });
 
 test("a client that trusts a different CA gets an error saying that the member's CA is untrusted", async () => {
-  const other = join(certs, 'other');
-  await processes.run('cert', 'init', '--dir', other);
-  const { code, err } = await processes.run('--ca', join(other, 'ca.crt'), 'status');
+  const otherCaDir = join(certDir, 'other');
+  await processes.run('cert', 'init', '--dir', otherCaDir);
+  const { code, err } = await processes.run('--ca', join(otherCaDir, 'ca.crt'), 'status');
   expect(code).toBe(3);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: UNAVAILABLE: no member is reachable: 127.0.0.1:<port>: the certificate of this member is signed by an untrusted CA: specify that CA's file; if you already did, the member's chain lacks an intermediate certificate

@@ -15,7 +15,7 @@ import { type PackResult, pack } from '../../../support/packed.js';
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const MODULES = join(ROOT, 'node_modules');
-const WITHIN_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 /**
  * Size limit that catches files packed by mistake, such as source maps. The package is about 1.05
  * MB.
@@ -75,8 +75,8 @@ async function write(name: string, text: string): Promise<void> {
   await writeFile(join(project, name), text);
 }
 
-async function node(...args: readonly string[]): Promise<string> {
-  const options = { cwd: project, timeout: WITHIN_MS, env: { ...process.env, NODE_OPTIONS: '' } };
+async function runNode(...args: readonly string[]): Promise<string> {
+  const options = { cwd: project, timeout: TIMEOUT_MS, env: { ...process.env, NODE_OPTIONS: '' } };
   const { stdout } = await run(process.execPath, args, options);
   return stdout.trim();
 }
@@ -88,8 +88,8 @@ describe('the packed package', () => {
     const entries = Object.values(manifest.exports).flatMap((entry) =>
       typeof entry === 'string' ? [entry] : Object.values(entry),
     );
-    const named = [...entries, ...Object.values(manifest.bin)].map((path) => path.slice(2));
-    expect(paths()).toEqual(expect.arrayContaining([...named, 'README.md', 'LICENSE']));
+    const declaredPaths = [...entries, ...Object.values(manifest.bin)].map((path) => path.slice(2));
+    expect(paths()).toEqual(expect.arrayContaining([...declaredPaths, 'README.md', 'LICENSE']));
     expect(paths().filter((path) => path.startsWith('proto/')).length).toBeGreaterThan(3);
   });
 
@@ -103,11 +103,11 @@ describe('the packed package', () => {
 
   test('the package rejects deep imports outside its exported entry points', async () => {
     await write('deep.mjs', "import 'rollcall/dist/client/connect.js';");
-    await expect(node('deep.mjs')).rejects.toThrow('ERR_PACKAGE_PATH_NOT_EXPORTED');
+    await expect(runNode('deep.mjs')).rejects.toThrow('ERR_PACKAGE_PATH_NOT_EXPORTED');
   });
 });
 
-const USE = `
+const USAGE_SNIPPET = `
   const client = connect(process.argv[2]);
   const registration = await client.register(process.argv[3], { address: '10.0.0.1', port: 80 });
   const { instances } = await client.instances(process.argv[3]);
@@ -118,15 +118,15 @@ const USE = `
 
 describe('a program that depends on the package', () => {
   test('an ES module can import the package and register an instance', async () => {
-    await write('esm.mjs', `import { connect } from 'rollcall';${USE}`);
-    expect(await node('esm.mjs', cluster.endpoints.join(), 'esm')).toContain('10.0.0.1:80');
+    await write('esm.mjs', `import { connect } from 'rollcall';${USAGE_SNIPPET}`);
+    expect(await runNode('esm.mjs', cluster.endpoints.join(), 'esm')).toContain('10.0.0.1:80');
   });
 
   test('a CommonJS module can require the package and register an instance', async () => {
     const main = `const { connect, RollcallError } = require('rollcall');
-      (async () => {${USE}console.log(typeof RollcallError);})();`;
+      (async () => {${USAGE_SNIPPET}console.log(typeof RollcallError);})();`;
     await write('commonjs.cjs', main);
-    const output = await node('commonjs.cjs', cluster.endpoints.join(), 'commonjs');
+    const output = await runNode('commonjs.cjs', cluster.endpoints.join(), 'commonjs');
     expect(output).toMatch(/10\.0\.0\.1:80.*\nfunction/);
   });
 
@@ -144,7 +144,7 @@ describe('a program that depends on the package', () => {
       })();`;
     for (const name of ['undici', '@opentelemetry/api']) await linkDependencies([name]);
     await write('copies.cjs', main);
-    const lines = (await node('copies.cjs')).split('\n');
+    const lines = (await runNode('copies.cjs')).split('\n');
     expect(lines.length).toBeGreaterThan(7);
     expect(lines.filter((line) => !line.endsWith(' true'))).toEqual([]);
   });
@@ -156,9 +156,9 @@ describe('a program that depends on the package', () => {
       console.log((await client.lock('/locks/a').acquire()).fencingToken > 0);
       await cluster.close();`;
     await write('testing.mjs', main);
-    expect(await node('testing.mjs')).toBe('true');
+    expect(await runNode('testing.mjs')).toBe('true');
     await write('testing.cjs', "console.log(typeof require('rollcall/testing').startTestCluster)");
-    expect(await node('testing.cjs')).toBe('function');
+    expect(await runNode('testing.cjs')).toBe('function');
   });
 
   test('importing the packed SDK loads no server, CLI or metrics dependency', async () => {
@@ -173,7 +173,7 @@ describe('a program that depends on the package', () => {
       await import('rollcall');
       console.log(Object.keys(createRequire(import.meta.url).cache).join('\\n'));`;
     await write('loads.mjs', main);
-    const loaded = (await node('loads.mjs')).split('\n');
+    const loaded = (await runNode('loads.mjs')).split('\n');
     expect(loaded.some((url) => url.includes('/rollcall/dist/library/client/'))).toBe(true);
     const packages =
       /\/node_modules\/(level|classic-level|commander|prom-client|hono|@hono|pino|valibot|yaml)\//;
@@ -186,16 +186,16 @@ describe('the packaged rollcall command', () => {
     const link = join(project, 'node_modules/.bin/rollcall');
     await mkdir(dirname(link), { recursive: true });
     await symlink(join(project, 'node_modules/rollcall', manifest.bin.rollcall!), link);
-    const options = { cwd: project, timeout: WITHIN_MS };
+    const options = { cwd: project, timeout: TIMEOUT_MS };
     const version = await run('npx', ['--offline', 'rollcall', '--version'], options);
     expect(version.stdout.trim()).toContain(manifest.version);
-    const asked = ['rollcall', 'members', '--endpoints', cluster.endpoints.join()];
-    const members = await run('npx', ['--offline', ...asked], options);
+    const membersCommand = ['rollcall', 'members', '--endpoints', cluster.endpoints.join()];
+    const members = await run('npx', ['--offline', ...membersCommand], options);
     expect(members.stdout).toContain('r1');
   });
 });
 
-const TYPED = `
+const TYPED_SNIPPET = `
   import { connect, isRollcallError, type Client, type HeldLock } from 'rollcall';
   import { startTestCluster, type TestCluster } from 'rollcall/testing';
   export async function use(client: Client): Promise<number> {
@@ -221,7 +221,7 @@ describe('TypeScript', () => {
   ])(
     'TypeScript finds the types of rollcall and rollcall/testing with module %s, resolution %s',
     async (module, resolution) => {
-      await write('typed.mts', TYPED);
+      await write('typed.mts', TYPED_SNIPPET);
       const compiler = join(MODULES, 'typescript/bin/tsc');
       const options = [
         '--noEmit',
@@ -231,9 +231,9 @@ describe('TypeScript', () => {
         '--lib',
         'es2023,esnext.disposable',
       ];
-      const resolving = ['--module', module, '--moduleResolution', resolution];
+      const moduleOptions = ['--module', module, '--moduleResolution', resolution];
       const types = ['--types', 'node', '--typeRoots', join(MODULES, '@types')];
-      expect(await node(compiler, ...options, ...resolving, ...types, 'typed.mts')).toBe('');
+      expect(await runNode(compiler, ...options, ...moduleOptions, ...types, 'typed.mts')).toBe('');
     },
   );
 });

@@ -33,8 +33,10 @@ const BLOCKS = [...README.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([, lang
 }));
 
 /** Returns the single code block in `language` that contains `marker`. */
-function blockWith(language: string, part: string): string {
-  const found = BLOCKS.filter((block) => block.language === language && block.text.includes(part));
+function blockWith(language: string, marker: string): string {
+  const found = BLOCKS.filter(
+    (block) => block.language === language && block.text.includes(marker),
+  );
   expect(found).toHaveLength(1);
   return found[0]!.text;
 }
@@ -47,7 +49,7 @@ const DISCOVER = blockWith('js', 'discover(');
 const WRAPPED = blockWith('console', 'rollcall register');
 const INSTALL = blockWith('sh', 'npm install');
 
-let folder: string;
+let dir: string;
 let demo: Process;
 let basePort: number;
 const environment: NodeJS.ProcessEnv = { ...process.env, NO_COLOR: '1' };
@@ -55,40 +57,40 @@ delete environment.ROLLCALL_ENDPOINTS;
 
 /** Starts a `rollcall` command in the demo's directory, without passing endpoints. */
 function rollcall(...args: string[]): Process {
-  const started = new Process(args, environment, { cwd: folder });
+  const child = new Process(args, environment, { cwd: dir });
   onTestFinished(async () => {
-    started.kill('SIGTERM');
-    await started.ended;
+    child.kill('SIGTERM');
+    await child.ended;
   });
-  return started;
+  return child;
 }
 
 /**
  * Resolves with the first match of `pattern` in the child's stdout or stderr. Rejects if the child
  * exits first.
  */
-function seen(child: ChildProcess, pattern: RegExp): Promise<string> {
+function waitForOutput(child: ChildProcess, pattern: RegExp): Promise<string> {
   let output = '';
   return new Promise((resolve, reject) => {
-    const look = (text: string) => {
+    const onOutput = (text: string) => {
       output += text;
       const found = pattern.exec(output);
       if (found) resolve(found[0]);
     };
-    child.stdout!.setEncoding('utf8').on('data', look);
-    child.stderr!.setEncoding('utf8').on('data', look);
+    child.stdout!.setEncoding('utf8').on('data', onOutput);
+    child.stderr!.setEncoding('utf8').on('data', onOutput);
     child.once('exit', () => reject(new Error(`${pattern} not seen in:\n${output}`)));
   });
 }
 
 function startProgram(command: string, args: readonly string[]): ChildProcess {
-  const child = spawn(command, args, { cwd: folder, env: environment });
+  const child = spawn(command, args, { cwd: dir, env: environment });
   onTestFinished(() => void child.kill('SIGKILL'));
   return child;
 }
 
 /** Kills whatever remains of a detached process group. */
-function endGroup(id: number): void {
+function killProcessGroup(id: number): void {
   try {
     process.kill(-id, 'SIGKILL');
   } catch (error) {
@@ -97,28 +99,28 @@ function endGroup(id: number): void {
 }
 
 function startModule(name: string, text: string): ChildProcess {
-  writeFileSync(join(folder, name), text);
+  writeFileSync(join(dir, name), text);
   return startProgram(process.execPath, [name]);
 }
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-readme-'));
-  writeFileSync(join(folder, 'package.json'), '{}');
-  mkdirSync(join(folder, 'node_modules'));
-  symlinkSync(ROOT, join(folder, 'node_modules', 'rollcall'));
-  symlinkSync(join(ROOT, 'node_modules', 'express'), join(folder, 'node_modules', 'express'));
+  dir = mkdtempSync(join(tmpdir(), 'rollcall-readme-'));
+  writeFileSync(join(dir, 'package.json'), '{}');
+  mkdirSync(join(dir, 'node_modules'));
+  symlinkSync(ROOT, join(dir, 'node_modules', 'rollcall'));
+  symlinkSync(join(ROOT, 'node_modules', 'express'), join(dir, 'node_modules', 'express'));
   basePort = await freeBasePort();
   const args = ['dev', '--demo', '--base-port', String(basePort)];
-  demo = new Process(args, environment, { cwd: folder, withInput: true });
+  demo = new Process(args, environment, { cwd: dir, withInput: true });
   await demo.until(({ lines }) => lines.find((line) => line.startsWith('ready  ')));
 });
 
 afterAll(async () => {
   demo.kill('SIGTERM');
   const { code } = await demo.ended;
-  const left = existsSync(join(folder, '.rollcall'));
-  rmSync(folder, { recursive: true, force: true });
-  expect({ code, left }).toEqual({ code: 0, left: false });
+  const hasLeftoverFiles = existsSync(join(dir, '.rollcall'));
+  rmSync(dir, { recursive: true, force: true });
+  expect({ code, left: hasLeftoverFiles }).toEqual({ code: 0, left: false });
 });
 
 test('the README contains only the code blocks that this test file runs', () => {
@@ -129,20 +131,20 @@ test('the README contains only the code blocks that this test file runs', () => 
 });
 
 test('npm start stops all its processes when npm receives SIGTERM', async () => {
-  const place = join(folder, 'started');
-  mkdirSync(place);
-  writeFileSync(join(place, 'package.json'), JSON.stringify({ scripts: { start: START } }));
-  symlinkSync(join(ROOT, 'dist'), join(place, 'dist'));
+  const projectDir = join(dir, 'started');
+  mkdirSync(projectDir);
+  writeFileSync(join(projectDir, 'package.json'), JSON.stringify({ scripts: { start: START } }));
+  symlinkSync(join(ROOT, 'dist'), join(projectDir, 'dist'));
   const port = String(await freeBasePort());
   const args = ['start', '--', '--base-port', port];
-  const npm = spawn('npm', args, { cwd: place, env: environment, detached: true });
-  onTestFinished(() => endGroup(npm.pid!));
-  await seen(npm, /^ready /m);
+  const npm = spawn('npm', args, { cwd: projectDir, env: environment, detached: true });
+  onTestFinished(() => killProcessGroup(npm.pid!));
+  await waitForOutput(npm, /^ready /m);
   // npm's output closes only after the last process that could write to it has exited.
   const closed = new Promise<boolean>((resolve) => npm.once('close', () => resolve(true)));
   npm.kill('SIGTERM');
-  const soon = new Promise<boolean>((resolve) => setTimeout(resolve, 15_000, false));
-  expect(await Promise.race([closed, soon])).toBe(true);
+  const timeout = new Promise<boolean>((resolve) => setTimeout(resolve, 15_000, false));
+  expect(await Promise.race([closed, timeout])).toBe(true);
 });
 
 describe('the README demo', () => {
@@ -160,8 +162,10 @@ describe('the README demo', () => {
 
   test('pressing s in the demo drains and deregisters a server, which then registers again', async () => {
     demo.child.stdin!.write('s');
-    for (const what of ['change web/blue  DRAINING', 'leave  web/blue  closed']) {
-      const line = await demo.until(({ lines }) => lines.find((text) => text.includes(what)));
+    for (const expectedText of ['change web/blue  DRAINING', 'leave  web/blue  closed']) {
+      const line = await demo.until(({ lines }) =>
+        lines.find((text) => text.includes(expectedText)),
+      );
       expect(line).toMatch(/rev \d+( {2}caller told in \d+ ms)?$/);
     }
     const joins = ({ lines }: Process) => lines.filter((line) => line.includes('join   web/blue'));
@@ -187,12 +191,12 @@ describe("commands and programs run in the demo's directory", () => {
       return args;
     });
     expect((await rollcall(...status!).ended).out).toMatch(/^quorum +yes/m);
-    const watching = rollcall(...watch!);
+    const watchProcess = rollcall(...watch!);
     // Existing instances are printed as a snapshot. Wait for it, so that the join comes after it.
-    await watching.until(({ lines }) => lines.find((line) => line.trim() !== ''));
+    await watchProcess.until(({ lines }) => lines.find((line) => line.trim() !== ''));
     const [port] = await freePorts(1);
     rollcall(...register!.map((word) => (word === '8000' ? String(port) : word)));
-    const joined = await watching.until(({ lines }) =>
+    const joined = await watchProcess.until(({ lines }) =>
       lines.find((line) => line.includes('join') && line.includes(String(port))),
     );
     expect(joined).toBeDefined();
@@ -200,14 +204,16 @@ describe("commands and programs run in the demo's directory", () => {
 
   test('the README server example registers itself and the caller example discovers it', async () => {
     const server = startModule('register.mjs', REGISTER);
-    expect(await seen(server, /^.*REGISTERED.*$/m)).toMatch(/^\S+-\d+ REGISTERED http:\/\/\S+$/);
+    expect(await waitForOutput(server, /^.*REGISTERED.*$/m)).toMatch(
+      /^\S+-\d+ REGISTERED http:\/\/\S+$/,
+    );
     const caller = startModule('discover.mjs', DISCOVER);
-    expect(await seen(caller, /^hi$/m)).toBe('hi');
+    expect(await waitForOutput(caller, /^hi$/m)).toBe('hi');
   });
 });
 
 test('the README install command names the tarball that npm pack creates', async () => {
-  const { filename } = await pack(folder);
+  const { filename } = await pack(dir);
   expect(INSTALL).toMatch(new RegExp(`^npm install \\S+/${filename} `, 'm'));
 });
 
@@ -215,15 +221,15 @@ test('a member accepts the multi-machine serve command from the clustering guide
   const members = readFileSync(join(ROOT, 'docs', 'operations', 'clustering.md'), 'utf8');
   const [, serve] = /^```sh\n(rollcall serve [^`]* --insecure [^`]*)^```$/m.exec(members)!;
   const ports = await freePorts(5);
-  const words = serve!.replace(/\\\n/g, ' ').trim().split(/\s+/);
-  const args = words.slice(1).map((word) =>
+  const tokens = serve!.replace(/\\\n/g, ' ').trim().split(/\s+/);
+  const args = tokens.slice(1).map((word) =>
     word
-      .replace('/var/lib/rollcall', join(folder, 'serve'))
+      .replace('/var/lib/rollcall', join(dir, 'serve'))
       .replace(/10\.0\.0\.(\d):8656/g, (_, n) => `127.0.0.1:${ports[Number(n)]}`)
       .replace('10.0.0.1', '0.0.0.0'),
   );
-  const free = ['--client-port', String(ports[0]), '--http-port', String(ports[4])];
-  const member = rollcall(...args, ...free);
+  const portFlags = ['--client-port', String(ports[0]), '--http-port', String(ports[4])];
+  const member = rollcall(...args, ...portFlags);
   await member.until(({ err }) => (err.includes('controls it') ? true : undefined));
   member.kill('SIGTERM');
   expect((await member.ended).code).toBe(0);

@@ -13,8 +13,8 @@ import { startTestCluster, type TestCluster } from '../../../../src/testing/inde
 import { MAIN } from '../../../support/cluster.js';
 
 const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
-const TEXT = readFileSync(join(ROOT, 'docs', 'guides', 'balancing.md'), 'utf8');
-const SECTIONS = TEXT.split(/^#+ /m).slice(1);
+const GUIDE_TEXT = readFileSync(join(ROOT, 'docs', 'guides', 'balancing.md'), 'utf8');
+const SECTIONS = GUIDE_TEXT.split(/^#+ /m).slice(1);
 const BLOCKS = SECTIONS.flatMap((section) => {
   const title = section.split('\n', 1)[0]!;
   return [...section.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([, language, text]) => ({
@@ -25,16 +25,16 @@ const BLOCKS = SECTIONS.flatMap((section) => {
 });
 const run = promisify(execFile);
 
-let folder: string;
+let dir: string;
 let cluster: TestCluster;
 let server: Server;
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'rollcall-balancing-'));
-  mkdirSync(join(folder, 'node_modules'));
-  symlinkSync(ROOT, join(folder, 'node_modules', 'rollcall'));
+  dir = mkdtempSync(join(tmpdir(), 'rollcall-balancing-'));
+  mkdirSync(join(dir, 'node_modules'));
+  symlinkSync(ROOT, join(dir, 'node_modules', 'rollcall'));
   const library = join('node_modules', 'prom-client');
-  symlinkSync(join(ROOT, library), join(folder, library));
+  symlinkSync(join(ROOT, library), join(dir, library));
   cluster = await startTestCluster({ members: 1 });
   server = createServer((_, response) => response.end('hello from web'));
   await cluster.connect().register('web', server.listen(0, '127.0.0.1'), { id: 'w1' });
@@ -43,12 +43,12 @@ beforeAll(async () => {
 afterAll(async () => {
   await cluster.close();
   server.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(dir, { recursive: true, force: true });
 });
 
-async function output(...args: readonly string[]): Promise<string> {
+async function runNode(...args: readonly string[]): Promise<string> {
   const env = { ...process.env, ROLLCALL_ENDPOINTS: cluster.endpoints.join(), NO_COLOR: '1' };
-  const { stdout } = await run(process.execPath, [...args], { cwd: folder, env });
+  const { stdout } = await run(process.execPath, [...args], { cwd: dir, env });
   return stdout;
 }
 
@@ -57,15 +57,15 @@ test('the balancing guide contains only js and sh code blocks', () => {
   expect([...new Set(kinds)].sort()).toEqual(['js', 'sh']);
 });
 
-const ofKind = (kind: string) => BLOCKS.filter(({ language }) => language === kind);
+const blocksInLanguage = (kind: string) => BLOCKS.filter(({ language }) => language === kind);
 
-test.each(ofKind('sh'))(
+test.each(blocksInLanguage('sh'))(
   'the commands in balancing guide section $title change the service settings that clients see',
   async ({ text }) => {
     for (const line of text.trim().split('\n')) {
       const [command, ...args] = line.split(' ');
       expect(command).toBe('rollcall');
-      await output(MAIN, ...args);
+      await runNode(MAIN, ...args);
     }
     const { settings } = await cluster.connect().discover('web').ready();
     expect(settings).toMatchObject({
@@ -77,18 +77,18 @@ test.each(ofKind('sh'))(
 );
 
 /** Pairs of a text that identifies an example program and the output expected from it. */
-const PRINTS = [
+const EXPECTED_OUTPUTS = [
   ['isPanic', /^LIVE p2c(-ewma)? normal\nw1 UP CLOSED 0 0 false 1\n$/],
   ['instrument(', /^rollcall_client_requests_total\{service="web",result="ok"\} 1\n$/],
   ['', /^hello from web\n$/],
 ] as const;
 
-test.each(ofKind('js'))(
+test.each(blocksInLanguage('js'))(
   'the program in balancing guide section $title prints the expected output and exits',
   async ({ text }) => {
-    const [, printed] = PRINTS.find(([part]) => text.includes(part))!;
-    writeFileSync(join(folder, 'program.mjs'), text);
-    expect(await output('program.mjs')).toMatch(printed);
+    const [, expectedOutput] = EXPECTED_OUTPUTS.find(([marker]) => text.includes(marker))!;
+    writeFileSync(join(dir, 'program.mjs'), text);
+    expect(await runNode('program.mjs')).toMatch(expectedOutput);
   },
   30_000,
 );

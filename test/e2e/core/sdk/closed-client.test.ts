@@ -12,11 +12,11 @@ import { createBlackholePort } from '../../../support/deaf-port.js';
 import { WAIT_TIMEOUT_MS } from '../../../support/patience.js';
 import { freePorts } from '../../../support/ports.js';
 
-const PAUSE_MS = 300;
+const BACKOFF_MS = 300;
 
 /** Opens a client to a closed port and resolves with it once its first call has failed. */
 async function refusedClient(port: number): Promise<Client> {
-  const options = { 'grpc.initial_reconnect_backoff_ms': PAUSE_MS };
+  const options = { 'grpc.initial_reconnect_backoff_ms': BACKOFF_MS };
   const client = openClient(`ipv4:127.0.0.1:${port}`, credentials.createInsecure(), options);
   const bytes = (message: Buffer) => message;
   const code = await new Promise((resolve) => {
@@ -47,7 +47,7 @@ test('a closed gRPC client does not reconnect after the backoff', async () => {
   const server = await listen(port!);
   let connections = 0;
   server.on('connection', () => connections++);
-  await sleep(5 * PAUSE_MS);
+  await sleep(5 * BACKOFF_MS);
   expect(connections).toBe(0);
 });
 
@@ -63,18 +63,22 @@ test('closing a gRPC client closes a connection whose TLS handshake gets no resp
   client.getChannel().getConnectivityState(true);
   const [socket] = await accepted;
   socket.resume();
-  const left = once(socket, 'close');
+  const socketClosed = once(socket, 'close');
   closeClient(client);
-  await left;
+  await socketClosed;
 });
 
 test('closing a gRPC client aborts a connection attempt to an unresponsive host', async () => {
   const port = await createBlackholePort();
-  const dials = () => process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap');
-  const others = dials().length;
+  const activeSockets = () =>
+    process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap');
+  const baselineSockets = activeSockets().length;
   const client = openClient(`ipv4:127.0.0.1:${port}`, credentials.createInsecure());
   client.getChannel().getConnectivityState(true);
-  await vi.waitFor(() => expect(dials()).toHaveLength(others + 1), WAIT_TIMEOUT_MS);
+  await vi.waitFor(
+    () => expect(activeSockets()).toHaveLength(baselineSockets + 1),
+    WAIT_TIMEOUT_MS,
+  );
   closeClient(client);
-  await vi.waitFor(() => expect(dials()).toHaveLength(others), WAIT_TIMEOUT_MS);
+  await vi.waitFor(() => expect(activeSockets()).toHaveLength(baselineSockets), WAIT_TIMEOUT_MS);
 });

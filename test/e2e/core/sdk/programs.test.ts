@@ -10,15 +10,15 @@ import { connect } from '../../../../src/client/index.js';
 import { TestCluster, type TestMember } from '../../../support/cluster.js';
 
 let cluster: TestCluster;
-const ends: (() => Promise<void>)[] = [];
-const onEnd = (close: () => Promise<void>) => void ends.push(close);
+const cleanups: (() => Promise<void>)[] = [];
+const onEnd = (close: () => Promise<void>) => void cleanups.push(close);
 
 beforeAll(async () => {
   cluster = await TestCluster.start({ members: 1, onEnd });
 });
 
 afterAll(async () => {
-  for (const end of ends) await end();
+  for (const cleanup of cleanups) await cleanup();
 });
 
 function run(name: string, ...args: readonly string[]) {
@@ -39,8 +39,8 @@ test('importing the SDK loads no server, CLI or metrics code', async () => {
   expect(loaded.some((url) => url.includes('/dist/client/connect.js'))).toBe(true);
   const packages =
     /\/node_modules\/(level|classic-level|commander|prom-client|@opentelemetry|hono|@hono|pino|valibot)\//;
-  const folders = /\/dist\/(server|protocols|cli|raft|storage|transport|state)\//;
-  expect(loaded.filter((url) => packages.test(url) || folders.test(url))).toEqual([]);
+  const serverDirs = /\/dist\/(server|protocols|cli|raft|storage|transport|state)\//;
+  expect(loaded.filter((url) => packages.test(url) || serverDirs.test(url))).toEqual([]);
 });
 
 test('importing the CLI program definition loads no server, SDK or gRPC code', async () => {
@@ -48,9 +48,9 @@ test('importing the CLI program definition loads no server, SDK or gRPC code', a
   expect(await ended).toEqual([0, null]);
   const loaded = output().split('\n');
   expect(loaded.some((url) => url.includes('/dist/cli/program.js'))).toBe(true);
-  const needless =
+  const unneededPattern =
     /\/node_modules\/(?!commander\/)|\/dist\/(server|protocols|raft|storage|transport|state|client\/core)\//;
-  expect(loaded.filter((url) => needless.test(url))).toEqual([]);
+  expect(loaded.filter((url) => unneededPattern.test(url))).toEqual([]);
 });
 
 test('a program exits after closing its client', async () => {
@@ -62,32 +62,29 @@ test('a program exits after closing its client', async () => {
 test.each([
   ['gets SIGTERM', 'SIGTERM'],
   ['is closed by application code', 'SIGUSR2'],
-] as const)(
-  'a server that %s drains, deregisters and exits with 0',
-  async (_, signal) => {
-    const { child, ended } = run('served', cluster.endpoints.join(), signal);
-    await once(child.stdout, 'data');
-    const roll = connect(cluster.endpoints);
-    onTestFinished(() => roll.close());
-    const told: string[] = [];
-    for await (const event of roll.watchInstances(signal)) {
-      if (event.type === 'snapshot') child.kill(signal);
-      if (event.type === 'change') told.push(event.instance.state);
-      if (event.type === 'leave') told.push(event.reason);
-      if (event.type === 'leave') break;
-    }
-    expect(told).toEqual(['DRAINING', 'closed']);
-    expect(await ended).toEqual([0, null]);
-  },
-);
+] as const)('a server that %s drains, deregisters and exits with 0', async (_, signal) => {
+  const { child, ended } = run('served', cluster.endpoints.join(), signal);
+  await once(child.stdout, 'data');
+  const client = connect(cluster.endpoints);
+  onTestFinished(() => client.close());
+  const transitions: string[] = [];
+  for await (const event of client.watchInstances(signal)) {
+    if (event.type === 'snapshot') child.kill(signal);
+    if (event.type === 'change') transitions.push(event.instance.state);
+    if (event.type === 'leave') transitions.push(event.reason);
+    if (event.type === 'leave') break;
+  }
+  expect(transitions).toEqual(['DRAINING', 'closed']);
+  expect(await ended).toEqual([0, null]);
+});
 
 test('a killed server is deregistered as disconnected after its grace period', async () => {
   const { child } = run('served', cluster.endpoints.join(), 'killed');
   await once(child.stdout, 'data');
-  const roll = connect(cluster.endpoints);
-  onTestFinished(() => roll.close());
+  const client = connect(cluster.endpoints);
+  onTestFinished(() => client.close());
   let killedAtMs = 0;
-  for await (const event of roll.watchInstances('killed')) {
+  for await (const event of client.watchInstances('killed')) {
     if (event.type === 'snapshot') {
       child.kill('SIGKILL');
       killedAtMs = performance.now();
@@ -102,10 +99,10 @@ test('a killed server is deregistered as disconnected after its grace period', a
 
 test('the SDK registers an instance again after its session is lost', async () => {
   const [{ name }] = cluster.members as [TestMember];
-  const roll = connect(cluster.endpoints);
-  onTestFinished(() => roll.close());
-  const terms = { sessionTimeoutMs: 2_000, graceMs: 0, address: '10.0.0.1' };
-  const registration = await roll.register('again', { port: 1 }, terms);
+  const client = connect(cluster.endpoints);
+  onTestFinished(() => client.close());
+  const options = { sessionTimeoutMs: 2_000, graceMs: 0, address: '10.0.0.1' };
+  const registration = await client.register('again', { port: 1 }, options);
   const before = registration.instance;
   const states: string[] = [];
   cluster.signal(name, 'SIGSTOP');
@@ -117,6 +114,6 @@ test('the SDK registers an instance again after its session is lost', async () =
   }
   expect(states.at(-1)).toBe('REGISTERING');
   expect(registration.instance.incarnation).toBeGreaterThan(before.incarnation);
-  const { instances } = await roll.instances('again');
+  const { instances } = await client.instances('again');
   expect(instances.map(({ id }) => id)).toEqual([registration.id]);
 });

@@ -34,10 +34,10 @@ describe("the client's disk cache", () => {
   });
 
   test('closing the disk cache does not wait for a hung disk', async () => {
-    const folder = createCacheDir();
-    const { diskCache, time } = createDiskCache(folder);
+    const dir = createCacheDir();
+    const { diskCache, time } = createDiskCache(dir);
     const { saveRequest } = createListSource(cachedInstanceList());
-    const file = new CacheFileStore(folder).path(CACHE_KEY);
+    const file = new CacheFileStore(dir).path(CACHE_KEY);
     execFileSync('mkfifo', [file]);
     diskCache.open(saveRequest).markDirty();
     const closed = diskCache.close();

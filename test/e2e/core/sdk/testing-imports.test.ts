@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 
 const PROGRAM = fileURLToPath(new URL('../../../support/programs/loads.mjs', import.meta.url));
 /** Packages that only a disk-backed member, the CLI or a metrics scrape needs. */
-const UNWANTED =
+const UNNEEDED_PACKAGES =
   /\/node_modules\/(level|classic-level|commander|prom-client|pino|yaml|valibot|hono|@hono)\//;
 
 test('a test cluster starts without loading LevelDB, metrics, the logger or the CLI', async () => {
@@ -14,5 +14,7 @@ test('a test cluster starts without loading LevelDB, metrics, the logger or the 
   const { stdout } = await run(process.execPath, [PROGRAM, 'testing', 'start']);
   const loaded = stdout.split('\n');
   expect(loaded.some((url) => url.includes('/dist/server/core.js'))).toBe(true);
-  expect(loaded.filter((url) => UNWANTED.test(url) || url.includes('/dist/cli/'))).toEqual([]);
+  expect(loaded.filter((url) => UNNEEDED_PACKAGES.test(url) || url.includes('/dist/cli/'))).toEqual(
+    [],
+  );
 });

@@ -10,7 +10,7 @@ import { startTestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../../support/drill.js';
 
 const WORKERS = fileURLToPath(new URL('../../../support/programs/workers.mjs', import.meta.url));
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 test('each node:cluster worker is registered under its own ID until it exits', {
   timeout: 120_000,
@@ -22,15 +22,15 @@ test('each node:cluster worker is registered under its own ID until it exits', {
     primary.kill('SIGKILL');
     await once(primary, 'exit');
   });
-  let seen: readonly { readonly id: string; readonly port: number }[] = [];
+  let registered: readonly { readonly id: string; readonly port: number }[] = [];
   primary.on('message', (instances) => {
-    seen = instances as typeof seen;
+    registered = instances as typeof registered;
   });
-  await until(() => seen.length === 3, 'three workers', PATIENCE_MS);
-  expect(new Set(seen.map(({ port }) => port)).size).toBe(1);
-  const before = seen.map(({ id }) => id);
-  expect(new Set(before).size).toBe(3);
+  await until(() => registered.length === 3, 'three workers', TIMEOUT_MS);
+  expect(new Set(registered.map(({ port }) => port)).size).toBe(1);
+  const initialIds = registered.map(({ id }) => id);
+  expect(new Set(initialIds).size).toBe(3);
   primary.send('end one');
-  await until(() => seen.length === 2, 'the others stay', PATIENCE_MS);
-  expect(before).toEqual(expect.arrayContaining(seen.map(({ id }) => id)));
+  await until(() => registered.length === 2, 'the others stay', TIMEOUT_MS);
+  expect(initialIds).toEqual(expect.arrayContaining(registered.map(({ id }) => id)));
 });

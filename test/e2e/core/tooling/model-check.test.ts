@@ -10,8 +10,8 @@ import {
   compile,
   copyBuild,
   discard,
-  openFields,
-  programOf,
+  exposePrivateFields,
+  programPath,
 } from '../../../tools/builds.mjs';
 
 const builds: string[] = [];
@@ -36,9 +36,9 @@ function search(world: string, patch?: Patch): SearchResult {
   const build = copyBuild(compiled, `rollcall-worlds-test-${builds.length}`);
   builds.push(build);
   if (patch !== undefined) applyPatch(build, patch);
-  openFields(build, 'src/raft');
-  const wish = JSON.stringify({ world, json: true });
-  const { stdout } = spawnSync(process.execPath, [programOf(build, 'worlds.js'), wish]);
+  exposePrivateFields(build, 'src/raft');
+  const searchOptions = JSON.stringify({ world, json: true });
+  const { stdout } = spawnSync(process.execPath, [programPath(build, 'worlds.js'), searchOptions]);
   return JSON.parse(String(stdout));
 }
 

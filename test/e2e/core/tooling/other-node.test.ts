@@ -19,23 +19,29 @@ test('child processes started as "node" use the Node.js version that runs the te
 });
 
 test('--node fails with an explanation, without a fallback, when the version cannot be installed', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-node-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const asked = () =>
-    run(process.execPath, [SCRIPT, '--node', '19.0.97'], { env: { ...process.env, PATH: folder } });
-  const said = (text: string) => ({ code: 1, stdout: '', stderr: expect.stringContaining(text) });
-  await expect(asked()).rejects.toMatchObject(said('micromamba, which is not there: install that'));
-  const refusing = '#!/bin/sh\necho "no package nodejs" >&2; exit 1\n';
-  writeFileSync(join(folder, 'micromamba'), refusing, { mode: 0o755 });
-  await expect(asked()).rejects.toMatchObject(said('no package nodejs'));
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-node-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const runWithMissingVersion = () =>
+    run(process.execPath, [SCRIPT, '--node', '19.0.97'], { env: { ...process.env, PATH: dir } });
+  const failureWith = (text: string) => ({
+    code: 1,
+    stdout: '',
+    stderr: expect.stringContaining(text),
+  });
+  await expect(runWithMissingVersion()).rejects.toMatchObject(
+    failureWith('micromamba, which is not there: install that'),
+  );
+  const failingScript = '#!/bin/sh\necho "no package nodejs" >&2; exit 1\n';
+  writeFileSync(join(dir, 'micromamba'), failingScript, { mode: 0o755 });
+  await expect(runWithMissingVersion()).rejects.toMatchObject(failureWith('no package nodejs'));
 });
 
 test('--node accepts the path of an executable only if it is Node.js', async () => {
   // The requested Node.js receives the remaining arguments and rejects them.
-  const line = ['--node', process.execPath, '--node', 'latest'];
-  const own = `node   ${process.versions.node}\ntest: --node needs a version`;
-  await expect(run(process.execPath, [SCRIPT, ...line])).rejects.toMatchObject({
-    stderr: expect.stringContaining(own),
+  const args = ['--node', process.execPath, '--node', 'latest'];
+  const expectedOutput = `node   ${process.versions.node}\ntest: --node needs a version`;
+  await expect(run(process.execPath, [SCRIPT, ...args])).rejects.toMatchObject({
+    stderr: expect.stringContaining(expectedOutput),
   });
   await expect(run(process.execPath, [SCRIPT, '--node=/bin/true'])).rejects.toMatchObject({
     stderr: expect.stringContaining('/bin/true is no Node.js'),

@@ -9,7 +9,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { WORLDS } from '../../../support/raft/worlds/published.js';
 import { compile } from '../../../tools/builds.mjs';
 
-interface Plant {
+interface PlantedBug {
   readonly name: string;
   readonly rule: string;
   readonly bug: string;
@@ -26,10 +26,10 @@ interface Plant {
   }[];
 }
 
-const TABLES = join(import.meta.dirname, '../../../sim/planted');
-const tables = readdirSync(TABLES).filter((name) => name.endsWith('.json'));
-const plants = tables.flatMap(
-  (name) => JSON.parse(readFileSync(join(TABLES, name), 'utf8')) as Plant[],
+const TABLES_DIR = join(import.meta.dirname, '../../../sim/planted');
+const tables = readdirSync(TABLES_DIR).filter((name) => name.endsWith('.json'));
+const plantedBugs = tables.flatMap(
+  (name) => JSON.parse(readFileSync(join(TABLES_DIR, name), 'utf8')) as PlantedBug[],
 );
 
 describe('each planted bug', () => {
@@ -39,15 +39,18 @@ describe('each planted bug', () => {
     build = compile('test/sim/tsconfig.json', 'rollcall-sim');
   }, 120_000);
 
-  it.each(plants)('each edit of planted bug $name matches exactly one place in the code and changes it', ({ edits }) => {
-    for (const { file, find, replace } of edits) {
-      expect(readFileSync(join(build, file), 'utf8').split(find)).toHaveLength(2);
-      expect(replace).not.toBe(find);
-    }
-  });
+  it.each(plantedBugs)(
+    'each edit of planted bug $name matches exactly one place in the code and changes it',
+    ({ edits }) => {
+      for (const { file, find, replace } of edits) {
+        expect(readFileSync(join(build, file), 'utf8').split(find)).toHaveLength(2);
+        expect(replace).not.toBe(find);
+      }
+    },
+  );
 
   it('no planted bug causes a syntax error, which would be mistaken for an invariant violation', () => {
-    const problems = plants.flatMap(({ name, edits }) =>
+    const syntaxErrors = plantedBugs.flatMap(({ name, edits }) =>
       [...new Set(edits.map(({ file }) => file))].flatMap((file) => {
         const edited = edits
           .filter((edit) => edit.file === file)
@@ -59,13 +62,13 @@ describe('each planted bug', () => {
         return errors.map(({ message }) => `${name}: ${message}`);
       }),
     );
-    expect(problems).toEqual([]);
+    expect(syntaxErrors).toEqual([]);
   });
 
   it('every planted bug has a unique name, a rule, and a seed limit or model in which it is detected', () => {
-    expect(new Set(plants.map(({ name }) => name)).size).toBe(plants.length);
-    expect(plants.length).toBeGreaterThanOrEqual(30);
-    for (const { rule, bug, seedsMax, world } of plants) {
+    expect(new Set(plantedBugs.map(({ name }) => name)).size).toBe(plantedBugs.length);
+    expect(plantedBugs.length).toBeGreaterThanOrEqual(30);
+    for (const { rule, bug, seedsMax, world } of plantedBugs) {
       expect(rule && bug).not.toBe('');
       if (world === undefined) expect(seedsMax).toBeGreaterThan(0);
       else expect(WORLDS.map(({ name }) => name)).toContain(world);

@@ -11,20 +11,20 @@ import { redact } from '../../../support/redact.js';
 
 test('reports the reason when members cannot fetch the keys of a JWT issuer', async () => {
   const issuer = await TestIssuer.start();
-  const silent = await TestIssuer.start();
-  silent.responsesByPath['/keys'] = null;
-  onTestFinished(() => silent.stop());
+  const hangingIssuer = await TestIssuer.start();
+  hangingIssuer.responsesByPath['/keys'] = null;
+  onTestFinished(() => hangingIssuer.stop());
   await using cluster = await startTestCluster({ members: 1 });
   await using client = connect(cluster.endpoints);
-  const ask = async (name: string, { url }: TestIssuer) => {
-    const named = { issuer: url, audience: AUDIENCE };
-    await client.admin.access.setIssuer(name, named);
-    return checkIssuerKeys(client, named);
+  const addIssuerAndCheckKeys = async (name: string, { url }: TestIssuer) => {
+    const issuerOptions = { issuer: url, audience: AUDIENCE };
+    await client.admin.access.setIssuer(name, issuerOptions);
+    return checkIssuerKeys(client, issuerOptions);
   };
-  expect(await ask('good', issuer)).toBeUndefined();
-  expect(redact((await ask('silent', silent))!, { n: /\d+/g })).toMatchInlineSnapshot(
-    `"timed out after <n> ms"`,
-  );
+  expect(await addIssuerAndCheckKeys('good', issuer)).toBeUndefined();
+  expect(
+    redact((await addIssuerAndCheckKeys('silent', hangingIssuer))!, { n: /\d+/g }),
+  ).toMatchInlineSnapshot(`"timed out after <n> ms"`);
   await issuer.stop();
-  expect(await ask('gone', issuer)).toBe('ECONNREFUSED');
+  expect(await addIssuerAndCheckKeys('gone', issuer)).toBe('ECONNREFUSED');
 });

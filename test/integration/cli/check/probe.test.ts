@@ -16,16 +16,16 @@ import {
 } from '../../../support/cli/check/servers.js';
 
 const HOST = '127.0.0.1';
-const patient = (): AbortSignal => new AbortController().signal;
+const neverAbortedSignal = (): AbortSignal => new AbortController().signal;
 
-function ask(target: CheckTarget): Promise<string | undefined> {
-  return probe(target, patient());
+function runProbe(target: CheckTarget): Promise<string | undefined> {
+  return probe(target, neverAbortedSignal());
 }
 
 /** Runs a probe and aborts it before the server responds. */
-async function askAndStop(target: CheckTarget): Promise<string | undefined> {
-  const limit = AbortSignal.timeout(100);
-  return probe(target, limit);
+async function probeAndAbort(target: CheckTarget): Promise<string | undefined> {
+  const timeoutSignal = AbortSignal.timeout(100);
+  return probe(target, timeoutSignal);
 }
 
 describe('HTTP probe', () => {
@@ -33,68 +33,70 @@ describe('HTTP probe', () => {
 
   it.each([200, 204, 299])('an HTTP probe treats status %i as healthy', async (status) => {
     const port = await startHttpServer((_, response) => response.writeHead(status).end());
-    expect(await ask(target(port))).toBeUndefined();
+    expect(await runProbe(target(port))).toBeUndefined();
   });
 
   it.each([301, 404, 500, 503])('an HTTP probe treats status %i as unhealthy', async (status) => {
     const port = await startHttpServer((_, response) => response.writeHead(status).end());
-    expect(await ask(target(port))).toContain(String(status));
+    expect(await runProbe(target(port))).toContain(String(status));
   });
 
   it('an HTTP probe does not follow redirects', async () => {
-    const asked: string[] = [];
+    const requestedPaths: string[] = [];
     const port = await startHttpServer((request, response) => {
-      asked.push(request.url ?? '');
+      requestedPaths.push(request.url ?? '');
       response.writeHead(302, { location: '/well' }).end();
     });
-    expect(await ask(target(port))).toContain('302');
-    expect(asked).toEqual(['/']);
+    expect(await runProbe(target(port))).toContain('302');
+    expect(requestedPaths).toEqual(['/']);
   });
 
   it('an HTTP probe stops reading an endless response body at the size limit', async () => {
-    let written = 0;
-    let onGone: () => void = () => {};
-    const gone = new Promise<void>((resolve) => {
-      onGone = resolve;
+    let writtenBytes = 0;
+    let onClosed: () => void = () => {};
+    const closed = new Promise<void>((resolve) => {
+      onClosed = resolve;
     });
     const port = await startHttpServer((_, response) => {
       const chunk = Buffer.alloc(16 * 1024);
-      const more = (): void => {
+      const writeNextChunk = (): void => {
         if (response.destroyed) return;
-        written += chunk.length;
+        writtenBytes += chunk.length;
         // Node 24 may invoke the callback before any data is sent, so yield to the event loop
         // between writes.
-        response.write(chunk, () => setImmediate(more));
+        response.write(chunk, () => setImmediate(writeNextChunk));
       };
-      response.once('close', () => onGone());
-      more();
+      response.once('close', () => onClosed());
+      writeNextChunk();
     });
-    expect(await ask(target(port))).toBeUndefined();
-    await gone;
+    expect(await runProbe(target(port))).toBeUndefined();
+    await closed;
     // The margin allows for the additional data that the kernel's socket buffers accept.
-    expect(written).toBeLessThan(CHECK_BODY_BYTES_MAX + 16 * 1024 * 1024);
+    expect(writtenBytes).toBeLessThan(CHECK_BODY_BYTES_MAX + 16 * 1024 * 1024);
   });
 
   it('an HTTP probe reports "connection refused" for a closed port', async () => {
-    expect(await ask(target(await findClosedPort()))).toMatchInlineSnapshot(`"connection refused"`);
+    expect(await runProbe(target(await findClosedPort()))).toMatchInlineSnapshot(
+      `"connection refused"`,
+    );
   });
 
   it('an HTTP probe fails when the server does not speak HTTP/1', async () => {
     const { port } = await startGrpcServer(undefined);
-    expect(await ask(target(port))).toBeTypeOf('string');
+    expect(await runProbe(target(port))).toBeTypeOf('string');
   });
 
   it('an HTTP probe fails when it is aborted before the server responds', async () => {
-    expect(await askAndStop(target(await startUnresponsiveServer()))).toBeTypeOf('string');
+    expect(await probeAndAbort(target(await startUnresponsiveServer()))).toBeTypeOf('string');
   });
 
   it('an HTTP probe uses the status code as its result when the response body never ends', async () => {
-    const limit = new AbortController();
+    const controller = new AbortController();
     const port = await startHttpServer((_, response) => {
-      response.writeHead(200).write('.', () => setTimeout(() => limit.abort(), 200));
+      response.writeHead(200).write('.', () => setTimeout(() => controller.abort(), 200));
     });
-    expect(await probe(target(port), limit.signal)).toBeUndefined();
-    expect(limit.signal.aborted).toBe(true);
+    expect(await probe(target(port), controller.signal)).toBeUndefined();
+    expect(controller.signal.aborted).toBe(true);
   });
 });
 
@@ -102,11 +104,13 @@ describe('TCP probe', () => {
   const target = (port: number): CheckTarget => ({ type: 'tcp', host: HOST, port });
 
   it('a TCP probe treats an accepted connection as healthy', async () => {
-    expect(await ask(target(await startUnresponsiveServer()))).toBeUndefined();
+    expect(await runProbe(target(await startUnresponsiveServer()))).toBeUndefined();
   });
 
   it('a TCP probe reports "connection refused" for a closed port', async () => {
-    expect(await ask(target(await findClosedPort()))).toMatchInlineSnapshot(`"connection refused"`);
+    expect(await runProbe(target(await findClosedPort()))).toMatchInlineSnapshot(
+      `"connection refused"`,
+    );
   });
 
   it('a TCP probe fails immediately when its signal is already aborted', async () => {
@@ -123,26 +127,26 @@ describe('gRPC probe', () => {
   it('a gRPC probe treats only the SERVING status as healthy', async () => {
     const health = new HealthImplementation({ '': 'SERVING', 'a.B': 'NOT_SERVING' });
     const { port } = await startGrpcServer(health);
-    expect(await ask(target(port))).toBeUndefined();
-    expect(await ask(target(port, 'a.B'))).toContain('NOT_SERVING');
-    expect(await ask(target(port, 'a.C'))).toMatchInlineSnapshot(
+    expect(await runProbe(target(port))).toBeUndefined();
+    expect(await runProbe(target(port, 'a.B'))).toContain('NOT_SERVING');
+    expect(await runProbe(target(port, 'a.C'))).toMatchInlineSnapshot(
       `"the server does not know this service"`,
     );
   });
 
   it('a gRPC probe reports that the server does not implement grpc.health.v1', async () => {
     const { port } = await startGrpcServer(undefined);
-    expect(await ask(target(port))).toContain('grpc.health.v1');
+    expect(await runProbe(target(port))).toContain('grpc.health.v1');
   });
 
   it('a gRPC probe sees a recovered server immediately, without reconnect backoff', async () => {
     const port = await findClosedPort();
-    for (let i = 0; i < 3; i++) expect(await ask(target(port))).toMatchSnapshot();
+    for (let i = 0; i < 3; i++) expect(await runProbe(target(port))).toMatchSnapshot();
     await startGrpcServer(new HealthImplementation({ '': 'SERVING' }), port);
-    expect(await ask(target(port))).toBeUndefined();
+    expect(await runProbe(target(port))).toBeUndefined();
   });
 
   it('a gRPC probe fails when it is aborted before the server responds', async () => {
-    expect(await askAndStop(target(await startUnresponsiveServer()))).toBeTypeOf('string');
+    expect(await probeAndAbort(target(await startUnresponsiveServer()))).toBeTypeOf('string');
   });
 });

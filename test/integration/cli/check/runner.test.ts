@@ -18,107 +18,114 @@ import { mentioning } from '../../../support/errors.js';
 import { instance } from '../../../support/instance.js';
 
 /** Fake for the part of a registration that the health check runner uses. */
-class Roll implements CheckedRegistration {
-  readonly #over = new AbortController();
-  readonly signal = this.#over.signal;
-  readonly told: InstanceState[] = [];
-  readonly said: string[] = [];
-  refusals = 0;
+class FakeRegistration implements CheckedRegistration {
+  readonly #abortController = new AbortController();
+  readonly signal = this.#abortController.signal;
+  readonly reportedStates: InstanceState[] = [];
+  readonly logLines: string[] = [];
+  failuresLeft = 0;
 
   async setState(state: InstanceState): Promise<Instance> {
-    if (this.refusals-- > 0) throw new RollcallError('TIMEOUT', 'no', { outcome: 'unknown' });
-    this.told.push(state);
+    if (this.failuresLeft-- > 0) throw new RollcallError('TIMEOUT', 'no', { outcome: 'unknown' });
+    this.reportedStates.push(state);
     return instance({ state });
   }
 
   end(): void {
-    this.#over.abort();
+    this.#abortController.abort();
   }
 
-  follow(target: CheckTarget, terms: Partial<CheckOptions> = {}): Promise<void> {
-    const log = (text: string): void => void this.said.push(text);
+  runCheck(target: CheckTarget, overrides: Partial<CheckOptions> = {}): Promise<void> {
+    const log = (text: string): void => void this.logLines.push(text);
     const timing = { intervalMs: 10, timeoutMs: 100, rise: 2, fall: 2 };
     onTestFinished(() => this.end());
-    return runHealthCheck(this, { target, ...timing, log, ...terms }, new AbortController().signal);
+    return runHealthCheck(
+      this,
+      { target, ...timing, log, ...overrides },
+      new AbortController().signal,
+    );
   }
 }
 
-const http = (port: number): CheckTarget => ({ type: 'http', url: `http://127.0.0.1:${port}/` });
+const httpTarget = (port: number): CheckTarget => ({
+  type: 'http',
+  url: `http://127.0.0.1:${port}/`,
+});
 
 it('the check runner reports each state change once and logs the reason', async () => {
   let status = 200;
   const port = await startHttpServer((_, response) => response.writeHead(status).end());
-  const roll = new Roll();
-  void roll.follow(http(port));
-  await expect.poll(() => roll.told).toEqual(['UP']);
+  const registration = new FakeRegistration();
+  void registration.runCheck(httpTarget(port));
+  await expect.poll(() => registration.reportedStates).toEqual(['UP']);
   status = 503;
-  await expect.poll(() => roll.told).toEqual(['UP', 'DOWN']);
+  await expect.poll(() => registration.reportedStates).toEqual(['UP', 'DOWN']);
   status = 200;
-  await expect.poll(() => roll.told).toEqual(['UP', 'DOWN', 'UP']);
-  expect(roll.said).toContainEqual(expect.stringMatching(/^DOWN\b.*\b503\b.* \d+$/));
+  await expect.poll(() => registration.reportedStates).toEqual(['UP', 'DOWN', 'UP']);
+  expect(registration.logLines).toContainEqual(expect.stringMatching(/^DOWN\b.*\b503\b.* \d+$/));
 });
 
 it('the check runner keeps the state when a server flaps faster than the rise and fall thresholds', async () => {
-  let asked = 0;
+  let requestCount = 0;
   const port = await startHttpServer((_, response) => {
-    asked++;
-    response.writeHead(asked % 2 === 0 ? 503 : 200).end();
+    requestCount++;
+    response.writeHead(requestCount % 2 === 0 ? 503 : 200).end();
   });
-  const roll = new Roll();
-  void roll.follow(http(port));
-  await expect.poll(() => asked).toBeGreaterThan(12);
-  expect(roll.told).toEqual([]);
+  const registration = new FakeRegistration();
+  void registration.runCheck(httpTarget(port));
+  await expect.poll(() => requestCount).toBeGreaterThan(12);
+  expect(registration.reportedStates).toEqual([]);
 });
 
 it('the check runner marks a hanging server DOWN and never overlaps probes', async () => {
   let isHung = false;
-  let open = 0;
-  let most = 0;
+  let openRequests = 0;
+  let maxOpenRequests = 0;
   const port = await startHttpServer((_, response) => {
-    most = Math.max(most, ++open);
-    response.once('close', () => open--);
+    maxOpenRequests = Math.max(maxOpenRequests, ++openRequests);
+    response.once('close', () => openRequests--);
     if (!isHung) response.end();
   });
-  const roll = new Roll();
-  void roll.follow(http(port), { timeoutMs: 40 });
-  await expect.poll(() => roll.told).toEqual(['UP']);
+  const registration = new FakeRegistration();
+  void registration.runCheck(httpTarget(port), { timeoutMs: 40 });
+  await expect.poll(() => registration.reportedStates).toEqual(['UP']);
   isHung = true;
-  await expect.poll(() => roll.told).toEqual(['UP', 'DOWN']);
-  expect(most).toBe(1);
-  expect(roll.said.join()).toContain('40ms');
+  await expect.poll(() => registration.reportedStates).toEqual(['UP', 'DOWN']);
+  expect(maxOpenRequests).toBe(1);
+  expect(registration.logLines.join()).toContain('40ms');
 });
 
 it('the check runner retries a state update that timed out, and logs the error once', async () => {
   const port = await startHttpServer((_, response) => response.end());
-  const roll = new Roll();
-  roll.refusals = 3;
-  void roll.follow(http(port));
-  await expect.poll(() => roll.told).toEqual(['UP']);
-  expect(roll.said.filter((text) => text.includes('TIMEOUT'))).toHaveLength(1);
+  const registration = new FakeRegistration();
+  registration.failuresLeft = 3;
+  void registration.runCheck(httpTarget(port));
+  await expect.poll(() => registration.reportedStates).toEqual(['UP']);
+  expect(registration.logLines.filter((text) => text.includes('TIMEOUT'))).toHaveLength(1);
 });
 
 it('the check runner sends UP again when the server recovers after a DOWN update timed out', async () => {
   let status = 200;
   const port = await startHttpServer((_, response) => response.writeHead(status).end());
-  const roll = new Roll();
-  void roll.follow(http(port));
-  await expect.poll(() => roll.told).toEqual(['UP']);
-  roll.refusals = 1;
+  const registration = new FakeRegistration();
+  void registration.runCheck(httpTarget(port));
+  await expect.poll(() => registration.reportedStates).toEqual(['UP']);
+  registration.failuresLeft = 1;
   status = 503;
-  await expect.poll(() => roll.said.some((text) => text.startsWith('DOWN'))).toBe(true);
+  await expect.poll(() => registration.logLines.some((text) => text.startsWith('DOWN'))).toBe(true);
   status = 200;
   // The DOWN update that timed out may still have been applied.
-  await expect.poll(() => roll.told.at(-1)).toBe('UP');
-  await expect.poll(() => roll.told.length).toBeGreaterThan(1);
+  await expect.poll(() => registration.reportedStates.at(-1)).toBe('UP');
+  await expect.poll(() => registration.reportedStates.length).toBeGreaterThan(1);
 });
 
 it('the check runner logs once that a STARTING server fails, and never marks it DOWN before it was healthy', async () => {
   const port = await startUnresponsiveServer();
-  const roll = new Roll();
-  void roll.follow({ type: 'http', url: `http://127.0.0.1:${port}/` }, { timeoutMs: 10 });
-  await expect.poll(() => roll.said).toEqual([mentioning('STARTING', '10ms')]);
+  const registration = new FakeRegistration();
+  void registration.runCheck({ type: 'http', url: `http://127.0.0.1:${port}/` }, { timeoutMs: 10 });
+  await expect.poll(() => registration.logLines).toEqual([mentioning('STARTING', '10ms')]);
   await sleep(0);
-  expect(roll.told).toEqual([]);
+  expect(registration.reportedStates).toEqual([]);
 });
 
 it('the check runner logs each new failure reason once, in both STARTING and DOWN', async () => {
@@ -127,33 +134,33 @@ it('the check runner logs each new failure reason once, in both STARTING and DOW
     if (status === undefined) request.destroy();
     else response.writeHead(status).end();
   });
-  const roll = new Roll();
-  void roll.follow(http(port));
-  const isSaid = (...values: string[]) =>
-    expect.poll(() => roll.said.at(-1)).toEqual(mentioning(...values));
-  await isSaid('STARTING');
-  expect(roll.said[0]).toMatchInlineSnapshot(
+  const registration = new FakeRegistration();
+  void registration.runCheck(httpTarget(port));
+  const waitForLogLine = (...values: string[]) =>
+    expect.poll(() => registration.logLines.at(-1)).toEqual(mentioning(...values));
+  await waitForLogLine('STARTING');
+  expect(registration.logLines[0]).toMatchInlineSnapshot(
     `"is still STARTING: health check fails: connection reset"`,
   );
   status = 404;
-  await isSaid('STARTING', '404');
+  await waitForLogLine('STARTING', '404');
   status = 200;
-  await isSaid('UP');
+  await waitForLogLine('UP');
   status = 500;
-  await isSaid('DOWN', '500');
+  await waitForLogLine('DOWN', '500');
   status = 503;
-  await isSaid('DOWN', '503');
-  expect(roll.said.at(-1)).toMatchInlineSnapshot(
+  await waitForLogLine('DOWN', '503');
+  expect(registration.logLines.at(-1)).toMatchInlineSnapshot(
     `"is still DOWN: health check fails: answered with status 503"`,
   );
-  expect(roll.said).toHaveLength(5);
+  expect(registration.logLines).toHaveLength(5);
 });
 
 it('the check runner stops during a probe when the registration ends', async () => {
   const port = await startUnresponsiveServer();
-  const roll = new Roll();
-  const following = roll.follow(http(port), { timeoutMs: 60_000 });
-  roll.end();
-  await following;
-  expect(roll.told).toEqual([]);
+  const registration = new FakeRegistration();
+  const checkLoop = registration.runCheck(httpTarget(port), { timeoutMs: 60_000 });
+  registration.end();
+  await checkLoop;
+  expect(registration.reportedStates).toEqual([]);
 });

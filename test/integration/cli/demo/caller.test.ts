@@ -11,9 +11,9 @@ test('the demo caller completes in-flight requests on stop and does not count th
   onTestFinished(() => harness.stop());
   const client = connect(harness.address, { learnMembers: false });
   onTestFinished(() => client.close());
-  let asked = 0;
+  let requestCount = 0;
   const server = createServer((_request, response) => {
-    asked++;
+    requestCount++;
     setTimeout(() => response.end(), 100);
   }).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
@@ -24,6 +24,6 @@ test('the demo caller completes in-flight requests on stop and does not count th
   caller.start();
   await until(() => caller.ok >= 3, 'the caller to complete three calls');
   await caller.stop();
-  await until(() => caller.ok + caller.failed >= asked, 'all requests to complete');
-  expect([caller.ok, caller.failed]).toEqual([asked, 0]);
+  await until(() => caller.ok + caller.failed >= requestCount, 'all requests to complete');
+  expect([caller.ok, caller.failed]).toEqual([requestCount, 0]);
 });

@@ -29,7 +29,7 @@ async function listen(server: Server): Promise<string> {
  * Creates a gRPC server that returns UNIMPLEMENTED for every call, as a member's peer port does for
  * the client API.
  */
-function strangeGrpc(): Server {
+function createPeerLikeGrpcServer(): Server {
   const server = createHttp2();
   server.on('stream', (stream) => {
     const trailersOnly = {
@@ -42,7 +42,7 @@ function strangeGrpc(): Server {
   return server as unknown as Server;
 }
 
-function ofTls(): Server {
+function createTlsServer(): Server {
   const { key, certificate: cert } = createAuthority('the authority').issue('member.test');
   const server = createTls({ key, cert });
   server.on('tlsClientError', () => undefined);
@@ -50,26 +50,29 @@ function ofTls(): Server {
 }
 
 const metrics = createHttp((_, response) => response.end('# HELP rollcall_term The term.\n'));
-const STRANGERS: readonly (readonly [string, () => Server])[] = [
-  ['a peer port', strangeGrpc],
+const NON_MEMBER_SERVERS: readonly (readonly [string, () => Server])[] = [
+  ['a peer port', createPeerLikeGrpcServer],
   ['a metrics port', () => metrics],
   ['an HTTP server', () => createHttp((_, response) => response.end('hi'))],
-  ['a TLS server', ofTls],
+  ['a TLS server', createTlsServer],
   ['a server that closes the connection', () => createTcp((socket) => void socket.destroy())],
 ];
 
-test.each(STRANGERS)('findListener identifies %s as not being a member’s client port', async (_what, create) => {
-  const endpoint = await listen(create());
-  const found = await identifyListener(endpoint);
-  expect(found?.isOtherProgram).toBe(true);
-  expect(found?.reason).toMatchSnapshot();
-});
+test.each(NON_MEMBER_SERVERS)(
+  'findListener identifies %s as not being a member’s client port',
+  async (_description, create) => {
+    const endpoint = await listen(create());
+    const listener = await identifyListener(endpoint);
+    expect(listener?.isOtherProgram).toBe(true);
+    expect(listener?.reason).toMatchSnapshot();
+  },
+);
 
 test('findListener reports a server that never responds as a possibly hung member', async () => {
   const endpoint = await listen(createTcp(() => undefined));
-  const found = await identifyListener(endpoint);
-  expect(found?.isOtherProgram).toBe(false);
-  expect(found?.reason).toMatchInlineSnapshot(
+  const listener = await identifyListener(endpoint);
+  expect(listener?.isOtherProgram).toBe(false);
+  expect(listener?.reason).toMatchInlineSnapshot(
     `"it accepts connections but does not respond: a hung or overloaded member, or another program"`,
   );
   expect((await diagnoseEndpoints([endpoint]))!.hint).toBe(FIND_MEMBERS_HINT);
@@ -77,17 +80,17 @@ test('findListener reports a server that never responds as a possibly hung membe
 
 test('findListener identifies a ZooKeeper port, and returns undefined for a member’s client port', async () => {
   await using cluster = await startTestCluster({ members: 1, zookeeper: true });
-  const found = await identifyListener(cluster.zookeeper);
-  expect(found?.reason).toContain('ZooKeeper');
+  const listener = await identifyListener(cluster.zookeeper);
+  expect(listener?.reason).toContain('ZooKeeper');
   expect(await identifyListener(cluster.endpoints[0]!)).toBeUndefined();
   expect(await diagnoseEndpoints(['127.0.0.1:1', cluster.endpoints[0]!])).toBeUndefined();
 });
 
 test('the connection failure message diagnoses each address separately and gives a hint', async () => {
-  const stranger = await listen(strangeGrpc());
-  const exit = (await diagnoseEndpoints(['127.0.0.1:1', stranger, 'nobody.invalid:1']))!;
+  const peerPortEndpoint = await listen(createPeerLikeGrpcServer());
+  const exit = (await diagnoseEndpoints(['127.0.0.1:1', peerPortEndpoint, 'nobody.invalid:1']))!;
   const lines = exit.message.split('\n');
-  expect(lines[0]).toContain(`127.0.0.1:1, ${stranger}, nobody.invalid:1`);
+  expect(lines[0]).toContain(`127.0.0.1:1, ${peerPortEndpoint}, nobody.invalid:1`);
   expect(lines[1]).toMatchInlineSnapshot(`"  127.0.0.1:1: connection refused"`);
   // The resolver's error depends on the machine, but it is never "connection refused".
   expect(lines[3]).toMatch(/^ {2}nobody\.invalid:1: .*host name/);
@@ -99,17 +102,19 @@ test('the connection failure message diagnoses each address separately and gives
 
 test('a client fails over to the next endpoint when its first endpoint is a peer port', async () => {
   await using cluster = await startTestCluster({ members: 1 });
-  const stranger = await listen(strangeGrpc());
+  const peerPortEndpoint = await listen(createPeerLikeGrpcServer());
   for (let i = 0; i < 4; i++) {
-    await using client = connect([stranger, cluster.endpoints[0]!], { learnMembers: false });
+    await using client = connect([peerPortEndpoint, cluster.endpoints[0]!], {
+      learnMembers: false,
+    });
     expect(await client.members()).toHaveLength(1);
     expect(await client.get('/')).toBeDefined();
   }
-  await using lost = connect(stranger, { failFast: true });
+  await using misconfiguredClient = connect(peerPortEndpoint, { failFast: true });
   const failure = {
     code: 'UNAVAILABLE',
     message: mentioning('8655'),
   };
-  await expect(lost.get('/')).rejects.toMatchObject(failure);
-  await expect(lost.members()).rejects.toMatchObject(failure);
+  await expect(misconfiguredClient.get('/')).rejects.toMatchObject(failure);
+  await expect(misconfiguredClient.members()).rejects.toMatchObject(failure);
 });

@@ -18,15 +18,15 @@ import { OPTIONAL_LISTENERS } from '../../../../src/protocols/definitions.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { redact } from '../../../support/redact.js';
 
-function temporaryFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  return folder;
+function createTempDir(): string {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  return dir;
 }
 
 /** The line about the ZooKeeper listener, without `port` and the suggested free port. */
 function zooKeeperLine(lines: readonly string[], port: number): string {
-  const line = lines.find((each) => each.includes('ZooKeeper')) ?? '';
+  const line = lines.find((candidate) => candidate.includes('ZooKeeper')) ?? '';
   return redact(line, { free: /(?<=--zookeeper-port )\d+/g, port });
 }
 
@@ -45,31 +45,31 @@ test('members of a local cluster are assigned ports 10 apart', () => {
  * Occupies a port and returns it, retrying until all other ports of the same plan are free. Tests
  * that run in parallel also occupy ports.
  */
-async function portAloneInUse(): Promise<number> {
+async function occupyIsolatedPort(): Promise<number> {
   for (;;) {
     const server = createServer().listen(0, '127.0.0.1');
     onTestFinished(() => void server.close());
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
-    const others = planMembers(3, port - 11).flatMap(({ ports }) => Object.values(ports));
-    const isFree = await Promise.all(others.map((other) => other === port || canListen(other)));
+    const otherPorts = planMembers(3, port - 11).flatMap(({ ports }) => Object.values(ports));
+    const isFree = await Promise.all(otherPorts.map((other) => other === port || canListen(other)));
     if (isFree.every(Boolean)) return port;
   }
 }
 
 async function canListen(port: number): Promise<boolean> {
   const probe = createServer();
-  const settled = new Promise<boolean>((resolve) => {
+  const listenResult = new Promise<boolean>((resolve) => {
     probe.once('error', () => resolve(false));
     probe.listen(port, '127.0.0.1', () => resolve(true));
   });
-  const isFree = await settled;
+  const isFree = await listenResult;
   probe.close();
   return isFree;
 }
 
 test('checkPortsFree names a port that is in use and suggests a free --base-port', async () => {
-  const port = await portAloneInUse();
+  const port = await occupyIsolatedPort();
   const error = await checkPortsFree(3, port - 11).catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(UsageError);
   expect(redact((error as UsageError).message, { port })).toMatchInlineSnapshot(
@@ -79,9 +79,9 @@ test('checkPortsFree names a port that is in use and suggests a free --base-port
 });
 
 test('a requested ZooKeeper port that is in use is rejected with a free port as a suggestion', async () => {
-  const port = await portAloneInUse();
-  const place = { members: 3, basePort: BASE_PORT };
-  const error = await planCompatPorts(place, { zookeeper: port - 1 }).catch(
+  const port = await occupyIsolatedPort();
+  const clusterOptions = { members: 3, basePort: BASE_PORT };
+  const error = await planCompatPorts(clusterOptions, { zookeeper: port - 1 }).catch(
     (reason: unknown) => reason,
   );
   expect(error).toBeInstanceOf(UsageError);
@@ -92,92 +92,97 @@ test('a requested ZooKeeper port that is in use is rejected with a free port as 
 });
 
 test('compatibility listeners without an explicit port use the cluster’s port offset, and are disabled if that port is unavailable', async () => {
-  const port = await portAloneInUse();
-  const usual = OPTIONAL_LISTENERS.find(({ name }) => name === 'zookeeper')!.port;
-  const at = (zookeeper: number) =>
-    planCompatPorts({ members: 1, basePort: BASE_PORT + zookeeper - usual }, {});
-  const { ports, closed } = await at(port + 1);
+  const port = await occupyIsolatedPort();
+  const defaultPort = OPTIONAL_LISTENERS.find(({ name }) => name === 'zookeeper')!.port;
+  const planWithZooKeeperPort = (zookeeper: number) =>
+    planCompatPorts({ members: 1, basePort: BASE_PORT + zookeeper - defaultPort }, {});
+  const { ports, closed } = await planWithZooKeeperPort(port + 1);
   expect({ ports, closed }).toMatchObject({ ports: { zookeeper: port + 1 } });
-  const beside = await at(port);
-  expect(beside.ports.zookeeper).toBeUndefined();
-  expect(zooKeeperLine(beside.closed, port)).toMatchInlineSnapshot(
+  const conflictingPlan = await planWithZooKeeperPort(port);
+  expect(conflictingPlan.ports.zookeeper).toBeUndefined();
+  expect(zooKeeperLine(conflictingPlan.closed, port)).toMatchInlineSnapshot(
     `"disabled for ZooKeeper's clients: port <port> is in use; to enable, use --zookeeper-port <free>"`,
   );
-  expect(zooKeeperLine((await at(0)).closed, 0)).toMatchInlineSnapshot(
+  expect(zooKeeperLine((await planWithZooKeeperPort(0)).closed, 0)).toMatchInlineSnapshot(
     `"disabled for ZooKeeper's clients: port <port> does not exist; to enable, use --zookeeper-port <free>"`,
   );
   // Regression test: the search for a free port used to loop forever when it started above 65535.
-  const { closed: high } = await at(70_000);
-  expect(high).toContainEqual(expect.stringMatching(/70000.*--zookeeper-port \d{4,5}$/));
-  expect(zooKeeperLine(high, 70_000)).toMatchInlineSnapshot(
+  const { closed: outOfRangeLines } = await planWithZooKeeperPort(70_000);
+  expect(outOfRangeLines).toContainEqual(expect.stringMatching(/70000.*--zookeeper-port \d{4,5}$/));
+  expect(zooKeeperLine(outOfRangeLines, 70_000)).toMatchInlineSnapshot(
     `"disabled for ZooKeeper's clients: port <port> does not exist; to enable, use --zookeeper-port <free>"`,
   );
 });
 
 test('when two listeners of a local cluster would share a port, the explicitly requested one gets it', async () => {
-  const beside = await portAloneInUse();
-  const usual = OPTIONAL_LISTENERS.find(({ name }) => name === 'zookeeper')!.port;
-  const place = { members: 1, basePort: BASE_PORT + beside + 1 - usual };
-  const { ports, closed } = await planCompatPorts(place, { eureka: beside + 1 });
-  expect(ports).toMatchObject({ eureka: beside + 1 });
+  const occupiedPort = await occupyIsolatedPort();
+  const defaultPort = OPTIONAL_LISTENERS.find(({ name }) => name === 'zookeeper')!.port;
+  const clusterOptions = { members: 1, basePort: BASE_PORT + occupiedPort + 1 - defaultPort };
+  const { ports, closed } = await planCompatPorts(clusterOptions, { eureka: occupiedPort + 1 });
+  expect(ports).toMatchObject({ eureka: occupiedPort + 1 });
   expect(ports.zookeeper).toBeUndefined();
-  expect(zooKeeperLine(closed, beside + 1)).toMatchInlineSnapshot(
+  expect(zooKeeperLine(closed, occupiedPort + 1)).toMatchInlineSnapshot(
     `"disabled for ZooKeeper's clients: port <port> is already used by this cluster; to enable, use --zookeeper-port <free>"`,
   );
-  const own = planCompatPorts({ members: 1, basePort: BASE_PORT }, { zookeeper: BASE_PORT });
-  await expect(own).rejects.toThrowErrorMatchingInlineSnapshot(
+  const conflictingPlan = planCompatPorts(
+    { members: 1, basePort: BASE_PORT },
+    { zookeeper: BASE_PORT },
+  );
+  await expect(conflictingPlan).rejects.toThrowErrorMatchingInlineSnapshot(
     `[UsageError: port 8655, for ZooKeeper's clients, is already used by this cluster]`,
   );
 });
 
 test('a DNS port counts as in use when only a UDP socket is bound to it', async () => {
-  const port = await portAloneInUse();
+  const port = await occupyIsolatedPort();
   const socket = createSocket('udp4').bind(port + 1, '127.0.0.1');
   onTestFinished(() => void socket.close());
   await once(socket, 'listening');
-  const place = { members: 1, basePort: BASE_PORT };
-  const error = await planCompatPorts(place, { dns: port + 1 }).catch((reason: unknown) => reason);
+  const clusterOptions = { members: 1, basePort: BASE_PORT };
+  const error = await planCompatPorts(clusterOptions, { dns: port + 1 }).catch(
+    (reason: unknown) => reason,
+  );
   expect(redact((error as UsageError).message, { port: port + 1 })).toMatchInlineSnapshot(
     `"port <port>, for DNS queries, is in use"`,
   );
 });
 
 test('the endpoint file and its directory are removed when the writer calls remove()', async () => {
-  const folder = temporaryFolder();
-  const path = join(folder, '.rollcall', 'endpoint');
-  const file = await writeEndpointFile(folder, '127.0.0.1:8655');
+  const dir = createTempDir();
+  const path = join(dir, '.rollcall', 'endpoint');
+  const file = await writeEndpointFile(dir, '127.0.0.1:8655');
   expect(readFileSync(path, 'utf8')).toBe('127.0.0.1:8655\n');
   file.remove();
-  expect(existsSync(join(folder, '.rollcall'))).toBe(false);
+  expect(existsSync(join(dir, '.rollcall'))).toBe(false);
 });
 
 test('remove() keeps an endpoint file that another cluster has overwritten', async () => {
-  const folder = temporaryFolder();
-  const path = join(folder, '.rollcall', 'endpoint');
-  const file = await writeEndpointFile(folder, '127.0.0.1:8655');
+  const dir = createTempDir();
+  const path = join(dir, '.rollcall', 'endpoint');
+  const file = await writeEndpointFile(dir, '127.0.0.1:8655');
   writeFileSync(path, '127.0.0.1:9000\n');
   file.remove();
   expect(readFileSync(path, 'utf8')).toBe('127.0.0.1:9000\n');
 });
 
 test('the endpoint file of a running cluster is not overwritten, but that of a stopped cluster is', async () => {
-  const folder = temporaryFolder();
-  const path = join(folder, '.rollcall', 'endpoint');
+  const dir = createTempDir();
+  const path = join(dir, '.rollcall', 'endpoint');
   const first = await startTestCluster({ members: 1 });
   onTestFinished(() => first.close());
-  const own = await writeEndpointFile(folder, first.endpoints.join());
-  const written = readFileSync(path, 'utf8');
-  const second = await writeEndpointFile(folder, '127.0.0.1:1');
+  const firstFile = await writeEndpointFile(dir, first.endpoints.join());
+  const originalContent = readFileSync(path, 'utf8');
+  const second = await writeEndpointFile(dir, '127.0.0.1:1');
   expect(second.warning).toMatch(/ROLLCALL_ENDPOINTS=127\.0\.0\.1:1$/);
   second.remove();
-  expect(readFileSync(path, 'utf8')).toBe(written);
+  expect(readFileSync(path, 'utf8')).toBe(originalContent);
   // Simulates a restart on the same ports with more members. The cluster that responds at the old
   // endpoints is the same cluster.
-  const grown = `${first.endpoints.join()},127.0.0.1:1`;
-  expect((await writeEndpointFile(folder, grown)).warning).toBeUndefined();
+  const grownEndpoints = `${first.endpoints.join()},127.0.0.1:1`;
+  expect((await writeEndpointFile(dir, grownEndpoints)).warning).toBeUndefined();
   await first.close();
-  own.remove();
-  const third = await writeEndpointFile(folder, '127.0.0.1:2');
+  firstFile.remove();
+  const third = await writeEndpointFile(dir, '127.0.0.1:2');
   expect(third.warning).toBeUndefined();
   expect(readFileSync(path, 'utf8')).toBe('127.0.0.1:2\n');
 });

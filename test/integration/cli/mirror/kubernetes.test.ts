@@ -29,7 +29,7 @@ const pod = (
 function slice(
   name: string,
   endpoints: EndpointSlice['endpoints'],
-  more: Partial<EndpointSlice> = {},
+  overrides: Partial<EndpointSlice> = {},
 ): EndpointSlice {
   const metadata = {
     name,
@@ -38,16 +38,16 @@ function slice(
     labels: { [SERVICE]: 'web', team: 'blue', 'helm.sh/chart': 'web-1' },
   };
   const ports = [{ name: 'http', port: 8080, protocol: 'TCP' }];
-  return { metadata, addressType: 'IPv4', endpoints: endpoints ?? null, ports, ...more };
+  return { metadata, addressType: 'IPv4', endpoints: endpoints ?? null, ports, ...overrides };
 }
 
 function read(...slices: readonly EndpointSlice[]) {
-  const all = new EndpointSliceCache(false);
-  all.replace(slices);
-  return all.list();
+  const sliceStore = new EndpointSliceCache(false);
+  sliceStore.replace(slices);
+  return sliceStore.list();
 }
 
-const seen = (...slices: readonly EndpointSlice[]): string =>
+const describeInstances = (...slices: readonly EndpointSlice[]): string =>
   read(...slices)
     .instances.map(({ address, port, state }) => `${address}:${port} ${state}`)
     .join();
@@ -75,42 +75,56 @@ test('each pod gets a unique instance ID, including a restarted StatefulSet pod'
 test.each<[string, object | null, string]>([
   ['is ready', UP, 'UP'],
   ['is starting', { ready: false, serving: false, terminating: false }, 'STARTING'],
-  ['is terminating but still serving', { ready: false, serving: true, terminating: true }, 'DRAINING'],
+  [
+    'is terminating but still serving',
+    { ready: false, serving: true, terminating: true },
+    'DRAINING',
+  ],
   ['is terminating', { ready: false, serving: false, terminating: true }, 'DRAINING'],
-  ['is starting with publishNotReadyAddresses', { ready: true, serving: false, terminating: false }, 'STARTING'],
-  ['is terminating with publishNotReadyAddresses', { ready: true, serving: true, terminating: true }, 'DRAINING'],
+  [
+    'is starting with publishNotReadyAddresses',
+    { ready: true, serving: false, terminating: false },
+    'STARTING',
+  ],
+  [
+    'is terminating with publishNotReadyAddresses',
+    { ready: true, serving: true, terminating: true },
+    'DRAINING',
+  ],
   ['has only the ready condition', { ready: true }, 'UP'],
   ['has empty conditions', {}, 'UP'],
   ['has no conditions', null, 'UP'],
 ])('derives the instance state of a pod that %s', (_, conditions, state) => {
-  expect(seen(slice('web-x', [pod('web-0', '10.0.0.1', conditions)]))).toBe(
+  expect(describeInstances(slice('web-x', [pod('web-0', '10.0.0.1', conditions)]))).toBe(
     `10.0.0.1:8080 ${state}`,
   );
 });
 
 test('a pod listed in two EndpointSlices counts once, and each slice uses its own ports', () => {
-  const one = slice('web-x', [pod('web-0', '10.0.0.1'), pod('web-1', '10.0.0.2')]);
-  const other = slice('web-y', [pod('web-1', '10.0.0.2')]);
+  const firstSlice = slice('web-x', [pod('web-0', '10.0.0.1'), pod('web-1', '10.0.0.2')]);
+  const secondSlice = slice('web-y', [pod('web-1', '10.0.0.2')]);
   const ports = [{ name: 'http', port: 9090 }];
-  const third = slice('web-z', [pod('web-2', '10.0.0.3')], { ports });
-  expect(seen(one, other, third)).toBe('10.0.0.1:8080 UP,10.0.0.2:8080 UP,10.0.0.3:9090 UP');
+  const thirdSlice = slice('web-z', [pod('web-2', '10.0.0.3')], { ports });
+  expect(describeInstances(firstSlice, secondSlice, thirdSlice)).toBe(
+    '10.0.0.1:8080 UP,10.0.0.2:8080 UP,10.0.0.3:9090 UP',
+  );
 });
 
 test('when two EndpointSlices list the same address, the ready endpoint wins in either order', () => {
   const starting = { addresses: ['10.0.0.1'], conditions: { ready: false } };
-  const [byHand, copied] = [
+  const [manualSlice, mirroredSlice] = [
     slice('web-x', [starting]),
     slice('web-y', [{ addresses: ['10.0.0.1'] }]),
   ];
-  expect(seen(byHand, copied)).toBe('10.0.0.1:8080 UP');
-  expect(seen(copied, byHand)).toBe('10.0.0.1:8080 UP');
+  expect(describeInstances(manualSlice, mirroredSlice)).toBe('10.0.0.1:8080 UP');
+  expect(describeInstances(mirroredSlice, manualSlice)).toBe('10.0.0.1:8080 UP');
 });
 
 test('a dual-stack pod is listed once with its IPv4 address, and an IPv6-only pod is also listed', () => {
   const ipv4 = slice('web-x', [pod('web-0', '10.0.0.1')]);
   const ipv6 = slice('web-y', [pod('web-0', 'fd00::1')], { addressType: 'IPv6' });
-  expect(seen(ipv6, ipv4)).toBe('10.0.0.1:8080 UP');
-  expect(seen(ipv6)).toBe('fd00::1:8080 UP');
+  expect(describeInstances(ipv6, ipv4)).toBe('10.0.0.1:8080 UP');
+  expect(describeInstances(ipv6)).toBe('fd00::1:8080 UP');
 });
 
 test.each<[string, NonNullable<EndpointSlice['ports']>, object]>([
@@ -131,46 +145,46 @@ test.each<[string, NonNullable<EndpointSlice['ports']>, object]>([
   ],
   ['HTTP/2', [{ name: 'web', port: 80, appProtocol: 'kubernetes.io/h2c' }], { protocol: 'http' }],
   ['websockets', [{ name: 'a', port: 80, appProtocol: 'kubernetes.io/wss' }], { protocol: 'wss' }],
-])('derives port and protocol from an EndpointSlice with %s', (_, ports, wanted) => {
+])('derives port and protocol from an EndpointSlice with %s', (_, ports, expected) => {
   const { instances } = read(slice('web-x', [pod('web-0', '10.0.0.1')], { ports }));
-  expect(instances).toMatchObject([wanted]);
+  expect(instances).toMatchObject([expected]);
 });
 
 test('a Kubernetes Service without ports is reported as unusable only once', () => {
-  const [one, other] = ['web-x', 'web-y'].map((name) =>
+  const [firstSlice, secondSlice] = ['web-x', 'web-y'].map((name) =>
     slice(name, [pod(name, '10.0.0.1')], { ports: null }),
   );
   const unusable = [mentioning('web', 'TCP')];
-  expect(read(one!, other!)).toEqual({ instances: [], unusable });
+  expect(read(firstSlice!, secondSlice!)).toEqual({ instances: [], unusable });
   expect(read(slice('web-x', null, { ports: null })).unusable).toEqual([]);
 });
 
 test('mirroring all namespaces appends the namespace to service names and skips the API server', () => {
-  const all = new EndpointSliceCache(true);
-  const itself = { name: 'kubernetes', namespace: 'default', resourceVersion: '1' };
-  const metadata = { ...itself, labels: { [SERVICE]: 'kubernetes' } };
-  const lonely = { ...itself, name: 'lonely', labels: null };
-  const others = [metadata, lonely].map((of) =>
-    slice('', [pod('a', '10.0.0.9')], { metadata: of }),
+  const sliceStore = new EndpointSliceCache(true);
+  const apiServerMetadata = { name: 'kubernetes', namespace: 'default', resourceVersion: '1' };
+  const metadata = { ...apiServerMetadata, labels: { [SERVICE]: 'kubernetes' } };
+  const unlabeledMetadata = { ...apiServerMetadata, name: 'lonely', labels: null };
+  const ignoredSlices = [metadata, unlabeledMetadata].map((sliceMetadata) =>
+    slice('', [pod('a', '10.0.0.9')], { metadata: sliceMetadata }),
   );
-  all.replace([slice('web-x', [pod('web-0', '10.0.0.1')]), ...others]);
-  expect(all.list().instances.map(({ service }) => service)).toEqual(['web.shop']);
+  sliceStore.replace([slice('web-x', [pod('web-0', '10.0.0.1')]), ...ignoredSlices]);
+  expect(sliceStore.list().instances.map(({ service }) => service)).toEqual(['web.shop']);
 });
 
 test('an unchanged EndpointSlice keeps its instance objects on a relist, so they are not copied again', () => {
-  const all = new EndpointSliceCache(false);
-  const [one, two] = [
+  const sliceStore = new EndpointSliceCache(false);
+  const [firstSlice, secondSlice] = [
     slice('web-x', [pod('a', '10.0.0.1')]),
     slice('web-y', [pod('b', '10.0.0.2')]),
   ];
-  all.replace([one, two]);
-  const [first, second] = all.list().instances;
-  const changed = { ...two, metadata: { ...two.metadata, resourceVersion: '2' } };
-  all.replace([structuredClone(one), changed]);
-  expect(all.list().instances[0]).toBe(first);
-  expect(all.list().instances[1]).not.toBe(second);
-  all.applyEvent({ type: 'DELETED', object: one });
-  expect(all.list().instances).toHaveLength(1);
+  sliceStore.replace([firstSlice, secondSlice]);
+  const [first, second] = sliceStore.list().instances;
+  const changed = { ...secondSlice, metadata: { ...secondSlice.metadata, resourceVersion: '2' } };
+  sliceStore.replace([structuredClone(firstSlice), changed]);
+  expect(sliceStore.list().instances[0]).toBe(first);
+  expect(sliceStore.list().instances[1]).not.toBe(second);
+  sliceStore.applyEvent({ type: 'DELETED', object: firstSlice });
+  expect(sliceStore.list().instances).toHaveLength(1);
 });
 
 test('the Kubernetes source relists page by page when its watch fails with 410 Gone', async () => {
@@ -181,13 +195,13 @@ test('the Kubernetes source relists page by page when its watch fails with 410 G
     },
     { metadata: { resourceVersion: '7' }, items: [slice('y', [pod('b', '10.0.0.2')])] },
   ];
-  const joined = { type: 'ADDED', object: slice('z', [pod('c', '10.0.0.3')]) };
-  const forgotten = { type: 'ERROR', object: { kind: 'Status', code: 410, reason: 'Expired' } };
-  const lines = [joined, forgotten].map((event) => `${JSON.stringify(event)}\n`).join('');
-  const asked: string[] = [];
+  const addedEvent = { type: 'ADDED', object: slice('z', [pod('c', '10.0.0.3')]) };
+  const expiredEvent = { type: 'ERROR', object: { kind: 'Status', code: 410, reason: 'Expired' } };
+  const lines = [addedEvent, expiredEvent].map((event) => `${JSON.stringify(event)}\n`).join('');
+  const requests: string[] = [];
   const port = await startHttpServer(({ url = '' }, response) => {
     const query = new URL(url, 'http://here').searchParams;
-    asked.push(query.get('resourceVersion') ?? `page ${query.get('continue')}`);
+    requests.push(query.get('resourceVersion') ?? `page ${query.get('continue')}`);
     if (!query.has('watch'))
       return response.end(JSON.stringify(pages[query.get('continue') ? 1 : 0]));
     // Split the response in the middle of a line.
@@ -199,16 +213,16 @@ test('the Kubernetes source relists page by page when its watch fails with 410 G
   for await (const read of source.watch(AbortSignal.timeout(10_000)))
     if (sizes.push(read().instances.length) === 3) break;
   expect(sizes).toEqual([2, 3, 2]);
-  expect(asked).toEqual(['page ', 'page a/b', '7', 'page ', 'page a/b']);
+  expect(requests).toEqual(['page ', 'page a/b', '7', 'page ', 'page a/b']);
 });
 
 /**
  * Watches a fake API server that responds with the given handler. Returns the size of each instance
  * list received and the error message, if any.
  */
-async function followed(answer: (isWatch: boolean, response: ServerResponse) => void) {
+async function watchUntilError(respond: (isWatch: boolean, response: ServerResponse) => void) {
   const port = await startHttpServer(({ url = '' }, response) =>
-    answer(url.includes('watch=1'), response),
+    respond(url.includes('watch=1'), response),
   );
   const source = new KubernetesSource(`127.0.0.1:${port}`, 'shop', undefined);
   const sizes: number[] = [];
@@ -223,21 +237,21 @@ async function followed(answer: (isWatch: boolean, response: ServerResponse) => 
 
 /** Writes data until the client closes the connection. */
 function writeForever(response: ServerResponse): void {
-  const part = Buffer.alloc(1024 * 1024, ' ');
-  const more = (): void => {
-    if (!response.destroyed) response.write(part, more);
+  const chunk = Buffer.alloc(1024 * 1024, ' ');
+  const writeNextChunk = (): void => {
+    if (!response.destroyed) response.write(chunk, writeNextChunk);
   };
-  more();
+  writeNextChunk();
 }
 
 test('the Kubernetes source treats null items as an empty list, and fails on an endless watch line', async () => {
   const empty = { metadata: { resourceVersion: '7' }, items: null };
-  const found = await followed((isWatch, response) => {
+  const result = await watchUntilError((isWatch, response) => {
     if (isWatch) writeForever(response);
     else response.end(JSON.stringify(empty));
   });
-  expect(found.sizes).toEqual([0]);
-  expect(found.why).toMatchInlineSnapshot(`"its watch sent a line that exceeds the size limit"`);
+  expect(result.sizes).toEqual([0]);
+  expect(result.why).toMatchInlineSnapshot(`"its watch sent a line that exceeds the size limit"`);
 });
 
 test.each<[string, (response: ServerResponse) => void]>([
@@ -247,7 +261,7 @@ test.each<[string, (response: ServerResponse) => void]>([
     (response) => response.end(JSON.stringify({ metadata: { continue: 'more' }, items: [] })),
   ],
 ])('the Kubernetes source aborts a list request with %s', async (_, write) => {
-  const found = await followed((_isWatch, response) => write(response));
-  expect(found.sizes).toEqual([]);
-  expect(found.why).toMatchSnapshot();
+  const result = await watchUntilError((_isWatch, response) => write(response));
+  expect(result.sizes).toEqual([]);
+  expect(result.why).toMatchSnapshot();
 });

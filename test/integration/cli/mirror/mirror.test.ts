@@ -18,101 +18,114 @@ import { until } from '../../../support/drill.js';
 const SERVICES = 5;
 const PER_SERVICE = 200;
 
-let said = '';
+let output = '';
 beforeEach(() => {
-  said = '';
+  output = '';
   for (const stream of [process.stdout, process.stderr]) {
     const spy = vi.spyOn(stream, 'write').mockImplementation((text) => {
-      said += text;
+      output += text;
       return true;
     });
     onTestFinished(() => spy.mockRestore());
   }
 });
 
-async function cluster(members: 1 | 3 = 1): Promise<TestCluster> {
-  const made = await startTestCluster({ members, zookeeper: true });
-  onTestFinished(() => made.close());
-  return made;
+async function startCluster(members: 1 | 3 = 1): Promise<TestCluster> {
+  const testCluster = await startTestCluster({ members, zookeeper: true });
+  onTestFinished(() => testCluster.close());
+  return testCluster;
 }
 
-const sourceOf = (at: TestCluster): MirrorSource => new ClusterSource(at.endpoints);
+const createClusterSource = (testCluster: TestCluster): MirrorSource =>
+  new ClusterSource(testCluster.endpoints);
 
-const zooKeeperOf = ({ zookeeper }: TestCluster, path: string): MirrorSource =>
+const createZooKeeperSource = ({ zookeeper }: TestCluster, path: string): MirrorSource =>
   new ZooKeeperSource({ addresses: zookeeper.split(','), credential: new Secret(''), path });
 
 /**
  * Runs a mirror until the test ends or `stop` is called. Stopping leaves the mirrored instances
  * registered.
  */
-function mirror(client: Client, source: MirrorSource, tag = 'old'): { stop(): Promise<void> } {
-  const over = new AbortController();
-  const running = new Mirror(client, source, tag).run(over.signal);
+function startMirror(client: Client, source: MirrorSource, tag = 'old'): { stop(): Promise<void> } {
+  const controller = new AbortController();
+  const running = new Mirror(client, source, tag).run(controller.signal);
   const stop = async (): Promise<void> => {
-    over.abort();
+    controller.abort();
     await running;
   };
   onTestFinished(stop);
   return { stop };
 }
 
-async function ids(client: Client, service = 'web'): Promise<string> {
+async function listIds(client: Client, service = 'web'): Promise<string> {
   const { instances } = await client.instances(service);
   return instances.map(({ id }) => id).join();
 }
 
-const shows = (client: Client, wanted: string, service?: string): Promise<unknown> =>
-  until(async () => (await ids(client, service)) === wanted, `${wanted || 'no instance'} in the catalog`);
+const waitForIds = (client: Client, expectedIds: string, service?: string): Promise<unknown> =>
+  until(
+    async () => (await listIds(client, service)) === expectedIds,
+    `${expectedIds || 'no instance'} in the catalog`,
+  );
 
-test.each<[string, (at: TestCluster) => MirrorSource]>([
-  ['a watch', sourceOf],
-  ["ZooKeeper's protocol", (at) => zooKeeperOf(at, '/services')],
-])('the mirror copies registrations, updates and deregistrations through %s', async (_, open) => {
-  const [there, here] = await Promise.all([cluster(), cluster()]);
-  const [source, target] = [there.connect(), here.connect()];
-  const place = { port: 8001, address: '10.0.0.1', zone: 'a', weight: 50, protocol: 'grpc' };
-  const one = await source.register('web', { ...place, tags: { v: '2' } }, { id: 'one' });
-  mirror(target, open(there));
-  await shows(target, 'old-one');
-  const [copy] = (await target.instances('web')).instances;
-  expect(copy).toMatchObject({ ...place, tags: { v: '2', 'mirrored-from': 'old' }, state: 'UP' });
-  const two = await source.register('api', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
-  await shows(target, 'old-two', 'api');
-  await one.set({ state: 'DRAINING', weight: 10 });
-  const isChanged = async (): Promise<boolean> => {
-    const [found] = (await target.instances('web')).instances;
-    return found?.state === 'DRAINING' && found.weight === 10;
-  };
-  await until(isChanged, 'the change');
-  await two.close();
-  await shows(target, '', 'api');
-  expect(await target.admin.departures('api')).toMatchObject([{ id: 'old-two', reason: 'closed' }]);
-});
+test.each<[string, (testCluster: TestCluster) => MirrorSource]>([
+  ['a watch', createClusterSource],
+  ["ZooKeeper's protocol", (testCluster) => createZooKeeperSource(testCluster, '/services')],
+])(
+  'the mirror copies registrations, updates and deregistrations through %s',
+  async (_, createSource) => {
+    const [sourceCluster, targetCluster] = await Promise.all([startCluster(), startCluster()]);
+    const [source, target] = [sourceCluster.connect(), targetCluster.connect()];
+    const serverSpec = { port: 8001, address: '10.0.0.1', zone: 'a', weight: 50, protocol: 'grpc' };
+    const one = await source.register('web', { ...serverSpec, tags: { v: '2' } }, { id: 'one' });
+    startMirror(target, createSource(sourceCluster));
+    await waitForIds(target, 'old-one');
+    const [copy] = (await target.instances('web')).instances;
+    expect(copy).toMatchObject({
+      ...serverSpec,
+      tags: { v: '2', 'mirrored-from': 'old' },
+      state: 'UP',
+    });
+    const two = await source.register('api', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
+    await waitForIds(target, 'old-two', 'api');
+    await one.set({ state: 'DRAINING', weight: 10 });
+    const isChanged = async (): Promise<boolean> => {
+      const [instance] = (await target.instances('web')).instances;
+      return instance?.state === 'DRAINING' && instance.weight === 10;
+    };
+    await until(isChanged, 'the change');
+    await two.close();
+    await waitForIds(target, '', 'api');
+    expect(await target.admin.departures('api')).toMatchObject([
+      { id: 'old-two', reason: 'closed' },
+    ]);
+  },
+);
 
 test('a server that registers directly replaces its mirrored copy, and the copy returns when it deregisters', async () => {
-  const [there, here] = await Promise.all([cluster(), cluster()]);
-  const [source, target] = [there.connect(), here.connect()];
-  const place = { port: 8001, address: '10.0.0.1' };
-  await source.register('web', place, { id: 'one' });
-  await source.register('web', { ...place, port: 8002 }, { id: 'two' });
-  mirror(target, sourceOf(there));
-  await shows(target, 'old-one,old-two');
-  const moved = await target.register('web', place, { id: 'one' });
-  await shows(target, 'old-two,one');
-  await moved.close();
-  await shows(target, 'old-two,old-one');
+  const [sourceCluster, targetCluster] = await Promise.all([startCluster(), startCluster()]);
+  const [source, target] = [sourceCluster.connect(), targetCluster.connect()];
+  const serverSpec = { port: 8001, address: '10.0.0.1' };
+  await source.register('web', serverSpec, { id: 'one' });
+  await source.register('web', { ...serverSpec, port: 8002 }, { id: 'two' });
+  startMirror(target, createClusterSource(sourceCluster));
+  await waitForIds(target, 'old-one,old-two');
+  const directRegistration = await target.register('web', serverSpec, { id: 'one' });
+  await waitForIds(target, 'old-two,one');
+  await directRegistration.close();
+  await waitForIds(target, 'old-two,old-one');
 });
 
 test('the mirror skips and logs an instance whose ID is already used by another server', async () => {
-  const [there, here] = await Promise.all([cluster(), cluster()]);
-  const [source, target] = [there.connect(), here.connect()];
+  const [sourceCluster, targetCluster] = await Promise.all([startCluster(), startCluster()]);
+  const [source, target] = [sourceCluster.connect(), targetCluster.connect()];
   await target.register('web', { port: 9000, address: '10.0.0.9' }, { id: 'old-one' });
   await source.register('web', { port: 8001, address: '10.0.0.1' }, { id: 'one' });
   await source.register('web', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
-  mirror(target, sourceOf(there));
-  await shows(target, 'old-one,old-two');
+  startMirror(target, createClusterSource(sourceCluster));
+  await waitForIds(target, 'old-one,old-two');
   expect(
-    said.split('\n').find((line) => line.includes('/services/web/old-one')),
+    output.split('\n').find((line) => line.includes('/services/web/old-one')),
   ).toMatchInlineSnapshot(
     `"rollcall: skipped: /services/web/old-one: another server uses that ID"`,
   );
@@ -121,96 +134,109 @@ test('the mirror skips and logs an instance whose ID is already used by another 
 });
 
 test('two clusters that mirror each other both remove a deregistered instance', async () => {
-  const [there, here] = await Promise.all([cluster(), cluster()]);
-  const [source, target] = [there.connect(), here.connect()];
-  mirror(target, sourceOf(there), 'east');
-  mirror(source, sourceOf(here), 'west');
+  const [sourceCluster, targetCluster] = await Promise.all([startCluster(), startCluster()]);
+  const [source, target] = [sourceCluster.connect(), targetCluster.connect()];
+  startMirror(target, createClusterSource(sourceCluster), 'east');
+  startMirror(source, createClusterSource(targetCluster), 'west');
   const one = await source.register('web', { port: 8001, address: '10.0.0.1' }, { id: 'one' });
   const two = await target.register('web', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
-  await Promise.all([shows(target, 'two,east-one'), shows(source, 'one,west-two')]);
+  await Promise.all([waitForIds(target, 'two,east-one'), waitForIds(source, 'one,west-two')]);
   await Promise.all([one.close(), two.close()]);
-  await Promise.all([shows(target, ''), shows(source, '')]);
+  await Promise.all([waitForIds(target, ''), waitForIds(source, '')]);
 });
 
 test('mirrored instances stay registered while the source is unreachable, even across a mirror restart', async () => {
-  const [there, here] = await Promise.all([cluster(), cluster()]);
-  const [source, target] = [there.connect(), here.connect()];
+  const [sourceCluster, targetCluster] = await Promise.all([startCluster(), startCluster()]);
+  const [source, target] = [sourceCluster.connect(), targetCluster.connect()];
   await source.register('web', { port: 8001, address: '10.0.0.1' }, { id: 'one' });
-  const { stop } = mirror(target, sourceOf(there));
-  await shows(target, 'old-one');
-  await there.kill('r1');
-  await until(() => said.includes('its instances stay on the roll'), 'the outage to be logged');
+  const { stop } = startMirror(target, createClusterSource(sourceCluster));
+  await waitForIds(target, 'old-one');
+  await sourceCluster.kill('r1');
+  await until(() => output.includes('its instances stay on the roll'), 'the outage to be logged');
   await stop();
   const [before] = (await target.instances('web')).instances;
-  mirror(here.connect(), sourceOf(there));
-  const isTaken = async (): Promise<boolean> => {
-    const [now] = (await target.instances('web')).instances;
-    return now!.incarnation > before!.incarnation && now!.createRevision === before!.createRevision;
+  startMirror(targetCluster.connect(), createClusterSource(sourceCluster));
+  const isTakenOver = async (): Promise<boolean> => {
+    const [current] = (await target.instances('web')).instances;
+    return (
+      current!.incarnation > before!.incarnation &&
+      current!.createRevision === before!.createRevision
+    );
   };
-  await until(isTaken, 'the new mirror to take over the instance in place');
-  await there.restart('r1');
-  await there.connect().register('web', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
-  await shows(target, 'old-one,old-two');
+  await until(isTakenOver, 'the new mirror to take over the instance in place');
+  await sourceCluster.restart('r1');
+  await sourceCluster.connect().register('web', { port: 8002, address: '10.0.0.2' }, { id: 'two' });
+  await waitForIds(target, 'old-one,old-two');
 });
 
 /** Creates a scripted source registry. `follow` receives the number of previous attempts. */
-function told(
-  follow: (before: number, signal: AbortSignal) => AsyncGenerator<SourceListReader>,
+function createFakeSource(
+  follow: (attempt: number, signal: AbortSignal) => AsyncGenerator<SourceListReader>,
 ): MirrorSource {
   let attempts = 0;
   return { name: 'told://', graceMs: 0, watch: (signal) => follow(attempts++, signal) };
 }
 
-const listOf = (specs: readonly InstanceSpec[]) => () => ({ instances: specs, unusable: [] });
-const ended = (signal: AbortSignal) => until(() => signal.aborted, 'the signal to abort', 60_000);
-const serverAt = (id: string, address: unknown) =>
+const toListReader = (specs: readonly InstanceSpec[]) => () => ({ instances: specs, unusable: [] });
+const waitForAbort = (signal: AbortSignal) =>
+  until(() => signal.aborted, 'the signal to abort', 60_000);
+const createSpec = (id: string, address: unknown) =>
   applySpecDefaults({ service: 'web', id, port: 8001, address: address as string });
 
 test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
   ['an address', { address: 42 }],
   ['a zone', { zone: 42 }],
   ['a tag', { tags: { team: { blue: 1 } } }],
-])('the mirror keeps running and deregisters nothing when %s in the source list is invalid', async (_, nonsense) => {
-  const target = (await cluster()).connect();
-  const [one, two] = [serverAt('one', '10.0.0.1'), serverAt('two', '10.0.0.2')];
-  const source = told(async function* (before, signal) {
-    yield listOf(before === 0 ? [one] : [one, two]);
-    if (before === 0) {
-      await shows(target, 'old-one');
-      yield listOf([{ ...two, ...nonsense } as InstanceSpec]);
-      await until(() => said.includes('told:// cannot be followed: '), 'the error to be logged');
-    }
-    await ended(signal);
-  });
-  mirror(target, source);
-  // Assert here, because the mirror would treat a failed assertion inside the fake source as a
-  // source error.
-  await until(() => said.includes('old: 2 instances of told://'), 'both instances to be registered');
-  expect(await target.admin.departures('web')).toEqual([]);
-});
+])(
+  'the mirror keeps running and deregisters nothing when %s in the source list is invalid',
+  async (_, invalidFields) => {
+    const target = (await startCluster()).connect();
+    const [one, two] = [createSpec('one', '10.0.0.1'), createSpec('two', '10.0.0.2')];
+    const source = createFakeSource(async function* (attempt, signal) {
+      yield toListReader(attempt === 0 ? [one] : [one, two]);
+      if (attempt === 0) {
+        await waitForIds(target, 'old-one');
+        yield toListReader([{ ...two, ...invalidFields } as InstanceSpec]);
+        await until(
+          () => output.includes('told:// cannot be followed: '),
+          'the error to be logged',
+        );
+      }
+      await waitForAbort(signal);
+    });
+    startMirror(target, source);
+    // Assert here, because the mirror would treat a failed assertion inside the fake source as a
+    // source error.
+    await until(
+      () => output.includes('old: 2 instances of told://'),
+      'both instances to be registered',
+    );
+    expect(await target.admin.departures('web')).toEqual([]);
+  },
+);
 
 test('the mirror logs one failure and backs off when the source repeatedly lists and then fails', async () => {
-  const target = (await cluster()).connect();
-  const atMs: number[] = [];
-  const source = told(async function* (before, signal) {
-    atMs.push(performance.now());
-    yield listOf([serverAt(`n${before}`, '10.0.0.1')]);
-    if (before < 2) throw new Error('no watch');
-    await ended(signal);
+  const target = (await startCluster()).connect();
+  const attemptTimesMs: number[] = [];
+  const source = createFakeSource(async function* (attempt, signal) {
+    attemptTimesMs.push(performance.now());
+    yield toListReader([createSpec(`n${attempt}`, '10.0.0.1')]);
+    if (attempt < 2) throw new Error('no watch');
+    await waitForAbort(signal);
   });
-  mirror(target, source);
-  await until(() => said.includes('told:// answers again'), 'the recovery to be logged');
-  expect(said.split('no watch')).toHaveLength(2);
-  expect(said.split('answers again')).toHaveLength(2);
-  expect(atMs).toHaveLength(3);
+  startMirror(target, source);
+  await until(() => output.includes('told:// answers again'), 'the recovery to be logged');
+  expect(output.split('no watch')).toHaveLength(2);
+  expect(output.split('answers again')).toHaveLength(2);
+  expect(attemptTimesMs).toHaveLength(3);
   // The backoff starts at one second and doubles. A busy machine can only lengthen a delay, so
   // check the lower bound.
-  expect(atMs[2]! - atMs[1]!).toBeGreaterThan(1_900);
+  expect(attemptTimesMs[2]! - attemptTimesMs[1]!).toBeGreaterThan(1_900);
 });
 
 test('the mirror copies 1,000 instances at once and skips an instance without an address', async () => {
-  const [there, here] = await Promise.all([cluster(), cluster()]);
-  const [source, target] = [there.connect(), here.connect()];
+  const [sourceCluster, targetCluster] = await Promise.all([startCluster(), startCluster()]);
+  const [source, target] = [sourceCluster.connect(), targetCluster.connect()];
   await source.create('/services/bad/one', '{"address":""}', { parents: true });
   for (let s = 0; s < SERVICES; s++) {
     await source.create(`/services/s${s}`);
@@ -221,37 +247,40 @@ test('the mirror copies 1,000 instances at once and skips an instance without an
       }
     });
   }
-  mirror(target, zooKeeperOf(there, '/services'));
-  const isWhole = async (): Promise<boolean> => {
+  startMirror(target, createZooKeeperSource(sourceCluster, '/services'));
+  const isComplete = async (): Promise<boolean> => {
     const services = await target.services();
     return services.reduce((sum, { instances }) => sum + instances, 0) === SERVICES * PER_SERVICE;
   };
-  await until(isWhole, 'all instances to be mirrored', 60_000);
-  expect(said.split('\n').find((line) => line.includes('bad/one'))).toMatchInlineSnapshot(
+  await until(isComplete, 'all instances to be mirrored', 60_000);
+  expect(output.split('\n').find((line) => line.includes('bad/one'))).toMatchInlineSnapshot(
     `"rollcall: skipped: bad/one: the node contains no server address"`,
   );
 }, 120_000);
 
 test('the mirror registers Dubbo providers from their URLs in ZooKeeper', async () => {
-  const [there, here] = await Promise.all([cluster(), cluster()]);
-  const [source, target] = [there.connect(), here.connect()];
+  const [sourceCluster, targetCluster] = await Promise.all([startCluster(), startCluster()]);
+  const [source, target] = [sourceCluster.connect(), targetCluster.connect()];
   const url = 'tri://10.0.0.1:50051/org.Greeter?application=greeters&group=a&weight=20';
   const service = '/dubbo/org.Greeter';
-  mirror(target, zooKeeperOf(there, '/dubbo'));
-  await until(() => said.includes('it has no node /dubbo: check the path'), 'the missing path to be logged');
+  startMirror(target, createZooKeeperSource(sourceCluster, '/dubbo'));
+  await until(
+    () => output.includes('it has no node /dubbo: check the path'),
+    'the missing path to be logged',
+  );
   await source.transact((t) => {
     for (const path of ['/dubbo', service, `${service}/consumers`, '/dubbo/metadata'])
       t.create(path);
     t.create('/dubbo/metadata/org.Greeter', 'greeters');
   });
-  await until(() => said.includes('0 instances of zk:'), 'the empty list to be logged');
+  await until(() => output.includes('0 instances of zk:'), 'the empty list to be logged');
   const provider = `${service}/providers/${encodeURIComponent(url)}`;
   await source.create(provider, '10.0.0.1', { parents: true });
-  await shows(target, 'old-10.0.0.1-50051-a', 'org.Greeter');
-  const [found] = (await target.instances('org.Greeter')).instances;
+  await waitForIds(target, 'old-10.0.0.1-50051-a', 'org.Greeter');
+  const [instance] = (await target.instances('org.Greeter')).instances;
   const tags = { application: 'greeters', group: 'a', 'mirrored-from': 'old' };
-  expect(found).toMatchObject({ url: url.replace(/\?.*/, ''), weight: 20, tags });
+  expect(instance).toMatchObject({ url: url.replace(/\?.*/, ''), weight: 20, tags });
   await source.delete(provider);
-  await shows(target, '', 'org.Greeter');
-  expect(said).not.toMatch(/metadata|consumers|Greeter/);
+  await waitForIds(target, '', 'org.Greeter');
+  expect(output).not.toMatch(/metadata|consumers|Greeter/);
 });

@@ -51,7 +51,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   }
 
   /** Creates a caller and resolves once its calls have reached `count` different servers. */
-  async function call(
+  async function connectCaller(
     count: number,
     options: ResolverOptions = {},
     config: object = {},
@@ -69,23 +69,24 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     return caller;
   }
 
-  const view = (): ClientDescription['discoveries'][number] => client.describe().discoveries[0]!;
+  const describeView = (): ClientDescription['discoveries'][number] =>
+    client.describe().discoveries[0]!;
 
   test('a hanging server is ejected after five calls exceed their deadline', async () => {
-    const hung = await serve('hung');
+    const hangingServer = await serve('hung');
     await serve('a');
-    const caller = await call(2);
-    hung.holdResponses();
+    const caller = await connectCaller(2);
+    hangingServer.holdResponses();
     const failures: unknown[] = [];
-    const ask = () =>
+    const callOnce = () =>
       caller.fetchServerName({ timeoutMs: 300 }).catch((error: unknown) => failures.push(error));
     await until(async () => {
-      await ask();
-      return view().instances.some(({ ejectedForMs }) => ejectedForMs > 0);
+      await callOnce();
+      return describeView().instances.some(({ ejectedForMs }) => ejectedForMs > 0);
     }, 'the hanging server is ejected');
     expect(await caller.countByServer(10)).toEqual({ a: 10 });
     expect(failures).toHaveLength(5);
-    hung.releaseResponses();
+    hangingServer.releaseResponses();
   });
 
   test('a traffic split assigns versions by user key, and a pick_first channel gets only the old version', async () => {
@@ -93,48 +94,55 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await serve('old');
     const pick = () => ({ key: user });
     let user = 'ann';
-    const caller = await call(2, { pick: () => ({}) });
-    const split = (weight: number) =>
+    const caller = await connectCaller(2, { pick: () => ({}) });
+    const setSplit = (weight: number) =>
       client.admin.setService('web', {
         fields: toSplitFields({ tag: 'version', value: '8', weight, seed: 's' }),
       });
-    await split(0);
+    await setSplit(0);
     await until(
       async () => (await caller.countByServer(10)).old === 10,
       'no call reaches the new version',
     );
-    const keyed = await call(1, { pick });
-    await split(50);
-    const users = Array.from({ length: 12 }, (_, place) => `user-${place}`);
-    const met = async () => {
+    const keyedCaller = await connectCaller(1, { pick });
+    await setSplit(50);
+    const users = Array.from({ length: 12 }, (_, index) => `user-${index}`);
+    const callAsEachUser = async () => {
       const names: string[] = [];
-      for (user of users) names.push(await keyed.fetchServerName());
+      for (user of users) names.push(await keyedCaller.fetchServerName());
       return names;
     };
-    await until(async () => new Set(await met()).size === 2, 'calls reach both versions');
-    expect(await met()).toEqual(await met());
-    const alone = await call(1, {}, { loadBalancingConfig: [{ pick_first: {} }] });
-    await split(0);
     await until(
-      async () => (await alone.fetchServerName()) === 'old',
+      async () => new Set(await callAsEachUser()).size === 2,
+      'calls reach both versions',
+    );
+    expect(await callAsEachUser()).toEqual(await callAsEachUser());
+    const pickFirstCaller = await connectCaller(
+      1,
+      {},
+      { loadBalancingConfig: [{ pick_first: {} }] },
+    );
+    await setSplit(0);
+    await until(
+      async () => (await pickFirstCaller.fetchServerName()) === 'old',
       'the channel applies the split without a change of the instance list',
     );
   });
 
   test('the isFailure option decides which status codes count towards ejecting a server', async () => {
-    const odd = await serve('odd');
+    const failingServer = await serve('odd');
     await serve('a');
-    const caller = await call(2, { isFailure: (code) => code === INVALID });
-    odd.fail(UNAVAILABLE);
+    const caller = await connectCaller(2, { isFailure: (code) => code === INVALID });
+    failingServer.fail(UNAVAILABLE);
     for (let i = 0; i < 20; i++) await caller.fetchServerName().catch(() => undefined);
-    expect(view().instances.map(({ ejectedForMs }) => ejectedForMs)).toEqual([0, 0]);
-    odd.fail(INVALID);
+    expect(describeView().instances.map(({ ejectedForMs }) => ejectedForMs)).toEqual([0, 0]);
+    failingServer.fail(INVALID);
     for (let i = 0; i < 20; i++) await caller.fetchServerName().catch(() => undefined);
-    expect(view().instances[0]!.ejectedForMs).toBeGreaterThan(0);
+    expect(describeView().instances[0]!.ejectedForMs).toBeGreaterThan(0);
   });
 
   test('a grpc-js retry goes to a different server than the failed attempt', async () => {
-    const bad = await serve('bad');
+    const failingServer = await serve('bad');
     await serve('a');
     await serve('b');
     const retryPolicy = {
@@ -146,12 +154,12 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     };
     const config = { methodConfig: [{ name: [{}], retryPolicy }] };
     const options = { balancer: 'random', balancing: { ejection: false, breaker: false } } as const;
-    const caller = await call(3, options, config);
-    bad.fail(UNAVAILABLE);
-    const before = bad.responseCount;
+    const caller = await connectCaller(3, options, config);
+    failingServer.fail(UNAVAILABLE);
+    const responsesBefore = failingServer.responseCount;
     const names = Object.keys(await caller.countByServer(60)).sort();
     expect(names).toEqual(['a', 'b']);
-    expect(bad.responseCount).toBeGreaterThan(before);
+    expect(failingServer.responseCount).toBeGreaterThan(responsesBefore);
   });
 
   test('the pick option selects instances based on the metadata of a call', async () => {
@@ -159,12 +167,12 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await serve('b');
     const pick: ResolverOptions['pick'] = (metadata) =>
       metadata.get('key')[0] === 'write' ? { role: 'primary' } : {};
-    const caller = await call(2, { pick });
+    const caller = await connectCaller(2, { pick });
     for (let i = 0; i < 6; i++) expect(await caller.fetchServerName({ key: 'write' })).toBe('a');
     installResolver(client, { grpc, pick: () => ({ role: 'nobody' }), scheme: 'odd' });
-    const odd = createCaller(grpc, 'odd:///web');
-    callers.push(odd);
-    const failure = await odd.fetchServerName().catch((error: unknown) => error);
+    const otherCaller = createCaller(grpc, 'odd:///web');
+    callers.push(otherCaller);
+    const failure = await otherCaller.fetchServerName().catch((error: unknown) => error);
     expect(failure).toMatchObject({ code: UNAVAILABLE });
     expect((failure as ServiceError).details).toMatchSnapshot();
   });
@@ -175,7 +183,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
       if (metadata.get('key').length > 0) throw new Error('no such tenant');
       return {};
     };
-    const caller = await call(1, { pick });
+    const caller = await connectCaller(1, { pick });
     const details = expect.stringContaining('no such tenant');
     await expect(caller.fetchServerName({ key: 'x' })).rejects.toMatchObject({
       code: UNAVAILABLE,
@@ -186,23 +194,23 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
 
   test('an isFailure callback that throws neither blocks the call nor leaves it counted as active', async () => {
     await serve('a');
-    const thrown = collectUncaught();
-    const bad = new Error('bad judge');
+    const uncaughtErrors = collectUncaught();
+    const callbackError = new Error('bad judge');
     const isFailure = () => {
-      throw bad;
+      throw callbackError;
     };
-    const caller = await call(1, { isFailure });
+    const caller = await connectCaller(1, { isFailure });
     expect(await caller.countByServer(5)).toEqual({ a: 5 });
-    await until(() => view().instances[0]!.active === 0, 'no call is active');
-    expect(new Set(thrown)).toEqual(new Set([bad]));
+    await until(() => describeView().instances[0]!.active === 0, 'no call is active');
+    expect(new Set(uncaughtErrors)).toEqual(new Set([callbackError]));
   });
 
   test('INVALID_ARGUMENT is reported as a client error', async () => {
     const server = await serve('a');
     const results: string[] = [];
-    const onView: ResolverOptions['onView'] = (made) =>
-      made.watchCalls(({ result }) => results.push(result));
-    const caller = await call(1, { onView });
+    const onView: ResolverOptions['onView'] = (discovery) =>
+      discovery.watchCalls(({ result }) => results.push(result));
+    const caller = await connectCaller(1, { onView });
     server.fail(INVALID);
     await expect(caller.fetchServerName()).rejects.toMatchObject({ code: INVALID });
     await until(() => results.includes('client_error'), 'the client error is reported');
@@ -212,9 +220,9 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   test('the onView callback can observe every call, and fails only its own channel if it throws', async () => {
     await serve('a');
     const results: string[] = [];
-    const onView: ResolverOptions['onView'] = (made) =>
-      made.watchCalls(({ id, result, attempt }) => results.push(`${id} ${result} ${attempt}`));
-    const caller = await call(1, { onView });
+    const onView: ResolverOptions['onView'] = (discovery) =>
+      discovery.watchCalls(({ id, result, attempt }) => results.push(`${id} ${result} ${attempt}`));
+    const caller = await connectCaller(1, { onView });
     await until(() => results.length === 6, 'all calls have completed');
     expect(new Set(results)).toEqual(new Set(['a ok 1']));
     installResolver(client, {
@@ -224,36 +232,42 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
         throw new Error('not now');
       },
     });
-    const odd = createCaller(grpc, 'odd:///web');
-    callers.push(odd);
+    const otherCaller = createCaller(grpc, 'odd:///web');
+    callers.push(otherCaller);
     const details = expect.stringContaining('not now');
-    await expect(odd.fetchServerName()).rejects.toMatchObject({ code: UNAVAILABLE, details });
+    await expect(otherCaller.fetchServerName()).rejects.toMatchObject({
+      code: UNAVAILABLE,
+      details,
+    });
     expect(await caller.fetchServerName()).toBe('a');
   });
 
   test('in-flight calls are counted, and calls beyond the concurrency limit are rejected', async () => {
     const server = await serve('a');
-    const caller = await call(1, { balancing: { limits: { maxRequests: 2 } } });
+    const caller = await connectCaller(1, { balancing: { limits: { maxRequests: 2 } } });
     server.holdResponses();
-    const held = [caller.fetchServerName(), caller.fetchServerName()];
+    const pendingCalls = [caller.fetchServerName(), caller.fetchServerName()];
     await until(() => server.heldCount === 2, 'both calls are in flight');
-    expect(view().instances[0]!.active).toBe(2);
+    expect(describeView().instances[0]!.active).toBe(2);
     const failure = await caller
       .fetchServerName({ waitForReady: true })
       .catch((error: unknown) => error);
     expect(failure).toMatchObject({ code: UNAVAILABLE });
     expect((failure as ServiceError).details).toMatchSnapshot();
     server.releaseResponses();
-    expect(await Promise.all(held)).toEqual(['a', 'a']);
-    expect(view().instances[0]!.active).toBe(0);
+    expect(await Promise.all(pendingCalls)).toEqual(['a', 'a']);
+    expect(describeView().instances[0]!.active).toBe(0);
   });
 
   test('a server that re-registers on the same port is called immediately, without reconnect backoff', async () => {
     const server = await serve('a');
     await serve('b');
-    const caller = await call(2);
+    const caller = await connectCaller(2);
     server.crash();
-    await until(async () => Object.keys(await caller.countByServer(6)).length === 1, 'the stopped server receives no calls');
+    await until(
+      async () => Object.keys(await caller.countByServer(6)).length === 1,
+      'the stopped server receives no calls',
+    );
     await serve('a', { port: server.port });
     await until(
       async () => Object.keys(await caller.countByServer(6)).length === 2,

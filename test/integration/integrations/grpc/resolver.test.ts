@@ -48,36 +48,39 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     return { server, registration };
   }
 
-  function call(target = 'rollcall:///web', options = {}) {
+  function openChannel(target = 'rollcall:///web', options = {}) {
     const caller = createCaller(grpc, target, options);
     callers.push(caller);
     return caller;
   }
 
   /** Sends batches of calls until the set of servers that respond satisfies the predicate. */
-  async function settled(caller: Caller, fits: (names: readonly string[]) => boolean) {
-    await until(async () => fits(Object.keys(await caller.countByServer(6))), 'calls reach the expected servers');
+  async function waitForSpread(caller: Caller, isExpected: (names: readonly string[]) => boolean) {
+    await until(
+      async () => isExpected(Object.keys(await caller.countByServer(6))),
+      'calls reach the expected servers',
+    );
   }
 
   test('a rollcall:/// channel distributes calls evenly across all instances', async () => {
     await serve('a');
     await serve('b');
     await serve('c');
-    const caller = call();
-    await settled(caller, (names) => names.length === 3);
+    const caller = openChannel();
+    await waitForSpread(caller, (names) => names.length === 3);
     expect(await caller.countByServer(30)).toEqual({ a: 10, b: 10, c: 10 });
   });
 
   test('a channel calls a new instance within a second, and stops calling a deregistered one', async () => {
     await serve('a');
-    const caller = call();
+    const caller = openChannel();
     expect(await caller.fetchServerName()).toBe('a');
     const { registration } = await serve('b');
     const joinedAt = performance.now();
-    await settled(caller, (names) => names.includes('b'));
+    await waitForSpread(caller, (names) => names.includes('b'));
     expect(performance.now() - joinedAt).toBeLessThan(1_000);
     await registration.close();
-    await settled(caller, (names) => !names.includes('b'));
+    await waitForSpread(caller, (names) => !names.includes('b'));
   });
 
   test.each(['http_proxy', 'https_proxy', 'grpc_proxy'])(
@@ -87,7 +90,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
       vi.stubEnv('no_proxy', 'localhost,.example');
       onTestFinished(() => void vi.unstubAllEnvs());
       await serve('a');
-      const caller = call();
+      const caller = openChannel();
       expect(await caller.fetchServerName()).toBe('a');
     },
   );
@@ -95,17 +98,17 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   test('a channel distributes calls in proportion to instance weights', async () => {
     await serve('a', { weight: 50 });
     await serve('b', { weight: 150 });
-    const caller = call();
-    await settled(caller, (names) => names.length === 2);
+    const caller = openChannel();
+    await waitForSpread(caller, (names) => names.length === 2);
     expect(await caller.countByServer(40)).toEqual({ a: 10, b: 30 });
   });
 
   test('in-flight calls on a draining instance complete, while new calls go to other instances', async () => {
     const { server, registration } = await serve('a');
-    const caller = call();
+    const caller = openChannel();
     await caller.fetchServerName();
     server.holdResponses();
-    const underWay = caller.fetchServerName({ timeoutMs: 10_000 });
+    const inFlightCall = caller.fetchServerName({ timeoutMs: 10_000 });
     await until(() => server.heldCount === 1, 'the call is held');
     await serve('b');
     await registration.setState('DRAINING');
@@ -113,18 +116,18 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
       async () => (await caller.fetchServerName({ timeoutMs: 300 }).catch(() => '')) === 'b',
       'b',
     );
-    const before = server.heldCount;
+    const heldBefore = server.heldCount;
     expect(await caller.countByServer(10)).toEqual({ b: 10 });
-    expect(server.heldCount).toBe(before);
+    expect(server.heldCount).toBe(heldBefore);
     server.releaseResponses();
-    expect(await underWay).toBe('a');
+    expect(await inFlightCall).toBe('a');
   });
 
   test('a channel does not call instances that are STARTING or DOWN', async () => {
     const { registration } = await serve('a');
     await serve('b');
     await registration.setState('STARTING');
-    const caller = call();
+    const caller = openChannel();
     expect(await caller.countByServer(10)).toEqual({ b: 10 });
     await registration.setState('DOWN');
     expect(await caller.countByServer(10)).toEqual({ b: 10 });
@@ -132,7 +135,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
 
   test('calls fail with a descriptive UNAVAILABLE while a service has no instances, and recover when one registers', async () => {
     const { registration } = await serve('a');
-    const caller = call();
+    const caller = openChannel();
     await caller.fetchServerName();
     await registration.close();
     const failure = await until(
@@ -152,7 +155,7 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   test('calls fail with UNAVAILABLE when instances exist but none is UP', async () => {
     const { registration } = await serve('a');
     await registration.setState('STARTING');
-    await expect(call().fetchServerName()).rejects.toMatchObject({
+    await expect(openChannel().fetchServerName()).rejects.toMatchObject({
       code: UNAVAILABLE,
       details: mentioning('1', 'web', 'UP'),
     });
@@ -161,8 +164,8 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   test('a channel keeps its resolved addresses while the cluster is down', async () => {
     await serve('a');
     await serve('b');
-    const caller = call();
-    await settled(caller, (names) => names.length === 2);
+    const caller = openChannel();
+    await waitForSpread(caller, (names) => names.length === 2);
     await cluster.kill('r1');
     await until(() => client.state === 'DEGRADED', 'the client detects the outage');
     expect(await caller.countByServer(20)).toEqual({ a: 10, b: 10 });
@@ -171,10 +174,10 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   test('a channel stops calling a server whose connection was cut, without waiting for deregistration', async () => {
     const { server } = await serve('a');
     await serve('b');
-    const caller = call();
-    await settled(caller, (names) => names.length === 2);
+    const caller = openChannel();
+    await waitForSpread(caller, (names) => names.length === 2);
     server.crash();
-    await settled(caller, (names) => names.length === 1);
+    await waitForSpread(caller, (names) => names.length === 1);
     expect(await caller.countByServer(20)).toEqual({ b: 20 });
   });
 
@@ -183,8 +186,8 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await client.admin.setService('web', { policy: 'round-robin' });
     await serve('a', { weight: 50 });
     await serve('b', { weight: 150 });
-    const caller = call('plain:///web');
-    await settled(caller, (names) => names.length === 2);
+    const caller = openChannel('plain:///web');
+    await waitForSpread(caller, (names) => names.length === 2);
     expect(await caller.countByServer(20)).toEqual({ a: 10, b: 10 });
   });
 
@@ -192,14 +195,16 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     await client.admin.setService('web', { policy: 'pick-first' });
     await serve('a');
     await serve('b');
-    expect(await call().countByServer(10)).toEqual({ a: 10 });
+    expect(await openChannel().countByServer(10)).toEqual({ a: 10 });
   });
 
   test('a loadBalancingConfig in the channel’s service config overrides the Rollcall policy', async () => {
     await serve('a');
     await serve('b');
     const config = { loadBalancingConfig: [{ pick_first: {} }], methodConfig: [] };
-    const caller = call('rollcall:///web', { 'grpc.service_config': JSON.stringify(config) });
+    const caller = openChannel('rollcall:///web', {
+      'grpc.service_config': JSON.stringify(config),
+    });
     expect(await caller.countByServer(10)).toEqual({ a: 10 });
   });
 
@@ -207,52 +212,57 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     const { server } = await serve('a');
     const name = [{ service: 'test.Names' }];
     const config = { methodConfig: [{ name, timeout: '0.2s' }] };
-    const caller = call('rollcall:///web', { 'grpc.service_config': JSON.stringify(config) });
+    const caller = openChannel('rollcall:///web', {
+      'grpc.service_config': JSON.stringify(config),
+    });
     await caller.fetchServerName();
     server.holdResponses();
     await expect(caller.fetchServerName()).rejects.toMatchObject({ code: DEADLINE_EXCEEDED });
     server.releaseResponses();
     await serve('b');
-    await settled(caller, (names) => names.length === 2);
+    await waitForSpread(caller, (names) => names.length === 2);
   });
 
   test('new channels use the client most recently installed for their scheme, and existing channels keep theirs', async () => {
     await serve('a');
-    const other = await startTestCluster({ members: 1 });
+    const otherCluster = await startTestCluster({ members: 1 });
     try {
-      const second = other.connect();
+      const otherClient = otherCluster.connect();
       const server = await startServer('far');
       servers.push(server);
-      await second.register('web', { address: '127.0.0.1', port: server.port });
-      const before = call();
-      expect(await before.fetchServerName()).toBe('a');
-      installResolver(second, { grpc, scheme: 'far' });
-      expect(await call('far:///web').fetchServerName()).toBe('far');
-      expect(await call('rollcall:///web').fetchServerName()).toBe('a');
-      installResolver(second, { grpc });
-      expect(await call('rollcall:///web').fetchServerName()).toBe('far');
-      expect(await before.fetchServerName()).toBe('a');
+      await otherClient.register('web', { address: '127.0.0.1', port: server.port });
+      const existingChannel = openChannel();
+      expect(await existingChannel.fetchServerName()).toBe('a');
+      installResolver(otherClient, { grpc, scheme: 'far' });
+      expect(await openChannel('far:///web').fetchServerName()).toBe('far');
+      expect(await openChannel('rollcall:///web').fetchServerName()).toBe('a');
+      installResolver(otherClient, { grpc });
+      expect(await openChannel('rollcall:///web').fetchServerName()).toBe('far');
+      expect(await existingChannel.fetchServerName()).toBe('a');
     } finally {
       for (const caller of callers.splice(0)) caller[Symbol.dispose]();
-      await other.close();
+      await otherCluster.close();
     }
   });
 
   test('channels share one discovery per service, which closes with the last channel', async () => {
     await serve('a');
-    const discoveries = () => client.describe().discoveries.length;
-    const callers = [call(), call('rollcall:///web', { 'grpc.use_local_subchannel_pool': 1 })];
+    const countDiscoveries = () => client.describe().discoveries.length;
+    const callers = [
+      openChannel(),
+      openChannel('rollcall:///web', { 'grpc.use_local_subchannel_pool': 1 }),
+    ];
     for (const caller of callers) await caller.fetchServerName();
-    expect(discoveries()).toBe(1);
+    expect(countDiscoveries()).toBe(1);
     callers[0]![Symbol.dispose]();
-    expect(discoveries()).toBe(1);
+    expect(countDiscoveries()).toBe(1);
     callers[1]![Symbol.dispose]();
-    await until(() => discoveries() === 0, 'the discovery is closed');
+    await until(() => countDiscoveries() === 0, 'the discovery is closed');
   });
 
   test('an idle channel closes its discovery and reopens it on the next call', async () => {
     await serve('a');
-    const caller = call('rollcall:///web', { 'grpc.client_idle_timeout_ms': 1_000 });
+    const caller = openChannel('rollcall:///web', { 'grpc.client_idle_timeout_ms': 1_000 });
     expect(await caller.fetchServerName()).toBe('a');
     await until(() => client.describe().discoveries.length === 0, 'the channel is idle');
     expect(await caller.fetchServerName()).toBe('a');
@@ -260,12 +270,12 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
 
   test('no call fails while instances join, change, drain and leave', async () => {
     await serve('steady');
-    const caller = call();
+    const caller = openChannel();
     await caller.fetchServerName();
     const failures: unknown[] = [];
-    let isOver = false;
+    let isStopped = false;
     const load = Array.from({ length: 8 }, async () => {
-      while (!isOver)
+      while (!isStopped)
         await caller.fetchServerName().catch((error: unknown) => failures.push(error));
     });
     for (let round = 0; round < 8; round++) {
@@ -275,16 +285,16 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
       await registration.setState('DRAINING');
       await registration.close();
     }
-    isOver = true;
+    isStopped = true;
     await Promise.all(load);
     expect(failures).toEqual([]);
   });
 
   test('calls fail immediately with UNAVAILABLE for an invalid service name or a closed client', async () => {
-    await expect(call('rollcall:///a b').fetchServerName()).rejects.toMatchObject({
+    await expect(openChannel('rollcall:///a b').fetchServerName()).rejects.toMatchObject({
       code: UNAVAILABLE,
     });
     await client.close();
-    await expect(call().fetchServerName()).rejects.toMatchObject({ code: UNAVAILABLE });
+    await expect(openChannel().fetchServerName()).rejects.toMatchObject({ code: UNAVAILABLE });
   });
 });

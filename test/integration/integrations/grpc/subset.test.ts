@@ -19,27 +19,27 @@ import {
 /**
  * Starts a gRPC server behind a TCP proxy that counts connections and can be closed to refuse them.
  */
-async function startCounted(name: string) {
+async function startCountingServer(name: string) {
   const server = await startServer(name, { health: 'SERVING' });
-  const open = new Set<Socket>();
-  const door = createServer((socket) => {
-    const behind = connect(server.port, '127.0.0.1');
-    open.add(socket);
+  const sockets = new Set<Socket>();
+  const proxy = createServer((socket) => {
+    const upstream = connect(server.port, '127.0.0.1');
+    sockets.add(socket);
     socket.on('close', () => {
-      open.delete(socket);
-      behind.destroy();
+      sockets.delete(socket);
+      upstream.destroy();
     });
-    behind.on('close', () => socket.destroy());
-    for (const each of [socket, behind]) each.on('error', () => {});
-    socket.pipe(behind).pipe(socket);
+    upstream.on('close', () => socket.destroy());
+    for (const stream of [socket, upstream]) stream.on('error', () => {});
+    socket.pipe(upstream).pipe(socket);
   });
   const listen = (port = 0) =>
-    new Promise<void>((resolve) => door.listen(port, '127.0.0.1', () => resolve()));
+    new Promise<void>((resolve) => proxy.listen(port, '127.0.0.1', () => resolve()));
   await listen();
-  const { port } = door.address() as AddressInfo;
+  const { port } = proxy.address() as AddressInfo;
   const close = () => {
-    door.close();
-    for (const socket of open) socket.destroy();
+    proxy.close();
+    for (const socket of sockets) socket.destroy();
   };
   return {
     name,
@@ -47,7 +47,7 @@ async function startCounted(name: string) {
     close,
     server,
     open: () => listen(port),
-    connections: () => open.size,
+    connections: () => sockets.size,
     [Symbol.asyncDispose]: async () => {
       close();
       await server[Symbol.asyncDispose]();
@@ -64,18 +64,18 @@ const retryPolicy = {
   retryableStatusCodes: ['UNAVAILABLE'],
 };
 
-type Counted = Awaited<ReturnType<typeof startCounted>>;
+type CountingServer = Awaited<ReturnType<typeof startCountingServer>>;
 
 describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   let cluster: TestCluster;
-  let servers: Counted[];
+  let servers: CountingServer[];
   const registrations = new Map<string, Registration>();
-  const open: Disposable[] = [];
+  const disposables: Disposable[] = [];
 
   beforeEach(async () => {
     cluster = await startTestCluster({ members: 1 });
     const client = cluster.connect();
-    servers = await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(startCounted));
+    servers = await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(startCountingServer));
     for (const { name, port } of servers) {
       const target = { address: '127.0.0.1', port };
       registrations.set(name, await client.register('web', target, { id: name }));
@@ -83,16 +83,16 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   });
 
   afterEach(async () => {
-    for (const each of open.splice(0)) each[Symbol.dispose]();
+    for (const resource of disposables.splice(0)) resource[Symbol.dispose]();
     await cluster.close();
     for (const server of servers) await server[Symbol.asyncDispose]();
   });
 
-  async function call(subset: number, scheme: string, options: ResolverOptions = {}) {
+  async function openChannel(subset: number, scheme: string, options: ResolverOptions = {}) {
     const client: Client = cluster.connect();
     let view: Discovery | undefined;
-    const onView = (made: Discovery) => {
-      view = made;
+    const onView = (discovery: Discovery) => {
+      view = discovery;
     };
     const balancing = { subset };
     installResolver(client, {
@@ -110,98 +110,125 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
       // Give each channel its own connections, as if it ran in a separate process.
       'grpc.use_local_subchannel_pool': 1,
     });
-    open.push(caller);
+    disposables.push(caller);
     await caller.fetchServerName();
-    const own = () => (view!.subset ?? view!.instances).map(({ id }) => id).sort();
-    const answering = async () => Object.keys(await caller.countByServer(8)).sort();
-    const isSettled = async () => `${await answering()}` === `${own()}`;
+    const getSubsetIds = () => (view!.subset ?? view!.instances).map(({ id }) => id).sort();
+    const listRespondingServers = async () => Object.keys(await caller.countByServer(8)).sort();
+    const isSettled = async () => `${await listRespondingServers()}` === `${getSubsetIds()}`;
     await until(isSettled, 'all servers in the subset respond');
-    return { own, answering, caller, isSettled };
+    return { getSubsetIds, listRespondingServers, caller, isSettled };
   }
 
   const connections = () => servers.reduce((sum, server) => sum + server.connections(), 0);
-  const serverOf = (id: string) => servers.find(({ name }) => name === id)!;
+  const findServer = (id: string) => servers.find(({ name }) => name === id)!;
 
   test('three channels with a subset of 2 keep two connections each and replace a server that dies', async () => {
-    const callers = [await call(2, 'one'), await call(2, 'two'), await call(2, 'three')];
-    for (const { own } of callers) expect(own()).toHaveLength(2);
+    const callers = [
+      await openChannel(2, 'one'),
+      await openChannel(2, 'two'),
+      await openChannel(2, 'three'),
+    ];
+    for (const { getSubsetIds } of callers) expect(getSubsetIds()).toHaveLength(2);
     for (const { name, connections } of servers) {
-      expect(connections()).toBe(callers.filter(({ own }) => own().includes(name)).length);
+      expect(connections()).toBe(
+        callers.filter(({ getSubsetIds }) => getSubsetIds().includes(name)).length,
+      );
     }
     const [first] = callers;
-    const [dead, other] = first!.own();
-    serverOf(dead!).close();
-    await registrations.get(dead!)!.close();
+    const [deadId, survivorId] = first!.getSubsetIds();
+    findServer(deadId!).close();
+    await registrations.get(deadId!)!.close();
     for (const { caller } of callers) for (let i = 0; i < 20; i++) await caller.fetchServerName();
     await until(first!.isSettled, 'another server replaces the dead one');
-    expect(first!.own()).toHaveLength(2);
-    expect(first!.own()).toContain(other);
+    expect(first!.getSubsetIds()).toHaveLength(2);
+    expect(first!.getSubsetIds()).toContain(survivorId);
     await until(() => connections() === 6, 'the total number of connections is unchanged');
   });
 
   test('a registered but unreachable instance is replaced in the subset until it is reachable again', async () => {
-    const { own, caller, isSettled } = await call(1, 'one');
-    const [dead] = own();
-    serverOf(dead!).close();
-    await until(async () => own()[0] !== dead && (await isSettled()), 'another server replaces the unreachable one');
+    const { getSubsetIds, caller, isSettled } = await openChannel(1, 'one');
+    const [deadId] = getSubsetIds();
+    findServer(deadId!).close();
+    await until(
+      async () => getSubsetIds()[0] !== deadId && (await isSettled()),
+      'another server replaces the unreachable one',
+    );
     for (let i = 0; i < 20; i++) await caller.fetchServerName();
-    await serverOf(dead!).open();
-    await until(async () => own()[0] === dead && (await isSettled()), 'the original server is back in the subset');
+    await findServer(deadId!).open();
+    await until(
+      async () => getSubsetIds()[0] === deadId && (await isSettled()),
+      'the original server is back in the subset',
+    );
     await until(() => connections() === 1, 'the other connection is closed');
   });
 
   test('an instance that reports NOT_SERVING is replaced in the subset until it is SERVING again', async () => {
-    const { own, isSettled } = await call(1, 'one', { health: true });
-    const [first] = own();
-    serverOf(first!).server.setHealth('NOT_SERVING');
-    await until(async () => own()[0] !== first && (await isSettled()), 'another server replaces the unhealthy one');
-    serverOf(first!).server.setHealth('SERVING');
-    await until(async () => own()[0] === first && (await isSettled()), 'the original server is back in the subset');
+    const { getSubsetIds, isSettled } = await openChannel(1, 'one', { health: true });
+    const [first] = getSubsetIds();
+    findServer(first!).server.setHealth('NOT_SERVING');
+    await until(
+      async () => getSubsetIds()[0] !== first && (await isSettled()),
+      'another server replaces the unhealthy one',
+    );
+    findServer(first!).server.setHealth('SERVING');
+    await until(
+      async () => getSubsetIds()[0] === first && (await isSettled()),
+      'the original server is back in the subset',
+    );
     // One connection for calls and one for the health watch.
     await until(() => connections() === 2, 'no other server is connected');
   });
 
   test('a channel with a subset rejects calls beyond the concurrency limit', async () => {
-    const { own, caller } = await call(1, 'one', {
+    const { getSubsetIds, caller } = await openChannel(1, 'one', {
       balancing: { subset: 1, limits: { maxRequests: 2 } },
     });
-    const { server } = serverOf(own()[0]!);
+    const { server } = findServer(getSubsetIds()[0]!);
     server.holdResponses();
-    const held = [caller.fetchServerName(), caller.fetchServerName()];
+    const pendingCalls = [caller.fetchServerName(), caller.fetchServerName()];
     await until(() => server.heldCount === 2, 'both calls are in flight');
     const failure = await caller.fetchServerName().catch((error: unknown) => error);
     expect(failure).toMatchObject({ code: 14 });
     expect((failure as ServiceError).details).toMatchSnapshot();
     server.releaseResponses();
-    await Promise.all(held);
+    await Promise.all(pendingCalls);
   });
 
   test('the service’s subset setting can be enabled and disabled while a channel is in use', async () => {
-    const { answering, caller } = await call(6, 'one', { balancing: {} });
+    const { listRespondingServers, caller } = await openChannel(6, 'one', { balancing: {} });
     expect(connections()).toBe(6);
-    const set = (fields: Readonly<Record<string, string>>) =>
+    const setFields = (fields: Readonly<Record<string, string>>) =>
       cluster.connect().admin.setService('web', { fields });
-    await set({ subset: '2' });
-    await until(async () => (await answering()).length === 2 && connections() === 2, 'two servers receive calls');
-    const [dead] = await answering();
-    serverOf(dead!).close();
-    const others = async () => {
-      const names = await answering();
-      return names.length === 2 && !names.includes(dead!);
+    await setFields({ subset: '2' });
+    await until(
+      async () => (await listRespondingServers()).length === 2 && connections() === 2,
+      'two servers receive calls',
+    );
+    const [deadId] = await listRespondingServers();
+    findServer(deadId!).close();
+    const isReplaced = async () => {
+      const names = await listRespondingServers();
+      return names.length === 2 && !names.includes(deadId!);
     };
-    await until(others, 'another server replaces the dead one');
-    await set({});
-    await until(async () => (await answering()).length === 5, 'all remaining servers receive calls');
-    await serverOf(dead!).open();
-    await until(async () => (await answering()).length === 6, 'all servers receive calls');
+    await until(isReplaced, 'another server replaces the dead one');
+    await setFields({});
+    await until(
+      async () => (await listRespondingServers()).length === 5,
+      'all remaining servers receive calls',
+    );
+    await findServer(deadId!).open();
+    await until(
+      async () => (await listRespondingServers()).length === 6,
+      'all servers receive calls',
+    );
     expect(await caller.fetchServerName()).toBeDefined();
   });
 
   test('installResolver rejects the subset option combined with a per-call pick function', async () => {
     const pick = () => ({ tags: {} });
     const client = cluster.connect();
-    const both = { grpc, balancing: { subset: 2 }, pick };
-    expect(() => installResolver(client, both)).toThrow(
+    const options = { grpc, balancing: { subset: 2 }, pick };
+    expect(() => installResolver(client, options)).toThrow(
       errorWith('INVALID_ARGUMENT', 'subset', 'pick'),
     );
   });

@@ -36,7 +36,7 @@ afterEach(async () => {
   await world[Symbol.asyncDispose]();
 });
 
-function dispatcherOf(options: DispatcherOptions = {}, source = discovery as never) {
+function createTestDispatcher(options: DispatcherOptions = {}, source = discovery as never) {
   const dispatcher = createDispatcher(source, options);
   dispatchers.push(dispatcher);
   return dispatcher;
@@ -45,14 +45,14 @@ function dispatcherOf(options: DispatcherOptions = {}, source = discovery as nev
 describe('instance selection', () => {
   test('the dispatcher waits for the instance list and picks an instance per request', async () => {
     for (const name of ['a', 'b', 'c']) await world.serve(name);
-    expect(await countByServer(dispatcherOf(), 30)).toEqual({ a: 10, b: 10, c: 10 });
+    expect(await countByServer(createTestDispatcher(), 30)).toEqual({ a: 10, b: 10, c: 10 });
   });
 
   test('a dispatcher created from a client resolves every service and passes other hosts through', async () => {
     const { server } = await world.serve('a');
-    const other = await startServer('other');
-    await world.client.register('api', { address: '127.0.0.1', port: other.port });
-    const dispatcher = dispatcherOf({}, world.client as never);
+    const otherServer = await startServer('other');
+    await world.client.register('api', { address: '127.0.0.1', port: otherServer.port });
+    const dispatcher = createTestDispatcher({}, world.client as never);
     expect(await fetchServerName(dispatcher)).toBe('a');
     expect(await fetchServerName(dispatcher, { origin: 'http://api.rollcall' })).toBe('other');
     expect(await fetchServerName(dispatcher, { origin: `http://127.0.0.1:${server.port}` })).toBe(
@@ -66,60 +66,70 @@ describe('instance selection', () => {
     ).toEqual(['api', 'web', 'web']);
     await dispatcher.close();
     expect(world.client.describe().discoveries).toHaveLength(1);
-    await other[Symbol.asyncDispose]();
+    await otherServer[Symbol.asyncDispose]();
   });
 
   test('the dispatcher applies proxy environment variables to other hosts but not to service instances', async () => {
     const { server } = await world.serve('a');
-    const [proxied, refused] = ['http://127.0.0.1:9', { code: 'ECONNREFUSED', port: 9 }];
-    for (const name of ['http_proxy', 'https_proxy']) vi.stubEnv(name, proxied);
+    const [proxyUrl, expectedError] = ['http://127.0.0.1:9', { code: 'ECONNREFUSED', port: 9 }];
+    for (const name of ['http_proxy', 'https_proxy']) vi.stubEnv(name, proxyUrl);
     vi.stubEnv('NODE_USE_ENV_PROXY', '1');
     onTestFinished(() => void vi.unstubAllEnvs());
-    const dispatcher = dispatcherOf();
+    const dispatcher = createTestDispatcher();
     expect(await fetchServerName(dispatcher)).toBe('a');
-    const other = fetchServerName(dispatcher, { origin: `http://127.0.0.1:${server.port}` });
-    await expect(other).rejects.toMatchObject(refused);
+    const directRequest = fetchServerName(dispatcher, {
+      origin: `http://127.0.0.1:${server.port}`,
+    });
+    await expect(directRequest).rejects.toMatchObject(expectedError);
   });
 
   test('the dispatcher evicts only the least recently used discoveries when it exceeds its service limit', async () => {
     await world.serve('a');
-    const dispatcher = dispatcherOf({}, world.client as never);
-    const views = () => world.client.describe().discoveries.length;
-    const missing = (i: number) => fetchServerName(dispatcher, { origin: `http://x${i}.rollcall` });
+    const dispatcher = createTestDispatcher({}, world.client as never);
+    const countDiscoveries = () => world.client.describe().discoveries.length;
+    const requestMissingService = (i: number) =>
+      fetchServerName(dispatcher, { origin: `http://x${i}.rollcall` });
     for (let i = 0; i < DISPATCHER_SERVICES_MAX + 100; i += 100) {
-      const failed = await Promise.allSettled(
-        Array.from({ length: 100 }, (_, k) => missing(i + k)),
+      const results = await Promise.allSettled(
+        Array.from({ length: 100 }, (_, k) => requestMissingService(i + k)),
       );
-      expect(failed.filter(({ status }) => status !== 'rejected')).toEqual([]);
+      expect(results.filter(({ status }) => status !== 'rejected')).toEqual([]);
       expect(await fetchServerName(dispatcher)).toBe('a');
     }
     // The extra discovery is the one that the test itself opened.
-    await until(() => views() === DISPATCHER_SERVICES_MAX + 1, 'unused discoveries are closed');
-    await expect(missing(0)).rejects.toMatchObject({ code: 'NO_INSTANCE' });
+    await until(
+      () => countDiscoveries() === DISPATCHER_SERVICES_MAX + 1,
+      'unused discoveries are closed',
+    );
+    await expect(requestMissingService(0)).rejects.toMatchObject({ code: 'NO_INSTANCE' });
   });
 
   test('a dispatcher created for one service rejects requests to another service', async () => {
-    const asked = fetchServerName(dispatcherOf(), { origin: 'http://api.rollcall' });
-    await expect(asked).rejects.toThrow(errorWith('UND_ERR_INVALID_ARG', 'web', 'api'));
+    const pendingResponse = fetchServerName(createTestDispatcher(), {
+      origin: 'http://api.rollcall',
+    });
+    await expect(pendingResponse).rejects.toThrow(errorWith('UND_ERR_INVALID_ARG', 'web', 'api'));
   });
 
   test('a service without instances fails at once with NO_INSTANCE', async () => {
-    await expect(fetchServerName(dispatcherOf())).rejects.toMatchObject({ code: 'NO_INSTANCE' });
+    await expect(fetchServerName(createTestDispatcher())).rejects.toMatchObject({
+      code: 'NO_INSTANCE',
+    });
   });
 
   test('the dispatcher’s pick option derives selection criteria from each request', async () => {
     await world.serve('a');
     await world.serve('b');
     const pick = ({ path }: Dispatcher.DispatchOptions) => ({ exclude: [path.slice(1)] });
-    const dispatcher = dispatcherOf({ pick });
+    const dispatcher = createTestDispatcher({ pick });
     for (let i = 0; i < 4; i++) expect(await fetchServerName(dispatcher, { path: '/a' })).toBe('b');
   });
 
   test('the dispatcher prepends the instance’s base path and sets the Host header to the instance’s address', async () => {
-    const answer = (request: { url?: string; headers: { host?: string } }, response: never) =>
+    const handler = (request: { url?: string; headers: { host?: string } }, response: never) =>
       (response as { end(text: string): void }).end(`${request.headers.host} ${request.url}`);
-    const { server } = await world.serve('a', { basePath: '/v2/', handler: answer as never });
-    expect(await fetchServerName(dispatcherOf(), { path: '/x?y=1' })).toBe(
+    const { server } = await world.serve('a', { basePath: '/v2/', handler: handler as never });
+    expect(await fetchServerName(createTestDispatcher(), { path: '/x?y=1' })).toBe(
       `127.0.0.1:${server.port} /v2/x?y=1`,
     );
   });
@@ -127,11 +137,13 @@ describe('instance selection', () => {
   test('the dispatcher skips an instance with an invalid address', async () => {
     // Members reject such a registration, but a client that writes to the tree directly can create
     // one.
-    const odd = { name: 'web', id: 'odd', address: 'no host', port: 1 };
-    await world.client.create('/services/web/odd', JSON.stringify(odd), { parents: true });
+    const invalidInstance = { name: 'web', id: 'odd', address: 'no host', port: 1 };
+    await world.client.create('/services/web/odd', JSON.stringify(invalidInstance), {
+      parents: true,
+    });
     await world.waitUntilDiscovered('odd');
     await world.serve('a');
-    expect(await countByServer(dispatcherOf(), 4)).toEqual({ a: 4 });
+    expect(await countByServer(createTestDispatcher(), 4)).toEqual({ a: 4 });
   });
 });
 
@@ -139,7 +151,7 @@ describe('retries', () => {
   test('the dispatcher retries a refused connection on another instance, for any method and body', async () => {
     await world.registerDead('dead');
     await world.serve('a');
-    const dispatcher = dispatcherOf();
+    const dispatcher = createTestDispatcher();
     for (let i = 0; i < 4; i++) {
       const body = Readable.from(['some ', 'text']);
       expect(await fetchServerName(dispatcher, { method: 'POST', body })).toBe('a');
@@ -149,7 +161,7 @@ describe('retries', () => {
   test('the dispatcher keeps retrying refused connections when most instances of a service are dead', async () => {
     for (let i = 0; i < 7; i++) await world.registerDead(`dead${i}`);
     await world.serve('a');
-    const dispatcher = dispatcherOf();
+    const dispatcher = createTestDispatcher();
     for (let i = 0; i < 8; i++)
       expect(await fetchServerName(dispatcher, { method: 'POST' })).toBe('a');
   });
@@ -157,7 +169,7 @@ describe('retries', () => {
   test('watchCalls reports the attempt number of each dispatcher request', async () => {
     await world.registerDead('dead');
     await world.serve('a');
-    const dispatcher = dispatcherOf();
+    const dispatcher = createTestDispatcher();
     const calls: string[] = [];
     discovery.watchCalls(({ id, result, attempt }) => calls.push(`${attempt} ${id} ${result}`));
     for (let i = 0; i < 20; i++) await fetchServerName(dispatcher);
@@ -167,25 +179,25 @@ describe('retries', () => {
   });
 
   test('the dispatcher retries after a broken connection only for idempotent requests', async () => {
-    let asked = 0;
-    const breaks = (request: { socket: { destroy(): void } }) => {
-      asked++;
+    let requestCount = 0;
+    const destroySocket = (request: { socket: { destroy(): void } }) => {
+      requestCount++;
       request.socket.destroy();
     };
-    await world.serve('broken', { handler: breaks as never });
+    await world.serve('broken', { handler: destroySocket as never });
     await world.serve('a');
-    const dispatcher = dispatcherOf();
+    const dispatcher = createTestDispatcher();
     for (const method of ['GET', 'PUT', 'DELETE', 'OPTIONS']) {
       for (let i = 0; i < 2; i++) expect(await fetchServerName(dispatcher, { method })).toBe('a');
     }
-    const before = asked;
+    const countBefore = requestCount;
     const posts = [1, 2].map(() => fetchServerName(dispatcher, { method: 'POST', body: 'x' }));
     const results = await Promise.allSettled(posts);
     expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
-    expect(asked).toBe(before + 1);
-    const streamed = { method: 'PUT', body: Readable.from(['x']) };
+    expect(requestCount).toBe(countBefore + 1);
+    const streamedOptions = { method: 'PUT', body: Readable.from(['x']) };
     const puts = await Promise.allSettled([
-      fetchServerName(dispatcher, streamed),
+      fetchServerName(dispatcher, streamedOptions),
       fetchServerName(dispatcher, { method: 'PUT' }),
     ]);
     expect(puts[1]!.status).toBe('fulfilled');
@@ -194,7 +206,9 @@ describe('retries', () => {
   test('the dispatcher gives up after 10 attempts and returns the last error', async () => {
     for (const name of 'abcdefghijkl') await world.registerDead(name);
     const { reports } = spyOnPicks(discovery);
-    await expect(fetchServerName(dispatcherOf())).rejects.toMatchObject({ code: 'ECONNREFUSED' });
+    await expect(fetchServerName(createTestDispatcher())).rejects.toMatchObject({
+      code: 'ECONNREFUSED',
+    });
     expect(reports).toHaveLength(10);
     expect(new Set(reports.map(({ id }) => id)).size).toBe(10);
   });
@@ -203,18 +217,18 @@ describe('retries', () => {
 describe('call result reporting', () => {
   test('the dispatcher reports 2xx as ok and 5xx as error, unless isFailure overrides it', async () => {
     let status = 200;
-    const answer = (_: unknown, response: never) => {
-      const to = response as { statusCode: number; end(text: string): void };
-      to.statusCode = status;
-      to.end('x');
+    const handler = (_: unknown, response: never) => {
+      const typedResponse = response as { statusCode: number; end(text: string): void };
+      typedResponse.statusCode = status;
+      typedResponse.end('x');
     };
-    await world.serve('a', { handler: answer as never });
+    await world.serve('a', { handler: handler as never });
     const { reports } = spyOnPicks(discovery);
-    const usual = dispatcherOf();
-    const strict = dispatcherOf({ isFailure: (code) => code === 404 });
+    const defaultDispatcher = createTestDispatcher();
+    const customDispatcher = createTestDispatcher({ isFailure: (code) => code === 404 });
     for (status of [200, 404, 503]) {
-      await fetchServerName(usual);
-      await fetchServerName(strict);
+      await fetchServerName(defaultDispatcher);
+      await fetchServerName(customDispatcher);
     }
     const results = reports.map(({ result }) => result);
     expect(results).toEqual(['ok', 'ok', 'client_error', 'error', 'error', 'ok']);
@@ -222,20 +236,20 @@ describe('call result reporting', () => {
 
   test('a dispatcher request stays active until its body ends, but its latency is measured to the headers', async () => {
     let end = () => {};
-    const answer = (_: unknown, response: never) => {
-      const to = response as { write(text: string): void; end(): void };
-      to.write('first');
-      end = () => to.end();
+    const handler = (_: unknown, response: never) => {
+      const typedResponse = response as { write(text: string): void; end(): void };
+      typedResponse.write('first');
+      end = () => typedResponse.end();
     };
-    await world.serve('a', { handler: answer as never });
+    await world.serve('a', { handler: handler as never });
     const { reports, countInFlight } = spyOnPicks(discovery);
-    const beganMs = performance.now();
-    const { body } = await dispatcherOf().request({
+    const startMs = performance.now();
+    const { body } = await createTestDispatcher().request({
       origin: 'http://web.rollcall',
       path: '/',
       method: 'GET',
     });
-    const headMs = performance.now() - beganMs;
+    const headMs = performance.now() - startMs;
     await new Promise((resolve) => setTimeout(resolve, 150));
     expect(countInFlight()).toBe(1);
     end();
@@ -245,34 +259,36 @@ describe('call result reporting', () => {
   });
 
   test('the dispatcher reports a truncated response body as an error and does not retry', async () => {
-    const answer = (request: never, response: never) => {
+    const handler = (request: never, response: never) => {
       (response as { write(text: string): void }).write('first');
       setTimeout(() => (request as { socket: { destroy(): void } }).socket.destroy(), 20);
     };
-    await world.serve('a', { handler: answer as never });
-    await world.serve('b', { handler: answer as never });
+    await world.serve('a', { handler: handler as never });
+    await world.serve('b', { handler: handler as never });
     const { reports } = spyOnPicks(discovery);
-    await expect(fetchServerName(dispatcherOf())).rejects.toMatchObject({ code: 'UND_ERR_SOCKET' });
+    await expect(fetchServerName(createTestDispatcher())).rejects.toMatchObject({
+      code: 'UND_ERR_SOCKET',
+    });
     expect(reports.map(({ result }) => result)).toEqual(['error']);
   });
 
   test('the dispatcher reports an abort as cancelled, both before and after the response headers', async () => {
     let isHeadSent = false;
-    let asks = 0;
-    const answer = (_: unknown, response: never) => {
-      asks++;
+    let requestCount = 0;
+    const handler = (_: unknown, response: never) => {
+      requestCount++;
       if (isHeadSent) (response as { write(text: string): void }).write('first');
     };
-    await world.serve('a', { handler: answer as never });
+    await world.serve('a', { handler: handler as never });
     const { reports } = spyOnPicks(discovery);
-    const dispatcher = dispatcherOf();
+    const dispatcher = createTestDispatcher();
     for (isHeadSent of [false, true]) {
-      const aborter = new AbortController();
-      const asked = fetchServerName(dispatcher, { signal: aborter.signal });
-      const before = asks;
-      await until(() => asks > before, 'the request is in flight');
-      setTimeout(() => aborter.abort(), 20);
-      await expect(asked).rejects.toThrow(/abort/i);
+      const controller = new AbortController();
+      const pendingResponse = fetchServerName(dispatcher, { signal: controller.signal });
+      const countBefore = requestCount;
+      await until(() => requestCount > countBefore, 'the request is in flight');
+      setTimeout(() => controller.abort(), 20);
+      await expect(pendingResponse).rejects.toThrow(/abort/i);
     }
     expect(reports.map(({ result }) => result)).toEqual(['cancelled', 'cancelled']);
   });
@@ -281,26 +297,26 @@ describe('call result reporting', () => {
     await world.serve('a');
     const { reports } = spyOnPicks(world.discovery);
     const body = new Readable({ read: () => undefined });
-    const asked = fetchServerName(dispatcherOf(), { method: 'POST', body });
+    const pendingResponse = fetchServerName(createTestDispatcher(), { method: 'POST', body });
     setTimeout(() => body.destroy(new Error('the file is gone')), 20);
-    await expect(asked).rejects.toThrow('the file is gone');
+    await expect(pendingResponse).rejects.toThrow('the file is gone');
     expect(reports.map(({ result }) => result)).toEqual(['cancelled']);
   });
 
   test('an abort while the dispatcher waits for the instance list rejects the request immediately', async () => {
-    const unknown = world.client.discover('nobody');
-    const waiting = createDispatcher(unknown);
-    dispatchers.push(waiting);
-    const aborter = new AbortController();
-    const asked = fetchServerName(waiting, {
+    const unloadedDiscovery = world.client.discover('nobody');
+    const waitingDispatcher = createDispatcher(unloadedDiscovery);
+    dispatchers.push(waitingDispatcher);
+    const controller = new AbortController();
+    const pendingResponse = fetchServerName(waitingDispatcher, {
       origin: 'http://nobody.rollcall',
-      signal: aborter.signal,
+      signal: controller.signal,
     });
-    aborter.abort();
-    await expect(asked).rejects.toThrow(/abort/i);
-    await expect(fetchServerName(dispatcherOf(), { signal: AbortSignal.abort() })).rejects.toThrow(
-      /abort/i,
-    );
+    controller.abort();
+    await expect(pendingResponse).rejects.toThrow(/abort/i);
+    await expect(
+      fetchServerName(createTestDispatcher(), { signal: AbortSignal.abort() }),
+    ).rejects.toThrow(/abort/i);
   });
 });
 
@@ -313,11 +329,13 @@ test('an abort while the dispatcher is connecting rejects the request immediatel
       connect = () => done(new Error('refused at last'), null);
     },
   };
-  const aborter = new AbortController();
-  const asked = fetchServerName(dispatcherOf({ pool }), { signal: aborter.signal });
+  const controller = new AbortController();
+  const pendingResponse = fetchServerName(createTestDispatcher({ pool }), {
+    signal: controller.signal,
+  });
   await until(() => connect !== undefined, 'the dispatcher starts connecting');
-  aborter.abort();
-  await expect(asked).rejects.toThrow(/abort/i);
+  controller.abort();
+  await expect(pendingResponse).rejects.toThrow(/abort/i);
   connect!();
   expect(reports.map(({ result }) => result)).toEqual(['cancelled']);
 });
@@ -325,14 +343,14 @@ test('an abort while the dispatcher is connecting rejects the request immediatel
 describe('connection pools', () => {
   test('the dispatcher reuses a connection across requests', async () => {
     const { server } = await world.serve('a');
-    await countByServer(dispatcherOf({ pool: { connections: 1 } }), 10);
+    await countByServer(createTestDispatcher({ pool: { connections: 1 } }), 10);
     expect(server.accepted).toBe(1);
   });
 
   test('the dispatcher closes connections to a draining instance and sends it no new requests', async () => {
     const { server, registration } = await world.serve('a');
     await world.serve('b');
-    const dispatcher = dispatcherOf();
+    const dispatcher = createTestDispatcher();
     await countByServer(dispatcher, 4);
     expect(server.sockets).toBeGreaterThan(0);
     await registration.setState('DRAINING');
@@ -343,7 +361,7 @@ describe('connection pools', () => {
   test('the dispatcher closes connections to an instance that deregisters or changes its role', async () => {
     const a = await world.serve('a', { tags: { role: 'primary' } });
     const b = await world.serve('b');
-    await countByServer(dispatcherOf(), 4);
+    await countByServer(createTestDispatcher(), 4);
     await a.registration.set({ tags: { role: 'replica' } });
     await until(() => a.server.sockets === 0, 'the socket to a was closed');
     await b.registration.close();
@@ -352,13 +370,13 @@ describe('connection pools', () => {
 
   test('an in-flight dispatcher request completes when its instance deregisters', async () => {
     let finish = () => {};
-    const answer = (_: unknown, response: never) => {
-      const to = response as { write(text: string): void; end(text: string): void };
-      to.write('one ');
-      finish = () => to.end('two');
+    const handler = (_: unknown, response: never) => {
+      const typedResponse = response as { write(text: string): void; end(text: string): void };
+      typedResponse.write('one ');
+      finish = () => typedResponse.end('two');
     };
-    const { server, registration } = await world.serve('a', { handler: answer as never });
-    const dispatcher = dispatcherOf();
+    const { server, registration } = await world.serve('a', { handler: handler as never });
+    const dispatcher = createTestDispatcher();
     const request = { origin: 'http://web.rollcall', path: '/', method: 'GET' as const };
     const { body } = await dispatcher.request(request);
     await registration.close();
@@ -371,23 +389,23 @@ describe('connection pools', () => {
 
   test('closing the dispatcher waits for in-flight requests and rejects new ones', async () => {
     let finish: (() => void) | undefined;
-    const answer = (_: unknown, response: never) => {
+    const handler = (_: unknown, response: never) => {
       finish = () => (response as { end(text: string): void }).end('done');
     };
-    await world.serve('a', { handler: answer as never });
-    const dispatcher = dispatcherOf();
-    const asked = fetchServerName(dispatcher);
+    await world.serve('a', { handler: handler as never });
+    const dispatcher = createTestDispatcher();
+    const pendingResponse = fetchServerName(dispatcher);
     await until(() => finish !== undefined, 'the server receives the request');
     const closed = dispatcher.close();
     await expect(fetchServerName(dispatcher)).rejects.toMatchObject({ code: 'UND_ERR_CLOSED' });
     setTimeout(() => finish?.(), 50);
-    expect(await asked).toBe('done');
+    expect(await pendingResponse).toBe('done');
     await closed;
   });
 
   test('closing the discovery closes the dispatcher and its sockets', async () => {
     const { server } = await world.serve('a');
-    const dispatcher = dispatcherOf();
+    const dispatcher = createTestDispatcher();
     await fetchServerName(dispatcher);
     await discovery.close();
     await until(() => server.sockets === 0, 'its socket was closed');
@@ -405,7 +423,7 @@ test('the dispatcher passes an HTTP upgrade through and reports it as ok', async
   });
   const { reports } = spyOnPicks(discovery);
   const options = { origin: 'http://web.rollcall', path: '/', protocol: 'echo' };
-  const { socket } = await dispatcherOf().upgrade(options as never);
+  const { socket } = await createTestDispatcher().upgrade(options as never);
   socket.write('hello');
   const [chunk] = (await once(socket, 'data')) as [Buffer];
   expect(chunk.toString()).toBe('hello');

@@ -30,7 +30,10 @@ afterEach(async () => {
   await world[Symbol.asyncDispose]();
 });
 
-function dispatcherOf(options: DispatcherOptions = {}, source: Client | Discovery = discovery) {
+function createTestDispatcher(
+  options: DispatcherOptions = {},
+  source: Client | Discovery = discovery,
+) {
   const dispatcher = createDispatcher(source, options);
   dispatchers.push(dispatcher);
   return dispatcher;
@@ -40,15 +43,15 @@ test('the dispatcher does not retry a request that exceeds headersTimeout', asyn
   await world.serve('slow', { handler: () => {} });
   await world.serve('slower', { handler: () => {} });
   const { reports } = spyOnPicks(discovery);
-  const asked = fetchServerName(dispatcherOf(), { headersTimeout: 50 });
-  await expect(asked).rejects.toMatchObject({ code: 'UND_ERR_HEADERS_TIMEOUT' });
+  const pendingResponse = fetchServerName(createTestDispatcher(), { headersTimeout: 50 });
+  await expect(pendingResponse).rejects.toMatchObject({ code: 'UND_ERR_HEADERS_TIMEOUT' });
   expect(reports.map(({ result }) => result)).toEqual(['error']);
 });
 
 test('the dispatcher retries an idempotent request on another instance after attemptTimeoutMs', async () => {
   await world.serve('slow', { handler: () => {} });
   const { server } = await world.serve('a');
-  const dispatcher = dispatcherOf({ attemptTimeoutMs: 500 });
+  const dispatcher = createTestDispatcher({ attemptTimeoutMs: 500 });
   expect(await countByServer(dispatcher, 2)).toEqual({ a: 2 });
   const { reports } = spyOnPicks(discovery);
   const posts = [1, 2].map(() => fetchServerName(dispatcher, { method: 'POST' }));
@@ -63,10 +66,10 @@ test('caller timeouts count against an instance, which is ejected after five of 
   await world.serve('a');
   const view = await world.client.discover('web', { balancer: 'round-robin' }).ready({ min: 2 });
   let exclude = ['a'];
-  const dispatcher = dispatcherOf({ pick: () => ({ exclude }) }, view);
+  const dispatcher = createTestDispatcher({ pick: () => ({ exclude }) }, view);
   for (let i = 0; i < 5; i++) {
-    const asked = fetchServerName(dispatcher, { signal: AbortSignal.timeout(20) });
-    await expect(asked).rejects.toMatchObject({ name: 'TimeoutError' });
+    const pendingResponse = fetchServerName(dispatcher, { signal: AbortSignal.timeout(20) });
+    await expect(pendingResponse).rejects.toMatchObject({ name: 'TimeoutError' });
   }
   exclude = [];
   expect(await countByServer(dispatcher, 10)).toEqual({ a: 10 });
@@ -79,6 +82,8 @@ test('dispatcher retries are limited by the discovery’s retry budget', async (
   const view = await world.client.discover('web', { balancing }).ready({ min: 3 });
   const attempts: number[] = [];
   view.watchCalls(({ result, attempt }) => result === 'error' && attempts.push(attempt));
-  await expect(fetchServerName(dispatcherOf({}, view))).rejects.toThrow('other side closed');
+  await expect(fetchServerName(createTestDispatcher({}, view))).rejects.toThrow(
+    'other side closed',
+  );
   expect(attempts).toEqual([1, 2]);
 });

@@ -17,8 +17,8 @@ import {
 } from '../../../support/integrations/http/support.js';
 
 describe('Location header rewriting', () => {
-  const place: HttpAddress = { isSecure: false, authority: '10.0.0.1:80', base: '/api' };
-  const from = '/api/a/b?q=1';
+  const instanceAddress: HttpAddress = { isSecure: false, authority: '10.0.0.1:80', base: '/api' };
+  const requestPath = '/api/a/b?q=1';
 
   test.each([
     ['/api/target', '/target'],
@@ -40,14 +40,14 @@ describe('Location header rewriting', () => {
     ['http://other.example/api/x?q', 'http://other.example/api/x?q'],
     ['//other.example/x', 'http://other.example/x'],
     ['http://[', 'http://['],
-  ])('the redirect location %s is rewritten to %s for the caller', (location, told) => {
-    expect(rewriteLocation(location, place, from)).toBe(told);
+  ])('the redirect location %s is rewritten to %s for the caller', (location, expected) => {
+    expect(rewriteLocation(location, instanceAddress, requestPath)).toBe(expected);
   });
 
   test('without a base path, only the host of a redirect location is rewritten', () => {
-    const bare = { ...place, base: '' };
-    expect(rewriteLocation('/target', bare, '/a')).toBe('/target');
-    expect(rewriteLocation('http://10.0.0.1:80/target', bare, '/a')).toBe('/target');
+    const addressWithoutBase = { ...instanceAddress, base: '' };
+    expect(rewriteLocation('/target', addressWithoutBase, '/a')).toBe('/target');
+    expect(rewriteLocation('http://10.0.0.1:80/target', addressWithoutBase, '/a')).toBe('/target');
   });
 });
 
@@ -63,69 +63,72 @@ afterEach(() => world[Symbol.asyncDispose]());
  * Request handler that redirects `/api/go/303?to=…` with the status in the path, and echoes the
  * method and URL of any other request.
  */
-const redirecting: RequestHandler = (asked, response) => {
-  asked.resume();
-  const url = new URL(asked.url!, 'http://x');
+const redirectHandler: RequestHandler = (incoming, response) => {
+  incoming.resume();
+  const url = new URL(incoming.url!, 'http://x');
   const status = /^\/api\/go\/(\d+)$/.exec(url.pathname)?.[1];
-  if (status === undefined) response.end(`${asked.method} ${asked.url}`);
+  if (status === undefined) response.end(`${incoming.method} ${incoming.url}`);
   else response.writeHead(Number(status), { location: url.searchParams.get('to')! }).end();
 };
 
-async function serveBelow(basePath: string): Promise<number> {
-  const server = await startServer('a', redirecting);
+async function serveWithBasePath(basePath: string): Promise<number> {
+  const server = await startServer('a', redirectHandler);
   onTestFinished(() => server.crash());
-  const place = { address: '127.0.0.1', port: server.port, basePath };
-  await world.client.register('web', place);
+  const instanceAddress = { address: '127.0.0.1', port: server.port, basePath };
+  await world.client.register('web', instanceAddress);
   await world.discovery.ready();
   return server.port;
 }
 
 test('fetch follows redirects within the base path, outside it, and to another server', async () => {
-  const port = await serveBelow('/api');
-  const other = await startServer('other');
-  onTestFinished(() => other.crash());
-  const ask = createFetch(world.discovery);
-  const said = async (status: number, to: string, init?: RequestInit) =>
-    (await ask(`/go/${status}?to=${encodeURIComponent(to)}`, init)).text();
-  expect(await said(302, '/api/target?x=1')).toBe('GET /api/target?x=1');
-  expect(await said(302, 'target')).toBe('GET /api/go/target');
-  expect(await said(302, '../target')).toBe('GET /api/target');
-  expect(await said(302, '../../target')).toBe('GET /target');
-  expect(await said(302, `http://127.0.0.1:${port}/api/target`)).toBe('GET /api/target');
-  expect(await said(302, `http://127.0.0.1:${other.port}/api/target`)).toBe('other');
+  const port = await serveWithBasePath('/api');
+  const otherServer = await startServer('other');
+  onTestFinished(() => otherServer.crash());
+  const serviceFetch = createFetch(world.discovery);
+  const followRedirect = async (status: number, to: string, init?: RequestInit) =>
+    (await serviceFetch(`/go/${status}?to=${encodeURIComponent(to)}`, init)).text();
+  expect(await followRedirect(302, '/api/target?x=1')).toBe('GET /api/target?x=1');
+  expect(await followRedirect(302, 'target')).toBe('GET /api/go/target');
+  expect(await followRedirect(302, '../target')).toBe('GET /api/target');
+  expect(await followRedirect(302, '../../target')).toBe('GET /target');
+  expect(await followRedirect(302, `http://127.0.0.1:${port}/api/target`)).toBe('GET /api/target');
+  expect(await followRedirect(302, `http://127.0.0.1:${otherServer.port}/api/target`)).toBe(
+    'other',
+  );
   const post = { method: 'POST', body: 'text' };
-  expect(await said(303, '/api/target', post)).toBe('GET /api/target');
-  expect(await said(307, '/api/target', post)).toBe('POST /api/target');
-  expect(await said(308, '/api/target', post)).toBe('POST /api/target');
+  expect(await followRedirect(303, '/api/target', post)).toBe('GET /api/target');
+  expect(await followRedirect(307, '/api/target', post)).toBe('POST /api/target');
+  expect(await followRedirect(308, '/api/target', post)).toBe('POST /api/target');
 });
 
 test('a dispatcher with undici’s redirect interceptor follows redirects within the base path', async () => {
-  await serveBelow('/api');
-  const bare = createDispatcher(world.client);
-  onTestFinished(() => bare.close());
-  const dispatcher = bare.compose(interceptors.redirect({ maxRedirections: 2 }));
+  await serveWithBasePath('/api');
+  const baseDispatcher = createDispatcher(world.client);
+  onTestFinished(() => baseDispatcher.close());
+  const dispatcher = baseDispatcher.compose(interceptors.redirect({ maxRedirections: 2 }));
   const url = 'http://web.rollcall/go/307?to=/api/target';
   const { body } = await request(url, { dispatcher });
   expect(await body.text()).toBe('GET /api/target');
 });
 
 test('an Agent rewrites the Location header so that callers can follow redirects manually', async () => {
-  await serveBelow('/api');
-  const other = await startServer('other');
-  onTestFinished(() => other.crash());
+  await serveWithBasePath('/api');
+  const otherServer = await startServer('other');
+  onTestFinished(() => otherServer.crash());
   const agent = createAgent(world.discovery);
   onTestFinished(() => agent.destroy());
-  const follow = async (url: URL): Promise<string> => {
+  const fetchFollowingRedirects = async (url: URL): Promise<string> => {
     const [response] = (await once(get(url, { agent }), 'response')) as [IncomingMessage];
     const { location } = response.headers;
     if (location === undefined) return text(response);
     response.resume();
     expect(response.rawHeaders).toContain(location);
-    return follow(new URL(location, url));
+    return fetchFollowingRedirects(new URL(location, url));
   };
-  const said = (to: string) => follow(new URL(`http://orders/go/302?to=${to}`));
-  expect(await said('/api/target')).toBe('GET /api/target');
-  expect(await said('../../target')).toBe('GET /target');
-  expect(await said(`http://127.0.0.1:${other.port}/x`)).toBe('other');
-  expect(await said('http://orders/target')).toBe('GET /api/target');
+  const followRedirect = (to: string) =>
+    fetchFollowingRedirects(new URL(`http://orders/go/302?to=${to}`));
+  expect(await followRedirect('/api/target')).toBe('GET /api/target');
+  expect(await followRedirect('../../target')).toBe('GET /target');
+  expect(await followRedirect(`http://127.0.0.1:${otherServer.port}/x`)).toBe('other');
+  expect(await followRedirect('http://orders/target')).toBe('GET /api/target');
 });

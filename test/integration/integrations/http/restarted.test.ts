@@ -22,58 +22,65 @@ beforeEach(async () => {
 afterEach(() => world[Symbol.asyncDispose]());
 
 /** Echoes the request body after a short delay. It cannot detect duplicate requests. */
-const answer: RequestHandler = (asked, response) => {
-  void text(asked).then((said) => setTimeout(() => response.end(said), Math.random() * 5));
+const echoHandler: RequestHandler = (incoming, response) => {
+  void text(incoming).then((body) => setTimeout(() => response.end(body), Math.random() * 5));
 };
 
 /**
  * Runs five instances in sequence, each replacing the previous one, while calling the given
  * function continuously. Returns the failures.
  */
-async function restartUnder(ask: () => Promise<string>): Promise<readonly string[]> {
-  const problems: string[] = [];
-  let running = await world.serve('i0', { handler: answer });
-  let isOver = false;
+async function restartUnderLoad(sendRequest: () => Promise<string>): Promise<readonly string[]> {
+  const failures: string[] = [];
+  let current = await world.serve('i0', { handler: echoHandler });
+  let isStopped = false;
   const worker = async () => {
-    while (!isOver) {
-      const said = await ask().catch((error: unknown) => String(error));
-      if (said !== 'said') problems.push(said);
+    while (!isStopped) {
+      const responseText = await sendRequest().catch((error: unknown) => String(error));
+      if (responseText !== 'said') failures.push(responseText);
     }
   };
   const workers = Array.from({ length: 10 }, worker);
   for (let i = 1; i < 5; i++) {
-    const next = await world.serve(`i${i}`, { handler: answer });
-    await running.registration.drain();
-    await new Promise((resolve) => running.server.server.close(resolve));
-    running = next;
+    const next = await world.serve(`i${i}`, { handler: echoHandler });
+    await current.registration.drain();
+    await new Promise((resolve) => current.server.server.close(resolve));
+    current = next;
   }
-  isOver = true;
+  isStopped = true;
   await Promise.all(workers);
-  return problems;
+  return failures;
 }
 
 test('no POST through a dispatcher fails during a rolling restart', async () => {
   const dispatcher = createDispatcher(world.discovery);
-  const asked = { origin: 'http://web.rollcall', path: '/', method: 'POST', body: 'said' } as const;
-  const problems = await restartUnder(async () => (await dispatcher.request(asked)).body.text());
-  expect(problems).toEqual([]);
+  const requestOptions = {
+    origin: 'http://web.rollcall',
+    path: '/',
+    method: 'POST',
+    body: 'said',
+  } as const;
+  const failures = await restartUnderLoad(async () =>
+    (await dispatcher.request(requestOptions)).body.text(),
+  );
+  expect(failures).toEqual([]);
   await dispatcher.close();
 });
 
 test('no POST through fetch fails during a rolling restart', async () => {
-  const ask = createFetch(world.discovery);
+  const serviceFetch = createFetch(world.discovery);
   const init = { method: 'POST', body: 'said' };
-  expect(await restartUnder(async () => (await ask('/', init)).text())).toEqual([]);
+  expect(await restartUnderLoad(async () => (await serviceFetch('/', init)).text())).toEqual([]);
 });
 
 test('no POST through a node:http Agent fails during a rolling restart', async () => {
   const agent = createAgent(world.discovery);
-  const problems = await restartUnder(async () => {
-    const asked = request('http://web/', { agent, method: 'POST' });
-    asked.end('said');
-    const [response] = await once(asked, 'response');
+  const failures = await restartUnderLoad(async () => {
+    const outgoing = request('http://web/', { agent, method: 'POST' });
+    outgoing.end('said');
+    const [response] = await once(outgoing, 'response');
     return text(response as IncomingMessage);
   });
-  expect(problems).toEqual([]);
+  expect(failures).toEqual([]);
   agent.destroy();
 });

@@ -27,8 +27,8 @@ const express: () => { listen(port: number, host: string): Server } = createRequ
 
 // Hono's Node.js server replaces these globals, and other test files share this process, so restore
 // them afterwards.
-const { Request: ownRequest, Response: ownResponse } = globalThis;
-afterAll(() => Object.assign(globalThis, { Request: ownRequest, Response: ownResponse }));
+const { Request: originalRequest, Response: originalResponse } = globalThis;
+afterAll(() => Object.assign(globalThis, { Request: originalRequest, Response: originalResponse }));
 
 /** A server that receives calls, and the function that the application uses to close it. */
 interface Closable {
@@ -36,48 +36,48 @@ interface Closable {
   readonly close: () => unknown;
 }
 
-async function listening(server: Server, close: () => unknown = () => server.close()) {
+async function startListening(server: Server, close: () => unknown = () => server.close()) {
   if (!server.listening) await once(server.listen(0, HOST), 'listening');
   return { server, close };
 }
 
-const hello = () => createServer((_, response) => response.end('hello'));
+const createHelloServer = () => createServer((_, response) => response.end('hello'));
 
-const KINDS: Readonly<Record<string, () => Promise<Closable>>> = {
-  http: () => listening(hello()),
-  https: () => listening(createHttps({ cert, key })),
-  http2: () => listening(createHttp2()),
-  'http2 with TLS': () => listening(createSecureServer({ cert, key })),
-  net: () => listening(createTcp()),
-  express: () => listening(express().listen(0, HOST)),
-  hono: () => listening(createAdaptorServer({ fetch: new Hono().fetch }) as Server),
+const SERVER_FACTORIES: Readonly<Record<string, () => Promise<Closable>>> = {
+  http: () => startListening(createHelloServer()),
+  https: () => startListening(createHttps({ cert, key })),
+  http2: () => startListening(createHttp2()),
+  'http2 with TLS': () => startListening(createSecureServer({ cert, key })),
+  net: () => startListening(createTcp()),
+  express: () => startListening(express().listen(0, HOST)),
+  hono: () => startListening(createAdaptorServer({ fetch: new Hono().fetch }) as Server),
   fastify: async () => {
     const app = Fastify();
     await app.listen({ port: 0, host: HOST });
-    return listening(app.server, () => app.close());
+    return startListening(app.server, () => app.close());
   },
 };
 
-const portOf = (server: Server) => (server.address() as AddressInfo).port;
+const getPort = (server: Server) => (server.address() as AddressInfo).port;
 
 /** Opens a connection that sends no request and stays open. */
-async function stayConnected(server: Server) {
-  const socket = connect({ port: portOf(server), host: HOST, allowHalfOpen: true });
+async function openIdleConnection(server: Server) {
+  const socket = connect({ port: getPort(server), host: HOST, allowHalfOpen: true });
   socket.on('error', () => undefined);
   onTestFinished(() => void socket.destroy());
   await once(socket, 'connect');
   return socket;
 }
 
-describe.each(Object.keys(KINDS))('%s', (kind) => {
+describe.each(Object.keys(SERVER_FACTORIES))('%s', (kind) => {
   test('closing a registered server drains and deregisters it even while a client stays connected', async () => {
-    const { server, close } = await KINDS[kind]!();
+    const { server, close } = await SERVER_FACTORIES[kind]!();
     const service = `closed-${kind.replaceAll(' ', '-')}`;
     const registration = await stage.client.register(service, server);
-    const told = await recordLifecycle(stage.client, service);
-    await stayConnected(server);
+    const getEvents = await recordLifecycle(stage.client, service);
+    await openIdleConnection(server);
     void close();
-    expect(await told()).toEqual(['DRAINING', 'closed']);
+    expect(await getEvents()).toEqual(['DRAINING', 'closed']);
     if (!registration.signal.aborted) await once(registration.signal, 'abort');
     expect([registration.state, server.listening]).toEqual(['CLOSED', false]);
   });
@@ -87,129 +87,143 @@ describe.each(Object.keys(KINDS))('%s', (kind) => {
  * Each function starts a request that never completes, and resolves when the first bytes of the
  * response arrive.
  */
-const ENDLESS: Readonly<Record<string, (server: HttpServer) => Promise<unknown>>> = {
+const ENDLESS_REQUESTS: Readonly<Record<string, (server: HttpServer) => Promise<unknown>>> = {
   'an endless answer': async (server) => {
     server.on('request', (_, response) => void response.write('a'));
-    const request = get({ port: portOf(server), host: HOST });
+    const request = get({ port: getPort(server), host: HOST });
     onTestFinished(() => void request.destroy());
     request.on('error', () => undefined);
     await once(request, 'response');
   },
   'an upgraded connection': async (server) => {
     server.on('upgrade', (_, socket) => socket.write('HTTP/1.1 101 Switching Protocols\r\n\r\n'));
-    const socket = await stayConnected(server);
+    const socket = await openIdleConnection(server);
     socket.write('GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n');
     await once(socket, 'data');
   },
 };
 
-test.each(Object.keys(ENDLESS))('closing a server with %s deregisters it without cutting the connection', async (what) => {
-  const { server } = await listening(createServer());
-  const service = what.replaceAll(' ', '-');
-  await stage.client.register(service, server);
-  await ENDLESS[what]!(server as HttpServer);
-  const told = await recordLifecycle(stage.client, service);
-  let isClosed = false;
-  server.close(() => {
-    isClosed = true;
-  });
-  expect(await told()).toEqual(['DRAINING', 'closed']);
-  expect([isClosed, server.listening]).toEqual([false, false]);
-  (server as HttpServer).closeAllConnections();
-});
+test.each(Object.keys(ENDLESS_REQUESTS))(
+  'closing a server with %s deregisters it without cutting the connection',
+  async (name) => {
+    const { server } = await startListening(createServer());
+    const service = name.replaceAll(' ', '-');
+    await stage.client.register(service, server);
+    await ENDLESS_REQUESTS[name]!(server as HttpServer);
+    const getEvents = await recordLifecycle(stage.client, service);
+    let isClosed = false;
+    server.close(() => {
+      isClosed = true;
+    });
+    expect(await getEvents()).toEqual(['DRAINING', 'closed']);
+    expect([isClosed, server.listening]).toEqual([false, false]);
+    (server as HttpServer).closeAllConnections();
+  },
+);
 
 /** The ways to register a server. */
-const WAYS: Readonly<Record<string, (service: string, server: HttpServer) => Promise<unknown>>> = {
+const REGISTRATION_METHODS: Readonly<
+  Record<string, (service: string, server: HttpServer) => Promise<unknown>>
+> = {
   register: (service, server) => stage.client.register(service, server),
   serve: (service, server) => stage.serve(service, server),
 };
 
-describe.each(Object.keys(WAYS))('a server that the application closes after %s', (way) => {
-  const open = async (what: string) => {
-    const { server } = await listening(hello());
-    await WAYS[way]!(`${way}-${what}`, server as HttpServer);
-    return { server: server as HttpServer, url: `http://${HOST}:${portOf(server)}` };
-  };
-  const ended = (server: Server) =>
-    new Promise<Error | undefined>((resolve) => server.close(resolve));
+describe.each(Object.keys(REGISTRATION_METHODS))(
+  'a server that the application closes after %s',
+  (method) => {
+    const startRegisteredServer = async (name: string) => {
+      const { server } = await startListening(createHelloServer());
+      await REGISTRATION_METHODS[method]!(`${method}-${name}`, server as HttpServer);
+      return { server: server as HttpServer, url: `http://${HOST}:${getPort(server)}` };
+    };
+    const closeServer = (server: Server) =>
+      new Promise<Error | undefined>((resolve) => server.close(resolve));
 
-  test('a closing server still responds, with "Connection: close", to callers that have not been notified yet', async () => {
-    const { server, url } = await open('answers');
-    const told = await recordLifecycle(stage.client, `${way}-answers`);
-    const closed = ended(server);
-    const answer = await fetch(url);
-    expect([await answer.text(), answer.headers.get('connection')]).toEqual(['hello', 'close']);
-    expect(await closed).toBeUndefined();
-    expect(await told()).toEqual(['DRAINING', 'closed']);
-    await expect(fetch(url)).rejects.toThrow();
-  });
+    test('a closing server still responds, with "Connection: close", to callers that have not been notified yet', async () => {
+      const { server, url } = await startRegisteredServer('answers');
+      const getEvents = await recordLifecycle(stage.client, `${method}-answers`);
+      const closed = closeServer(server);
+      const response = await fetch(url);
+      expect([await response.text(), response.headers.get('connection')]).toEqual([
+        'hello',
+        'close',
+      ]);
+      expect(await closed).toBeUndefined();
+      expect(await getEvents()).toEqual(['DRAINING', 'closed']);
+      await expect(fetch(url)).rejects.toThrow();
+    });
 
-  test('close() sets listening to false immediately, and a second close() fails as in Node.js', async () => {
-    const { server } = await open('twice');
-    const first = ended(server);
-    expect(server.listening).toBe(false);
-    const second = ended(server);
-    expect(await first).toBeUndefined();
-    expect(await second).toMatchObject({ code: 'ERR_SERVER_NOT_RUNNING' });
-    expect(await stage.find(`${way}-twice`)).toBeUndefined();
-  });
+    test('close() sets listening to false immediately, and a second close() fails as in Node.js', async () => {
+      const { server } = await startRegisteredServer('twice');
+      const firstClose = closeServer(server);
+      expect(server.listening).toBe(false);
+      const secondClose = closeServer(server);
+      expect(await firstClose).toBeUndefined();
+      expect(await secondClose).toMatchObject({ code: 'ERR_SERVER_NOT_RUNNING' });
+      expect(await stage.find(`${method}-twice`)).toBeUndefined();
+    });
 
-  test('closeAllConnections() after close() ends an endless response so that the server can close', async () => {
-    const { server } = await open('cut');
-    server.removeAllListeners('request');
-    await ENDLESS['an endless answer']!(server);
-    const closed = ended(server);
-    server.closeAllConnections();
-    expect(await closed).toBeUndefined();
-  });
+    test('closeAllConnections() after close() ends an endless response so that the server can close', async () => {
+      const { server } = await startRegisteredServer('cut');
+      server.removeAllListeners('request');
+      await ENDLESS_REQUESTS['an endless answer']!(server);
+      const closed = closeServer(server);
+      server.closeAllConnections();
+      expect(await closed).toBeUndefined();
+    });
 
-  test('a closed server can listen again immediately and be registered again', async () => {
-    const { server, url } = await open('again');
-    const told = await recordLifecycle(stage.client, `${way}-again`);
-    server.close();
-    await once(server.listen(portOf(server), HOST), 'listening');
-    expect(await (await fetch(url)).text()).toBe('hello');
-    expect(await told()).toEqual(['DRAINING', 'closed']);
-    await WAYS[way]!(`${way}-again`, server);
-    expect(await stage.find(`${way}-again`)).toMatchObject({ state: 'UP' });
-    const answer = await fetch(url);
-    expect([await answer.text(), answer.headers.get('connection')]).toEqual([
-      'hello',
-      'keep-alive',
-    ]);
-    expect(await ended(server)).toBeUndefined();
-    expect(await stage.find(`${way}-again`)).toBeUndefined();
-  });
-});
+    test('a closed server can listen again immediately and be registered again', async () => {
+      const { server, url } = await startRegisteredServer('again');
+      const getEvents = await recordLifecycle(stage.client, `${method}-again`);
+      server.close();
+      await once(server.listen(getPort(server), HOST), 'listening');
+      expect(await (await fetch(url)).text()).toBe('hello');
+      expect(await getEvents()).toEqual(['DRAINING', 'closed']);
+      await REGISTRATION_METHODS[method]!(`${method}-again`, server);
+      expect(await stage.find(`${method}-again`)).toMatchObject({ state: 'UP' });
+      const response = await fetch(url);
+      expect([await response.text(), response.headers.get('connection')]).toEqual([
+        'hello',
+        'keep-alive',
+      ]);
+      expect(await closeServer(server)).toBeUndefined();
+      expect(await stage.find(`${method}-again`)).toBeUndefined();
+    });
+  },
+);
 
-test.each(Object.keys(KINDS))('%s: another server can listen on the port immediately after close()', async (kind) => {
-  const { server, close } = await KINDS[kind]!();
-  const service = `next-to-${kind.replaceAll(' ', '-')}`;
-  await stage.client.register(service, server);
-  const told = await recordLifecycle(stage.client, service);
-  const port = portOf(server);
-  void close();
-  const next = hello().listen(port, HOST);
-  onTestFinished(() => void next.close());
-  await once(next, 'listening');
-  expect(await (await fetch(`http://${HOST}:${port}`)).text()).toBe('hello');
-  expect(await told()).toEqual(['DRAINING', 'closed']);
-});
+test.each(Object.keys(SERVER_FACTORIES))(
+  '%s: another server can listen on the port immediately after close()',
+  async (kind) => {
+    const { server, close } = await SERVER_FACTORIES[kind]!();
+    const service = `next-to-${kind.replaceAll(' ', '-')}`;
+    await stage.client.register(service, server);
+    const getEvents = await recordLifecycle(stage.client, service);
+    const port = getPort(server);
+    void close();
+    const nextServer = createHelloServer().listen(port, HOST);
+    onTestFinished(() => void nextServer.close());
+    await once(nextServer, 'listening');
+    expect(await (await fetch(`http://${HOST}:${port}`)).text()).toBe('hello');
+    expect(await getEvents()).toEqual(['DRAINING', 'closed']);
+  },
+);
 
 test('closing a server that is registered under two services deregisters both', async () => {
-  const { server } = await listening(hello());
+  const { server } = await startListening(createHelloServer());
   await stage.client.register('one-name', server);
   await stage.client.register('other-name', server);
-  const told = [
+  const eventGetters = [
     await recordLifecycle(stage.client, 'one-name'),
     await recordLifecycle(stage.client, 'other-name'),
   ];
   server.close();
-  for (const each of told) expect(await each()).toEqual(['DRAINING', 'closed']);
+  for (const getEvents of eventGetters) expect(await getEvents()).toEqual(['DRAINING', 'closed']);
 });
 
 test('the SDK restores a server’s original close method when its registration ends', async () => {
-  const { server } = await listening(hello());
+  const { server } = await startListening(createHelloServer());
   const registration = await stage.client.register('ended', server);
   await registration.close();
   expect(Object.hasOwn(server, 'close')).toBe(false);
@@ -221,8 +235,8 @@ test('a closing Fastify app keeps responding until callers are notified, even if
   await app.listen({ port: 0, host: HOST });
   await stage.client.register('by-server', app.server);
   const closed = app.close();
-  const answer = await fetch(`http://${HOST}:${portOf(app.server)}`);
-  expect([answer.status, await answer.text()]).toEqual([200, 'hello']);
+  const response = await fetch(`http://${HOST}:${getPort(app.server)}`);
+  expect([response.status, await response.text()]).toEqual([200, 'hello']);
   await closed;
   expect(await stage.find('by-server')).toBeUndefined();
 });
@@ -231,7 +245,7 @@ test('a registered server can close while the cluster is unreachable', async () 
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const client = cluster.connect();
-  const { server } = await listening(hello());
+  const { server } = await startListening(createHelloServer());
   await client.register('alone', server);
   await cluster.kill('r1');
   await until(() => client.state !== 'READY', 'the client detects the outage');
@@ -241,9 +255,9 @@ test('a registered server can close while the cluster is unreachable', async () 
 });
 
 test('the application’s first close() succeeds after the SDK has already stopped the server', async () => {
-  const { server } = await listening(hello());
-  const served = await stage.serve('late-author', server as HttpServer);
-  await served.stop();
+  const { server } = await startListening(createHelloServer());
+  const runningServer = await stage.serve('late-author', server as HttpServer);
+  await runningServer.stop();
   const close = () => new Promise<Error | undefined>((resolve) => server.close(resolve));
   expect(await close()).toBeUndefined();
   expect(await close()).toMatchObject({ code: 'ERR_SERVER_NOT_RUNNING' });

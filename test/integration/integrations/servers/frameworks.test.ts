@@ -18,23 +18,23 @@ const stage = useServeFixture();
 
 // Hono's Node.js server replaces these globals, and other test files share this process, so restore
 // them afterwards.
-const { Request: ownRequest, Response: ownResponse } = globalThis;
-afterAll(() => Object.assign(globalThis, { Request: ownRequest, Response: ownResponse }));
+const { Request: originalRequest, Response: originalResponse } = globalThis;
+afterAll(() => Object.assign(globalThis, { Request: originalRequest, Response: originalResponse }));
 
 /** Handler for `/slow` that holds the request until the test releases it. */
-class Slow {
-  go: () => void = () => undefined;
-  reach: () => void = () => undefined;
-  readonly reached = new Promise<void>((resolve) => {
-    this.reach = resolve;
+class SlowHandler {
+  release: () => void = () => undefined;
+  markStarted: () => void = () => undefined;
+  readonly started = new Promise<void>((resolve) => {
+    this.markStarted = resolve;
   });
-  readonly #gone = new Promise<void>((resolve) => {
-    this.go = resolve;
+  readonly #released = new Promise<void>((resolve) => {
+    this.release = resolve;
   });
 
-  readonly answer = async (): Promise<string> => {
-    this.reach();
-    await this.#gone;
+  readonly respond = async (): Promise<string> => {
+    this.markStarted();
+    await this.#released;
     return 'slow';
   };
 }
@@ -44,55 +44,57 @@ interface ExpressResponse {
   send(text: string): void;
 }
 const express: () => ExpressLike & {
-  get(path: string, answer: (request: object, response: ExpressResponse) => unknown): void;
+  get(path: string, handler: (request: object, response: ExpressResponse) => unknown): void;
 } = createRequire(import.meta.url)('express');
 
-const APPS: Readonly<Record<string, (slow: Slow) => App>> = {
-  express: ({ answer }) => {
+const APPS: Readonly<Record<string, (slow: SlowHandler) => App>> = {
+  express: ({ respond }) => {
     const app = express();
     app.get('/', (_, response) => response.send('hello'));
-    app.get('/slow', async (_, response) => response.send(await answer()));
+    app.get('/slow', async (_, response) => response.send(await respond()));
     return app;
   },
-  fastify: ({ answer }) => {
+  fastify: ({ respond }) => {
     const app = Fastify();
     app.get('/', async () => 'hello');
-    app.get('/slow', answer);
+    app.get('/slow', respond);
     return app;
   },
-  hono: ({ answer }) => {
+  hono: ({ respond }) => {
     const app = new Hono();
     app.get('/', (c) => c.text('hello'));
-    app.get('/slow', async (c) => c.text(await answer()));
+    app.get('/slow', async (c) => c.text(await respond()));
     return app;
   },
-  'http.Server': ({ answer }) =>
+  'http.Server': ({ respond }) =>
     createServer(async (request, response) => {
-      response.end(request.url === '/slow' ? await answer() : 'hello');
+      response.end(request.url === '/slow' ? await respond() : 'hello');
     }),
 };
 
 describe.each(Object.keys(APPS))('%s', (name) => {
   test('a served app responds at its registered URL and finishes in-flight requests on graceful shutdown', async () => {
-    const held = new Slow();
+    const slowHandler = new SlowHandler();
     const service = `in-order-${name}`;
-    const served = await stage.serve(service, APPS[name]!(held));
-    const found = await stage.find(service);
-    expect(found).toMatchObject({ url: served.url, state: 'UP', protocol: 'http' });
-    expect(await (await fetch(served.url)).text()).toBe('hello');
+    const runningServer = await stage.serve(service, APPS[name]!(slowHandler));
+    const instance = await stage.find(service);
+    expect(instance).toMatchObject({ url: runningServer.url, state: 'UP', protocol: 'http' });
+    expect(await (await fetch(runningServer.url)).text()).toBe('hello');
 
-    const told = await recordLifecycle(stage.client, service);
-    const answer = fetch(new URL('/slow', served.url));
-    await held.reached;
-    const stopped = served.stop();
+    const getEvents = await recordLifecycle(stage.client, service);
+    const slowResponse = fetch(new URL('/slow', runningServer.url));
+    await slowHandler.started;
+    const stopped = runningServer.stop();
     // The server still accepts requests, because callers may not have been notified yet.
-    const last = await fetch(served.url);
-    expect([last.status, last.headers.get('connection')]).toEqual([200, 'close']);
-    held.go();
-    expect(await (await answer).text()).toBe('slow');
+    const responseWhileDraining = await fetch(runningServer.url);
+    expect([responseWhileDraining.status, responseWhileDraining.headers.get('connection')]).toEqual(
+      [200, 'close'],
+    );
+    slowHandler.release();
+    expect(await (await slowResponse).text()).toBe('slow');
     await stopped;
-    expect(await told()).toEqual(['DRAINING', 'closed']);
-    await expect(fetch(served.url)).rejects.toThrow();
+    expect(await getEvents()).toEqual(['DRAINING', 'closed']);
+    await expect(fetch(runningServer.url)).rejects.toThrow();
   });
 });
 
@@ -102,16 +104,16 @@ test('an https.Server is registered with an https URL and sends "Connection: clo
   const server = createSecureServer({ cert: certificate, key }, (_, response) => {
     response.end('hello');
   });
-  const served = await stage.serve('secure', server);
-  expect(served.url).toMatch(/^https:/);
-  const ask = async () => {
-    const request = get(served.url, { ca: authority.certificate });
+  const runningServer = await stage.serve('secure', server);
+  expect(runningServer.url).toMatch(/^https:/);
+  const getConnectionHeader = async () => {
+    const request = get(runningServer.url, { ca: authority.certificate });
     const [response] = await once(request, 'response');
     response.resume();
     return response.headers.connection;
   };
-  expect(await ask()).toBe('keep-alive');
-  const stopped = served.stop();
-  expect(await ask()).toBe('close');
+  expect(await getConnectionHeader()).toBe('keep-alive');
+  const stopped = runningServer.stop();
+  expect(await getConnectionHeader()).toBe('close');
   await stopped;
 });

@@ -21,149 +21,159 @@ import { recordLifecycle, useServeFixture } from '../../../support/integrations/
 
 const stage = useServeFixture();
 
-const text = {
+const textCodec = {
   requestSerialize: (value: string) => Buffer.from(value),
   requestDeserialize: (bytes: Buffer) => bytes.toString(),
   responseSerialize: (value: string) => Buffer.from(value),
   responseDeserialize: (bytes: Buffer) => bytes.toString(),
 };
 const ECHO: ServiceDefinition = {
-  echo: { path: '/test.Echo/Echo', requestStream: false, responseStream: false, ...text },
+  echo: { path: '/test.Echo/Echo', requestStream: false, responseStream: false, ...textCodec },
 };
 type Echo = handleUnaryCall<string, string>;
 const echo: Echo = ({ request }, done) => done(null, request);
 
-function echoServer(answer: Echo = echo): Server {
+function createEchoServer(handler: Echo = echo): Server {
   const server = new Server();
-  server.addService(ECHO, { echo: answer });
+  server.addService(ECHO, { echo: handler });
   return server;
 }
 
 interface Health {
   check(
-    asked: { service: string },
-    done: (error: { code: number } | null, answer?: { status: string }) => void,
+    request: { service: string },
+    done: (error: { code: number } | null, response?: { status: string }) => void,
   ): void;
-  watch(asked: { service: string }): ClientReadableStream<{ status: string }>;
+  watch(request: { service: string }): ClientReadableStream<{ status: string }>;
   close(): void;
 }
 
-function caller<T>(definition: object, url: string): T {
+function createClient<T>(definition: object, url: string): T {
   const Caller = makeGenericClientConstructor(definition as ServiceDefinition, 'test');
   const client = new Caller(new URL(url).host, credentials.createInsecure());
   onTestFinished(() => client.close());
   return client as unknown as T;
 }
 
-const ask = (url: string, request: string) =>
+const callEcho = (url: string, request: string) =>
   new Promise<string>((resolve, reject) => {
-    type Caller = { echo(request: string, done: (e: Error | null, answer: string) => void): void };
-    caller<Caller>(ECHO, url).echo(request, (error, answer) =>
-      error === null ? resolve(answer) : reject(error),
+    type Caller = {
+      echo(request: string, done: (e: Error | null, response: string) => void): void;
+    };
+    createClient<Caller>(ECHO, url).echo(request, (error, response) =>
+      error === null ? resolve(response) : reject(error),
     );
   });
 
-const checked = (health: Health, service: string) =>
+const checkHealth = (health: Health, service: string) =>
   new Promise<string | number>((resolve) => {
-    health.check({ service }, (error, answer) => resolve(error?.code ?? answer!.status));
+    health.check({ service }, (error, response) => resolve(error?.code ?? response!.status));
   });
 
 test('a served gRPC server responds at its registered URL and finishes in-flight calls on graceful shutdown', async () => {
-  let reach = (): void => undefined;
-  let go = (): void => undefined;
-  const reached = new Promise<void>((resolve) => {
-    reach = resolve;
+  let markStarted = (): void => undefined;
+  let finishSlowCall = (): void => undefined;
+  const callStarted = new Promise<void>((resolve) => {
+    markStarted = resolve;
   });
-  const server = echoServer((call, done) => {
+  const server = createEchoServer((call, done) => {
     if (call.request !== 'slow') return echo(call, done);
-    go = () => done(null, 'late');
-    return reach();
+    finishSlowCall = () => done(null, 'late');
+    return markStarted();
   });
-  const served = await stage.serve('calls', server);
-  expect(served.url).toMatch(/^grpc:\/\/127\.0\.0\.1:/);
-  expect(await ask(served.url, 'a')).toBe('a');
-  const told = await recordLifecycle(stage.client, 'calls');
-  const late = ask(served.url, 'slow');
-  await reached;
-  const stopped = served.stop();
-  expect(await ask(served.url, 'b')).toBe('b');
+  const runningServer = await stage.serve('calls', server);
+  expect(runningServer.url).toMatch(/^grpc:\/\/127\.0\.0\.1:/);
+  expect(await callEcho(runningServer.url, 'a')).toBe('a');
+  const getEvents = await recordLifecycle(stage.client, 'calls');
+  const slowCall = callEcho(runningServer.url, 'slow');
+  await callStarted;
+  const stopped = runningServer.stop();
+  expect(await callEcho(runningServer.url, 'b')).toBe('b');
   await new Promise((resolve) => setTimeout(resolve, 100));
-  go();
-  expect(await late).toBe('late');
+  finishSlowCall();
+  expect(await slowCall).toBe('late');
   await stopped;
-  expect(await told()).toEqual(['DRAINING', 'closed']);
-  await expect(ask(served.url, 'c')).rejects.toThrow('UNAVAILABLE');
+  expect(await getEvents()).toEqual(['DRAINING', 'closed']);
+  await expect(callEcho(runningServer.url, 'c')).rejects.toThrow('UNAVAILABLE');
 });
 
 test('grpc.health.v1 reflects the health check, and reports NOT_SERVING as soon as the server drains', async () => {
-  let isFit = true;
-  const served = await stage.serve('healthy', echoServer(), {
-    health: () => isFit,
+  let isHealthy = true;
+  const runningServer = await stage.serve('healthy', createEchoServer(), {
+    health: () => isHealthy,
     healthIntervalMs: 20,
     healthFailures: 1,
     healthNames: ['test.Echo'],
     drainWaitMs: 200,
   });
-  const health = caller<Health>(healthService, served.url);
-  expect(await checked(health, '')).toBe('SERVING');
-  expect(await checked(health, 'test.Echo')).toBe('SERVING');
-  expect(await checked(health, 'test.Other')).toBe(status.NOT_FOUND);
+  const health = createClient<Health>(healthService, runningServer.url);
+  expect(await checkHealth(health, '')).toBe('SERVING');
+  expect(await checkHealth(health, 'test.Echo')).toBe('SERVING');
+  expect(await checkHealth(health, 'test.Other')).toBe(status.NOT_FOUND);
   const watch = health.watch({ service: 'test.Echo' });
-  const seen: string[] = [];
-  const ended = new Promise<void>((resolve) => watch.on('end', () => resolve()));
+  const statuses: string[] = [];
+  const watchEnded = new Promise<void>((resolve) => watch.on('end', () => resolve()));
   watch.on('error', () => undefined);
-  const next = () => new Promise<void>((resolve) => watch.once('data', () => resolve()));
-  watch.on('data', ({ status }) => seen.push(status));
-  await next();
-  isFit = false;
-  await next();
-  isFit = true;
-  await next();
+  const nextStatus = () => new Promise<void>((resolve) => watch.once('data', () => resolve()));
+  watch.on('data', ({ status }) => statuses.push(status));
+  await nextStatus();
+  isHealthy = false;
+  await nextStatus();
+  isHealthy = true;
+  await nextStatus();
   const startMs = performance.now();
-  const stopped = served.stop();
-  await next();
-  expect(await checked(health, '')).toBe('NOT_SERVING');
-  expect(seen).toEqual(['SERVING', 'NOT_SERVING', 'SERVING', 'NOT_SERVING']);
-  await Promise.all([stopped, ended]);
+  const stopped = runningServer.stop();
+  await nextStatus();
+  expect(await checkHealth(health, '')).toBe('NOT_SERVING');
+  expect(statuses).toEqual(['SERVING', 'NOT_SERVING', 'SERVING', 'NOT_SERVING']);
+  await Promise.all([stopped, watchEnded]);
   // Shutdown did not wait for the open health watch.
   expect(performance.now() - startMs).toBeLessThan(5_000);
 });
 
 test('serve keeps a grpc.health.v1 service that the application implements itself', async () => {
-  const server = echoServer();
-  const answer = (_: unknown, done: sendUnaryData<object>) =>
+  const server = createEchoServer();
+  const healthHandler = (_: unknown, done: sendUnaryData<object>) =>
     done(null, { status: 'SERVICE_UNKNOWN' });
-  server.addService(healthService, { check: answer, watch: () => undefined, list: answer });
-  const served = await stage.serve('own-health', server);
-  expect(await checked(caller<Health>(healthService, served.url), '')).toBe('SERVICE_UNKNOWN');
+  server.addService(healthService, {
+    check: healthHandler,
+    watch: () => undefined,
+    list: healthHandler,
+  });
+  const runningServer = await stage.serve('own-health', server);
+  expect(await checkHealth(createClient<Health>(healthService, runningServer.url), '')).toBe(
+    'SERVICE_UNKNOWN',
+  );
 });
 
 test('a gRPC call that never completes is cancelled at the shutdown deadline', async () => {
-  let reach = (): void => undefined;
-  const reached = new Promise<void>((resolve) => {
-    reach = resolve;
+  let markStarted = (): void => undefined;
+  const callStarted = new Promise<void>((resolve) => {
+    markStarted = resolve;
   });
-  const served = await stage.serve(
+  const runningServer = await stage.serve(
     'hung',
-    echoServer(() => reach()),
+    createEchoServer(() => markStarted()),
     { deadlineMs: 100 },
   );
-  const failed = expect(ask(served.url, 'a')).rejects.toThrow(/UNAVAILABLE|CANCELLED/);
-  await reached;
-  await served.stop();
-  await failed;
+  const callFailed = expect(callEcho(runningServer.url, 'a')).rejects.toThrow(
+    /UNAVAILABLE|CANCELLED/,
+  );
+  await callStarted;
+  await runningServer.stop();
+  await callFailed;
 });
 
 test('an already bound gRPC server is registered on the port given in boundPort', async () => {
-  const server = echoServer();
+  const server = createEchoServer();
   const boundPort = await new Promise<number>((resolve, reject) => {
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, port) =>
       error === null ? resolve(port) : reject(error),
     );
   });
-  const served = await stage.serve('bound', server, { boundPort });
-  expect(new URL(served.url).port).toBe(String(boundPort));
-  expect(await ask(served.url, 'a')).toBe('a');
+  const runningServer = await stage.serve('bound', server, { boundPort });
+  expect(new URL(runningServer.url).port).toBe(String(boundPort));
+  expect(await callEcho(runningServer.url, 'a')).toBe('a');
 });
 
 test('a server from another copy of grpc-js requires credentials, and can be served after the failed attempt', async () => {
@@ -176,57 +186,62 @@ test('a server from another copy of grpc-js requires credentials, and can be ser
     errorWith('INVALID_ARGUMENT', 'credentials'),
   );
   const credentials = older.ServerCredentials.createInsecure();
-  const served = await stage.serve('older', server, { credentials });
-  expect(await ask(served.url, 'a')).toBe('a');
-  expect(await checked(caller<Health>(healthService, served.url), '')).toBe('SERVING');
+  const runningServer = await stage.serve('older', server, { credentials });
+  expect(await callEcho(runningServer.url, 'a')).toBe('a');
+  expect(await checkHealth(createClient<Health>(healthService, runningServer.url), '')).toBe(
+    'SERVING',
+  );
 });
 
-const ENDS: Readonly<Record<string, (server: Server, at: string) => unknown>> = {
+const SHUTDOWN_METHODS: Readonly<Record<string, (server: Server, address: string) => unknown>> = {
   tryShutdown: (server) =>
     new Promise<void>((resolve, reject) => {
       server.tryShutdown((error) => (error === undefined ? resolve() : reject(error)));
     }),
   forceShutdown: (server) => server.forceShutdown(),
-  unbind: (server, at) => server.unbind(at),
+  unbind: (server, address) => server.unbind(address),
 };
 
 test('another gRPC server can bind the port immediately after the application calls forceShutdown', async () => {
-  const server = echoServer();
-  const served = await stage.serve('author-next', server);
-  const at = new URL(served.url).host;
+  const server = createEchoServer();
+  const runningServer = await stage.serve('author-next', server);
+  const address = new URL(runningServer.url).host;
   server.forceShutdown();
-  const next = echoServer();
-  onTestFinished(() => next.forceShutdown());
+  const nextServer = createEchoServer();
+  onTestFinished(() => nextServer.forceShutdown());
   const bound = new Promise<number>((resolve, reject) => {
     const done = (error: Error | null, port: number) => (error ? reject(error) : resolve(port));
-    next.bindAsync(at, ServerCredentials.createInsecure(), done);
+    nextServer.bindAsync(address, ServerCredentials.createInsecure(), done);
   });
-  expect(await bound).toBe(Number(new URL(served.url).port));
+  expect(await bound).toBe(Number(new URL(runningServer.url).port));
 });
 
-test.each(Object.keys(ENDS))('when the application calls %s, callers are notified before the gRPC server stops', async (end) => {
-  const server = echoServer();
-  const service = `author-${end}`;
-  const served = await stage.serve(service, server);
-  const told = await recordLifecycle(stage.client, service);
-  expect(await ask(served.url, 'a')).toBe('a');
-  const ended = ENDS[end]!(server, new URL(served.url).host);
-  expect(await ask(served.url, 'b')).toBe('b');
-  await ended;
-  expect(await told()).toEqual(['DRAINING', 'closed']);
-  await expect(ask(served.url, 'c')).rejects.toThrow('UNAVAILABLE');
-});
+test.each(Object.keys(SHUTDOWN_METHODS))(
+  'when the application calls %s, callers are notified before the gRPC server stops',
+  async (method) => {
+    const server = createEchoServer();
+    const service = `author-${method}`;
+    const runningServer = await stage.serve(service, server);
+    const getEvents = await recordLifecycle(stage.client, service);
+    expect(await callEcho(runningServer.url, 'a')).toBe('a');
+    const shutdown = SHUTDOWN_METHODS[method]!(server, new URL(runningServer.url).host);
+    expect(await callEcho(runningServer.url, 'b')).toBe('b');
+    await shutdown;
+    expect(await getEvents()).toEqual(['DRAINING', 'closed']);
+    await expect(callEcho(runningServer.url, 'c')).rejects.toThrow('UNAVAILABLE');
+  },
+);
 
 test('unbinding an unregistered port of a gRPC server takes effect immediately and keeps the registration', async () => {
-  const server = echoServer();
-  const served = await stage.serve('two-ports', server);
-  const other = await new Promise<number>((resolve, reject) => {
+  const server = createEchoServer();
+  const runningServer = await stage.serve('two-ports', server);
+  const otherPort = await new Promise<number>((resolve, reject) => {
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, port) =>
       error === null ? resolve(port) : reject(error),
     );
   });
-  server.unbind(`127.0.0.1:${other}`);
-  await expect(ask(`grpc://127.0.0.1:${other}`, 'a')).rejects.toThrow('UNAVAILABLE');
-  expect(await ask(served.url, 'b')).toBe('b');
+  server.unbind(`127.0.0.1:${otherPort}`);
+  await expect(callEcho(`grpc://127.0.0.1:${otherPort}`, 'a')).rejects.toThrow('UNAVAILABLE');
+  expect(await callEcho(runningServer.url, 'b')).toBe('b');
   expect(await stage.find('two-ports')).toMatchObject({ state: 'UP' });
 });

@@ -20,21 +20,21 @@ import {
 } from '../../../support/integrations/servers/setup.js';
 
 const stage = useServeFixture();
-const hello = () => createServer((_, response) => response.end('hello'));
-const text = async (url: string) => (await fetch(url)).text();
+const createHelloServer = () => createServer((_, response) => response.end('hello'));
+const fetchText = async (url: string) => (await fetch(url)).text();
 const hasInstances = async (client: Client, service: string) =>
   (await client.instances(service)).instances.length > 0;
 
 test('serve registers all instance fields that are passed as options', async () => {
-  const place = { address: 'localhost', ports: { metrics: 9100 }, protocol: 'https' };
-  const rest = { basePath: '/api', weight: 7, zone: 'a', tags: { v: '2' } };
-  const said: RegistrationFields = { ...place, ...rest, state: 'DRAINING' };
-  await stage.serve('said', hello(), said);
-  expect(await stage.find('said')).toMatchObject(said);
+  const addressFields = { address: 'localhost', ports: { metrics: 9100 }, protocol: 'https' };
+  const otherFields = { basePath: '/api', weight: 7, zone: 'a', tags: { v: '2' } };
+  const fields: RegistrationFields = { ...addressFields, ...otherFields, state: 'DRAINING' };
+  await stage.serve('said', createHelloServer(), fields);
+  expect(await stage.find('said')).toMatchObject(fields);
 });
 
 describe('with an unreachable cluster', () => {
-  async function unreachable() {
+  async function startUnreachableCluster() {
     const cluster = await startTestCluster({ members: 1 });
     onTestFinished(() => cluster.close());
     await cluster.kill('r1');
@@ -42,56 +42,61 @@ describe('with an unreachable cluster', () => {
   }
 
   test('serve starts without a reachable cluster and registers once the cluster is back', async () => {
-    const { cluster, client } = await unreachable();
-    const served = await serve(client, 'web', hello(), TEST_SERVE_OPTIONS);
-    onTestFinished(() => served.stop());
-    expect(served.registration).toBeUndefined();
-    expect(await text(served.url)).toBe('hello');
+    const { cluster, client } = await startUnreachableCluster();
+    const runningServer = await serve(client, 'web', createHelloServer(), TEST_SERVE_OPTIONS);
+    onTestFinished(() => runningServer.stop());
+    expect(runningServer.registration).toBeUndefined();
+    expect(await fetchText(runningServer.url)).toBe('hello');
     await cluster.restart('r1');
-    const registration = await served.registered;
-    expect(registration.url).toBe(served.url);
+    const registration = await runningServer.registered;
+    expect(registration.url).toBe(runningServer.url);
     expect(await hasInstances(client, 'web')).toBe(true);
   });
 
   test('serve with requireRegistration fails and stops listening when the cluster is unreachable', async () => {
-    const { client } = await unreachable();
-    const server = hello();
+    const { client } = await startUnreachableCluster();
+    const server = createHelloServer();
     const options = { ...TEST_SERVE_OPTIONS, requireRegistration: true };
     await expect(serve(client, 'web', server, options)).rejects.toThrow(errorWith('UNAVAILABLE'));
     expect(server.listening).toBe(false);
   });
 
   test('a server stopped before the cluster becomes reachable never registers', async () => {
-    const { cluster, client } = await unreachable();
-    const served = await serve(client, 'web', hello(), TEST_SERVE_OPTIONS);
-    await served.stop();
-    await expect(served.registered).rejects.toThrow(errorWith('CLOSED'));
+    const { cluster, client } = await startUnreachableCluster();
+    const runningServer = await serve(client, 'web', createHelloServer(), TEST_SERVE_OPTIONS);
+    await runningServer.stop();
+    await expect(runningServer.registered).rejects.toThrow(errorWith('CLOSED'));
     await cluster.restart('r1');
-    const other = await cluster.connect().ready();
-    expect(await hasInstances(other, 'web')).toBe(false);
+    const otherClient = await cluster.connect().ready();
+    expect(await hasInstances(otherClient, 'web')).toBe(false);
   });
 
   test('stop() completes in bounded time when the cluster is unreachable', async () => {
     const cluster = await startTestCluster({ members: 1 });
     onTestFinished(() => cluster.close());
-    const served = await serve(cluster.connect(), 'web', hello(), TEST_SERVE_OPTIONS);
+    const runningServer = await serve(
+      cluster.connect(),
+      'web',
+      createHelloServer(),
+      TEST_SERVE_OPTIONS,
+    );
     await cluster.kill('r1');
     const startMs = performance.now();
-    await served.stop();
+    await runningServer.stop();
     expect(performance.now() - startMs).toBeLessThan(6_000);
-    await expect(text(served.url)).rejects.toThrow();
+    await expect(fetchText(runningServer.url)).rejects.toThrow();
   });
 
   test('a health change during a cluster outage is reported once the cluster is back', async () => {
     const cluster = await startTestCluster({ members: 1 });
     onTestFinished(() => cluster.close());
-    let isFit = true;
+    let isHealthy = true;
     const client = cluster.connect({ failFast: true });
-    const options = { ...TEST_SERVE_OPTIONS, health: () => isFit, healthIntervalMs: 20 };
-    const served = await serve(client, 'web', hello(), options);
-    onTestFinished(() => served.stop());
+    const options = { ...TEST_SERVE_OPTIONS, health: () => isHealthy, healthIntervalMs: 20 };
+    const runningServer = await serve(client, 'web', createHelloServer(), options);
+    onTestFinished(() => runningServer.stop());
     cluster.pause('r1');
-    isFit = false;
+    isHealthy = false;
     await new Promise((resolve) => setTimeout(resolve, 100));
     cluster.resume('r1');
     await until(
@@ -103,9 +108,9 @@ describe('with an unreachable cluster', () => {
 
 describe('a rejected or revoked registration', () => {
   test('serve fails with ID_IN_USE and stops listening when the instance ID is taken', async () => {
-    const holder = stage.cluster.connect();
-    await holder.register('taken', { port: 1 }, { id: 'one' });
-    const server = hello();
+    const idOwner = stage.cluster.connect();
+    await idOwner.register('taken', { port: 1 }, { id: 'one' });
+    const server = createHelloServer();
     await expect(stage.serve('taken', server, { id: 'one' })).rejects.toThrow(
       errorWith('ID_IN_USE'),
     );
@@ -113,64 +118,67 @@ describe('a rejected or revoked registration', () => {
   });
 
   test('a server deregistered by an operator stays deregistered but keeps serving', async () => {
-    const served = await stage.serve('removed', hello(), { id: 'one' });
+    const runningServer = await stage.serve('removed', createHelloServer(), { id: 'one' });
     await stage.client.deregister('removed', 'one');
-    await until(() => served.registration?.state === 'DEREGISTERED', 'deregistered');
-    expect(await text(served.url)).toBe('hello');
-    await served.stop();
+    await until(() => runningServer.registration?.state === 'DEREGISTERED', 'deregistered');
+    expect(await fetchText(runningServer.url)).toBe('hello');
+    await runningServer.stop();
   });
 });
 
 describe('stopping', () => {
   const SIGNAL = 'SIGUSR2';
-  const own = (): void => undefined;
-  afterEach(() => void process.off(SIGNAL, own));
-  const told = () => process.listenerCount(SIGNAL);
+  const appSignalHandler = (): void => undefined;
+  afterEach(() => void process.off(SIGNAL, appSignalHandler));
+  const countSignalListeners = () => process.listenerCount(SIGNAL);
 
   test('repeated calls to stop() return the same promise', async () => {
-    const served = await stage.serve('once', hello());
-    const stopped = served.stop();
-    expect(served.stop()).toBe(stopped);
+    const runningServer = await stage.serve('once', createHelloServer());
+    const stopped = runningServer.stop();
+    expect(runningServer.stop()).toBe(stopped);
     await stopped;
-    expect(served.registration?.state).toBe('CLOSED');
+    expect(runningServer.registration?.state).toBe('CLOSED');
   });
 
   test('a signal stops every server in the process, and a repeated signal has no further effect', async () => {
     const client = stage.cluster.connect();
     const options = { ...TEST_SERVE_OPTIONS, signals: [SIGNAL] } as const;
-    const all = [
-      await serve(client, 'many', hello(), options),
-      await serve(client, 'many', hello(), options),
+    const servers = [
+      await serve(client, 'many', createHelloServer(), options),
+      await serve(client, 'many', createHelloServer(), options),
     ];
-    expect(told()).toBe(1);
+    expect(countSignalListeners()).toBe(1);
     process.emit(SIGNAL);
     process.emit(SIGNAL);
     await until(() => client.state === 'CLOSED', 'the client is closed');
-    expect(all.map(({ registration }) => registration?.state)).toEqual(['CLOSED', 'CLOSED']);
-    await until(() => told() === 0, 'the signal listener is removed');
+    expect(servers.map(({ registration }) => registration?.state)).toEqual(['CLOSED', 'CLOSED']);
+    await until(() => countSignalListeners() === 0, 'the signal listener is removed');
   });
 
   test('the client stays open after a signal if the application has its own handler for it', async () => {
-    process.on(SIGNAL, own);
+    process.on(SIGNAL, appSignalHandler);
     const client = stage.cluster.connect();
-    const served = await serve(client, 'shared', hello(), {
+    const runningServer = await serve(client, 'shared', createHelloServer(), {
       ...TEST_SERVE_OPTIONS,
       signals: [SIGNAL],
     });
     process.emit(SIGNAL);
-    await served.stop();
-    await until(() => told() === 1, 'only the handler of the application is left');
+    await runningServer.stop();
+    await until(() => countSignalListeners() === 1, 'only the handler of the application is left');
     expect(client.state).toBe('READY');
   });
 
   test('a signal that arrives before registration completes rolls the registration back', async () => {
     const client = stage.cluster.connect();
-    const server = hello();
-    const serving = serve(client, 'early', server, { ...TEST_SERVE_OPTIONS, signals: [SIGNAL] });
-    await until(() => told() === 1, 'the signal listener is installed');
+    const server = createHelloServer();
+    const pendingServe = serve(client, 'early', server, {
+      ...TEST_SERVE_OPTIONS,
+      signals: [SIGNAL],
+    });
+    await until(() => countSignalListeners() === 1, 'the signal listener is installed');
     process.emit(SIGNAL);
-    const served = await serving;
-    await served.stop();
+    const runningServer = await pendingServe;
+    await runningServer.stop();
     await until(() => client.state === 'CLOSED', 'the client is closed');
     expect(server.listening).toBe(false);
     expect(await hasInstances(stage.client, 'early')).toBe(false);
@@ -178,7 +186,7 @@ describe('stopping', () => {
 });
 
 describe('invalid arguments to serve', () => {
-  const unknown: readonly unknown[] = [
+  const unsupportedApps: readonly unknown[] = [
     undefined,
     null,
     42,
@@ -190,11 +198,14 @@ describe('invalid arguments to serve', () => {
     createHttp2(),
   ];
 
-  test.each(unknown.map((app, i) => [i, app]))('serve rejects unsupported app value #%i with INVALID_ARGUMENT', async (_, app) => {
-    await expect(stage.serve('none', app as App)).rejects.toMatchObject({
-      code: 'INVALID_ARGUMENT',
-    });
-  });
+  test.each(unsupportedApps.map((app, i) => [i, app]))(
+    'serve rejects unsupported app value #%i with INVALID_ARGUMENT',
+    async (_, app) => {
+      await expect(stage.serve('none', app as App)).rejects.toMatchObject({
+        code: 'INVALID_ARGUMENT',
+      });
+    },
+  );
 
   test.each([
     [{ port: -1 }, 'port'],
@@ -211,17 +222,20 @@ describe('invalid arguments to serve', () => {
     [{ signals: ['SIGNAL'] }, 'signals'],
     [{ boundPort: 0 }, 'boundPort'],
     [{ healthNames: 'Echo' }, 'healthNames'],
-  ])('serve rejects the options %o with INVALID_ARGUMENT, without listening', async (options, word) => {
-    const server = hello();
-    await expect(stage.serve('none', server, options as object)).rejects.toThrow(
-      errorWith('INVALID_ARGUMENT', word),
-    );
-    expect(server.listening).toBe(false);
-  });
+  ])(
+    'serve rejects the options %o with INVALID_ARGUMENT, without listening',
+    async (options, optionName) => {
+      const server = createHelloServer();
+      await expect(stage.serve('none', server, options as object)).rejects.toThrow(
+        errorWith('INVALID_ARGUMENT', optionName),
+      );
+      expect(server.listening).toBe(false);
+    },
+  );
 
   test('serve and register reject a server that listens on a Unix socket', async () => {
     const path = join(tmpdir(), `rollcall-${process.pid}.sock`);
-    const server = hello().listen(path);
+    const server = createHelloServer().listen(path);
     onTestFinished(() => void server.close());
     await until(() => server.listening, 'listening');
     await expect(stage.serve('none', server)).rejects.toThrowErrorMatchingInlineSnapshot(
@@ -233,27 +247,30 @@ describe('invalid arguments to serve', () => {
   });
 
   test('serve fails for a port in use and for an invalid service name', async () => {
-    const first = await stage.serve('first', hello());
+    const first = await stage.serve('first', createHelloServer());
     const port = Number(new URL(first.url).port);
-    await expect(stage.serve('second', hello(), { port })).rejects.toThrow('EADDRINUSE');
-    const server = hello();
+    await expect(stage.serve('second', createHelloServer(), { port })).rejects.toThrow(
+      'EADDRINUSE',
+    );
+    const server = createHelloServer();
     await expect(stage.serve('a/b', server)).rejects.toThrow(errorWith('INVALID_ARGUMENT'));
     expect(server.listening).toBe(false);
   });
 });
 
 test('a server listening on all interfaces is registered at a routable address', async () => {
-  const served = await stage.serve('everywhere', hello(), { host: undefined });
-  expect(new URL(served.url).hostname).toBe('127.0.0.1');
-  expect(await text(served.url)).toBe('hello');
+  const runningServer = await stage.serve('everywhere', createHelloServer(), { host: undefined });
+  expect(new URL(runningServer.url).hostname).toBe('127.0.0.1');
+  expect(await fetchText(runningServer.url)).toBe('hello');
 });
 
 test('a server listening on IPv6 is registered with its IPv6 address', async (context) => {
-  const all = Object.values(networkInterfaces()).flat();
-  if (!all.some((each) => each?.address === '::1')) context.skip('IPv6 is not available');
-  const server = hello();
-  const served = await stage.serve('six', server, { host: '::1' });
+  const addresses = Object.values(networkInterfaces()).flat();
+  if (!addresses.some((networkAddress) => networkAddress?.address === '::1'))
+    context.skip('IPv6 is not available');
+  const server = createHelloServer();
+  const runningServer = await stage.serve('six', server, { host: '::1' });
   expect((server.address() as AddressInfo).family).toBe('IPv6');
-  expect(served.url).toMatch(/^http:\/\/\[::1\]:\d+/);
-  expect(await text(served.url)).toBe('hello');
+  expect(runningServer.url).toMatch(/^http:\/\/\[::1\]:\d+/);
+  expect(await fetchText(runningServer.url)).toBe('hello');
 });

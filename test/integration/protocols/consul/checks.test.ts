@@ -10,9 +10,9 @@ import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
 import { checkStatus, serve } from '../../../support/protocols/consul/checks.js';
 
 /** Long enough for a member to run several rounds of health checks. */
-const WHILE_MS = 2_500;
+const SEVERAL_CHECK_ROUNDS_MS = 2_500;
 /** Any client can claim to be a mirror, and so write the reserved tag. */
-const AS_MIRROR = { [MIRRORED_FROM]: 'forged' };
+const MIRROR_TAGS = { [MIRRORED_FROM]: 'forged' };
 
 let consul: ConsulHarness;
 beforeAll(async () => {
@@ -26,17 +26,17 @@ const register = (body: object) =>
 test('a forged Consul check tag does not make a member change the state of other clients’ instances', async () => {
   const Check = { TCP: '127.0.0.1:1', Interval: '1s', Status: 'passing' };
   await register({ Name: 'forged', ID: 'a', Port: 1, Check });
-  const [held] = (await consul.client.instances('forged')).instances;
+  const [original] = (await consul.client.instances('forged')).instances;
   // The original session is still alive, but another client takes over the ID and copies the
   // original's metadata tag.
-  const tags = { ...AS_MIRROR, [CONSUL_METADATA_TAG]: held!.tags[CONSUL_METADATA_TAG]! };
+  const tags = { ...MIRROR_TAGS, [CONSUL_METADATA_TAG]: original!.tags[CONSUL_METADATA_TAG]! };
   await consul.client.register(
     'forged',
     { port: 2, address: '10.0.0.1', tags },
-    { id: held!.id, takeover: true },
+    { id: original!.id, takeover: true },
   );
   await consul.client.register('forged', { port: 3, address: '10.0.0.1', tags }, { id: 'another' });
-  await pause(WHILE_MS);
+  await pause(SEVERAL_CHECK_ROUNDS_MS);
   const { instances } = await consul.client.instances('forged');
   expect(instances.map(({ port, state }) => [port, state])).toEqual([
     [2, 'UP'],
@@ -46,25 +46,28 @@ test('a forged Consul check tag does not make a member change the state of other
 
 test('malformed Consul check tags do not stop a member from running checks for other instances', async () => {
   const { port } = await serve((_, response) => response.end());
-  const own = { id: 'x', from: '', tags: [], meta: [] };
+  const consulMetadata = { id: 'x', from: '', tags: [], meta: [] };
   const probe = { everyMs: 1e9, withinMs: 1e9 };
-  const many = Array.from({ length: 1_000 }, () => ({ ...probe, tcp: `127.0.0.1:${port}` }));
-  const forged = [
+  const manyProbes = Array.from({ length: 1_000 }, () => ({ ...probe, tcp: `127.0.0.1:${port}` }));
+  const forgedProbes = [
     [null, 5, { http: 5 }],
     [probe],
     [{ ...probe, http: 'x' }],
     {},
-    many,
+    manyProbes,
     [{ tcp: '' }],
   ];
-  for (const [i, probes] of forged.entries()) {
-    const tags = { ...AS_MIRROR, [CONSUL_METADATA_TAG]: JSON.stringify({ ...own, probes }) };
+  for (const [i, probes] of forgedProbes.entries()) {
+    const tags = {
+      ...MIRROR_TAGS,
+      [CONSUL_METADATA_TAG]: JSON.stringify({ ...consulMetadata, probes }),
+    };
     await consul.client.register('odd', { port: 1, address: '10.0.0.1', tags }, { id: `${i}` });
   }
   const Check = { TCP: `127.0.0.1:${port}`, Interval: '1s' };
   await register({ Name: 'beside', Port: port, Check });
   await expect.poll(() => checkStatus(consul, 'beside')).toBe('passing');
-  await pause(WHILE_MS);
+  await pause(SEVERAL_CHECK_ROUNDS_MS);
   const { instances } = await consul.client.instances('odd');
   expect(instances.every(({ state }) => state === 'UP')).toBe(true);
 });

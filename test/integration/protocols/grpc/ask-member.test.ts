@@ -5,11 +5,14 @@ test('a status request forwarded to a hung member fails with UNAVAILABLE, and th
   await using cluster = await startTestCluster({ members: 3 });
   const client = cluster.connect();
   await client.ready();
-  const [asked, other] = cluster.members;
-  cluster.pause(other!.name);
-  const silent = client.status({ endpoint: asked!.endpoint, member: other!.name });
-  await expect(silent).rejects.toMatchObject({ code: 'UNAVAILABLE' });
-  const { name } = await client.status({ endpoint: asked!.endpoint });
-  expect(name).toBe(asked!.name);
-  cluster.resume(other!.name);
+  const [entryMember, pausedMember] = cluster.members;
+  cluster.pause(pausedMember!.name);
+  const forwardedStatus = client.status({
+    endpoint: entryMember!.endpoint,
+    member: pausedMember!.name,
+  });
+  await expect(forwardedStatus).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  const { name } = await client.status({ endpoint: entryMember!.endpoint });
+  expect(name).toBe(entryMember!.name);
+  cluster.resume(pausedMember!.name);
 });

@@ -15,7 +15,7 @@ afterAll(() => harness.stop());
 const { Cluster, Tree } = services;
 
 test('audit entries with maximum-length fields are paginated within the default gRPC message size, with none missing', async () => {
-  const word = 'w'.repeat(1_000);
+  const longText = 'w'.repeat(1_000);
   const path = `/${Array.from({ length: 16 }, () => 'p'.repeat(250)).join('/')}`;
   await harness.call(Tree.SetQuota, {
     path: '/',
@@ -23,18 +23,18 @@ test('audit entries with maximum-length fields are paginated within the default 
     actor: 'op',
     reason: 'first',
   });
-  let at = '';
+  let currentPath = '';
   for (const part of path.split('/').slice(1)) {
-    at = `${at}/${part}`;
-    await harness.call(Tree.Create, { path: at });
+    currentPath = `${currentPath}/${part}`;
+    await harness.call(Tree.Create, { path: currentPath });
   }
-  const acts = Array.from({ length: 800 }, (_, i) => i + 1);
-  for (let from = 0; from < acts.length; from += 200)
+  const quotaValues = Array.from({ length: 800 }, (_, i) => i + 1);
+  for (let batchStart = 0; batchStart < quotaValues.length; batchStart += 200)
     await Promise.all(
-      acts
-        .slice(from, from + 200)
+      quotaValues
+        .slice(batchStart, batchStart + 200)
         .map((maxNodes) =>
-          harness.call(Tree.SetQuota, { path, maxNodes, actor: word, reason: word }),
+          harness.call(Tree.SetQuota, { path, maxNodes, actor: longText, reason: longText }),
         ),
     );
   const revisions: number[] = [];

@@ -15,24 +15,24 @@ import { backup } from '../../../../src/protocols/grpc/backup.js';
 import type { GrpcContext } from '../../../../src/protocols/grpc/context.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 
-const NEVER = new AbortController().signal;
+const NEVER_ABORTED = new AbortController().signal;
 
 /** Returns whether a backup stream delivers its first block, and then abandons the stream. */
-async function begins(...endpoints: string[]): Promise<boolean> {
-  for await (const _ of fetchBackup(endpoints, NEVER)) return true;
+async function canStartBackup(...endpoints: string[]): Promise<boolean> {
+  for await (const _ of fetchBackup(endpoints, NEVER_ABORTED)) return true;
   return false;
 }
 
 test('a backup from any member contains all acknowledged writes', async () => {
   await using cluster = await startTestCluster();
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
   const client = cluster.connect();
   await client.register('web', { address: '127.0.0.1', port: 1 }, { id: 'one' });
   for (const [i, endpoint] of cluster.endpoints.entries()) {
     const { revision } = await client.create(`/n${i}`, Buffer.alloc(900_000, 7));
-    const file = join(folder, `${i}`);
-    await writeBackup(file, fetchBackup([endpoint], NEVER));
+    const file = join(dir, `${i}`);
+    await writeBackup(file, fetchBackup([endpoint], NEVER_ABORTED));
     const { head, instances, nodes } = await verifyBackup(file);
     expect([head.member, instances, nodes]).toEqual([`r${i + 1}`, 1, 5 + i]);
     expect(head.meta.snapshot.index).toBeGreaterThanOrEqual(revision);
@@ -44,45 +44,49 @@ test('a backup from any member contains all acknowledged writes', async () => {
 });
 
 /** Creates a fake call whose client never reads. */
-function idleCall(): Parameters<typeof backup>[1] & { readonly ends: status[] } {
-  const ends: status[] = [];
-  const call = Object.assign(new EventEmitter(), { isOver: false, request: {}, ends });
+function createStalledCall(): Parameters<typeof backup>[1] & { readonly statusCodes: status[] } {
+  const statusCodes: status[] = [];
+  const call = Object.assign(new EventEmitter(), { isOver: false, request: {}, statusCodes });
   call.on('error', ({ code }) => {
-    ends.push(code);
+    statusCodes.push(code);
     call.isOver = true;
   });
-  const peer = { proven: [], header: () => undefined, getPeer: () => '127.0.0.1:1' };
+  const peer = {
+    authenticatedIdentities: [],
+    header: () => undefined,
+    getPeer: () => '127.0.0.1:1',
+  };
   return Object.assign(call, peer, { write: () => false }) as never;
 }
 
 test('a backup whose client stalls for a minute is aborted, and concurrent backups are limited', async () => {
-  const alarms: (() => void)[] = [];
-  const after = (ms: number, act: () => void) => {
+  const timers: (() => void)[] = [];
+  const after = (ms: number, callback: () => void) => {
     expect(ms).toBe(BACKUP_STALL_MS);
-    alarms.push(act);
+    timers.push(callback);
     return () => {};
   };
-  let left = 0;
+  let closedGenerators = 0;
   async function* blocks() {
     try {
       for (;;) yield new Uint8Array(1);
     } finally {
-      left++;
+      closedGenerators++;
     }
   }
   const backups = { inProgress: 0 };
   const service = { backup: blocks, access: { checkAccess: () => undefined } };
-  const parts = { deps: { after, nowMs: () => 0 }, service, backups };
-  const rest = { metrics: { request() {} }, longCalls: new Set() };
-  const context = { ...parts, ...rest } as unknown as GrpcContext;
-  const calls = Array.from({ length: BACKUPS_AT_ONCE_MAX }, idleCall);
+  const baseContext = { deps: { after, nowMs: () => 0 }, service, backups };
+  const extraContext = { metrics: { request() {} }, longCalls: new Set() };
+  const context = { ...baseContext, ...extraContext } as unknown as GrpcContext;
+  const calls = Array.from({ length: BACKUPS_AT_ONCE_MAX }, createStalledCall);
   for (const call of calls) expect(backup(context, call)).toBeUndefined();
-  expect(backup(context, idleCall())).toMatchObject({ code: 'OVERLOADED' });
-  await expect.poll(() => alarms.length).toBe(calls.length);
-  for (const alarm of alarms) alarm();
+  expect(backup(context, createStalledCall())).toMatchObject({ code: 'OVERLOADED' });
+  await expect.poll(() => timers.length).toBe(calls.length);
+  for (const fireTimer of timers) fireTimer();
   await expect.poll(() => backups.inProgress).toBe(0);
-  expect(left).toBe(calls.length);
-  for (const { ends } of calls) expect(ends[0]).toBe(status.DEADLINE_EXCEEDED);
+  expect(closedGenerators).toBe(calls.length);
+  for (const { statusCodes } of calls) expect(statusCodes[0]).toBe(status.DEADLINE_EXCEEDED);
 });
 
 test('a backup fails with NO_QUORUM when the member cannot confirm what was acknowledged', async () => {
@@ -90,5 +94,5 @@ test('a backup fails with NO_QUORUM when the member cannot confirm what was ackn
   await cluster.connect().create('/a', '');
   const [survivor, ...others] = cluster.members;
   for (const { name } of others) await cluster.kill(name);
-  await expect(begins(survivor!.endpoint)).rejects.toMatchObject({ code: 'NO_QUORUM' });
+  await expect(canStartBackup(survivor!.endpoint)).rejects.toMatchObject({ code: 'NO_QUORUM' });
 });

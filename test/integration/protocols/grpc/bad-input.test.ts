@@ -20,12 +20,12 @@ import {
 
 const { Tree, Catalog } = services;
 const thrower = useInvalidRequestSender();
-const of = thrower.sendMessage.bind(thrower);
-const raw = thrower.sendRaw.bind(thrower);
+const sendMessage = thrower.sendMessage.bind(thrower);
+const sendRaw = thrower.sendRaw.bind(thrower);
 const utf8 = (text: string): Buffer => Buffer.from(text, 'utf8');
 
 /** Returns all methods that take a single request rather than a request stream. */
-const methods = (): readonly Method<never, never>[] =>
+const listSingleRequestMethods = (): readonly Method<never, never>[] =>
   Object.values(services)
     .flatMap((service) => Object.values(service) as Method<never, never>[])
     .filter(({ requestStream }) => !requestStream);
@@ -34,26 +34,34 @@ describe('malformed gRPC requests', () => {
   it('F1: bytes that do not decode as the request type are rejected with PROTOCOL', async () => {
     const create = Tree.Create.requestSerialize({ path: '/f1', data: Buffer.alloc(50) });
     await expectErrorCodes([
-      ['truncated string', raw(Tree.Create, field(1, utf8('/f1')).subarray(0, 3)), 'PROTOCOL'],
-      ['truncated data', raw(Tree.Create, create.subarray(0, 20)), 'PROTOCOL'],
-      ['a number instead of a string', raw(Tree.Get, number(1, 3), utf8('/ab')), 'PROTOCOL'],
-      ['a string instead of a number', raw(Tree.Get, field(1, utf8('/')), field(3, utf8('7'))), 'PROTOCOL'],
-      ['a string instead of a message', raw(Tree.Transact, field(2, utf8('create'))), 'PROTOCOL'],
-      ['a number instead of a message', raw(Tree.Transact, number(1, 1)), 'PROTOCOL'],
-      ['field 0', raw(Tree.Get, number(0, 1)), 'PROTOCOL'],
-      ['wire type 7', raw(Tree.Get, Buffer.from([0x0f, 1])), 'PROTOCOL'],
-      ['an unterminated varint', raw(Tree.Get, Buffer.alloc(50, 0x80)), 'PROTOCOL'],
-      ['an empty message', raw(Tree.Get), 'INVALID_ARGUMENT'],
+      ['truncated string', sendRaw(Tree.Create, field(1, utf8('/f1')).subarray(0, 3)), 'PROTOCOL'],
+      ['truncated data', sendRaw(Tree.Create, create.subarray(0, 20)), 'PROTOCOL'],
+      ['a number instead of a string', sendRaw(Tree.Get, number(1, 3), utf8('/ab')), 'PROTOCOL'],
+      [
+        'a string instead of a number',
+        sendRaw(Tree.Get, field(1, utf8('/')), field(3, utf8('7'))),
+        'PROTOCOL',
+      ],
+      [
+        'a string instead of a message',
+        sendRaw(Tree.Transact, field(2, utf8('create'))),
+        'PROTOCOL',
+      ],
+      ['a number instead of a message', sendRaw(Tree.Transact, number(1, 1)), 'PROTOCOL'],
+      ['field 0', sendRaw(Tree.Get, number(0, 1)), 'PROTOCOL'],
+      ['wire type 7', sendRaw(Tree.Get, Buffer.from([0x0f, 1])), 'PROTOCOL'],
+      ['an unterminated varint', sendRaw(Tree.Get, Buffer.alloc(50, 0x80)), 'PROTOCOL'],
+      ['an empty message', sendRaw(Tree.Get), 'INVALID_ARGUMENT'],
       [
         'a message of another type',
-        raw(Tree.Create, Catalog.Register.requestSerialize({ address: 'b' })),
+        sendRaw(Tree.Create, Catalog.Register.requestSerialize({ address: 'b' })),
         'PROTOCOL',
       ],
     ]);
   });
 
   it('F1: every method rejects an undecodable request with PROTOCOL', async () => {
-    for (const method of methods())
+    for (const method of listSingleRequestMethods())
       expect([method.path, await thrower.send(method, Buffer.of(0x0f, 1))]).toEqual([
         method.path,
         'PROTOCOL',
@@ -62,26 +70,30 @@ describe('malformed gRPC requests', () => {
 
   it('F1: random bytes cause only client errors, never an internal error, in every method', async () => {
     const allowed = new Set(['PROTOCOL', 'INVALID_ARGUMENT', 'OK', 'NO_NODE', 'SESSION_EXPIRED']);
-    for (const method of methods()) {
-      const tries = Array.from({ length: 12 }, (_, i) =>
+    for (const method of listSingleRequestMethods()) {
+      const attempts = Array.from({ length: 12 }, (_, i) =>
         thrower.send(method, randomBytes(3 + i * 9)),
       );
-      for (const answer of await Promise.all(tries)) expect(allowed).toContain(answer);
+      for (const resultCode of await Promise.all(attempts)) expect(allowed).toContain(resultCode);
     }
   });
 
   it('F2: an oversized message is rejected in both unary and streaming calls', async () => {
-    const large = Buffer.alloc(REQUEST_BYTES_MAX + 128 * 1024);
+    const oversizedBody = Buffer.alloc(REQUEST_BYTES_MAX + 128 * 1024);
     await expectErrorCodes([
-      ['unary', raw(Tree.Create, large), 'RESOURCE_EXHAUSTED'],
-      ['8 MiB', raw(Tree.Create, Buffer.alloc(8 * 1024 * 1024)), 'RESOURCE_EXHAUSTED'],
-      ['streaming', raw(Tree.Watch, large), 'RESOURCE_EXHAUSTED'],
-      ['a path', of(Tree.Create, { path: `/${'x'.repeat(5_000)}` }), 'INVALID_ARGUMENT'],
-      ['a node', of(Tree.Create, { path: '/f2', data: Buffer.alloc(1_048_577) }), 'TOO_LARGE'],
+      ['unary', sendRaw(Tree.Create, oversizedBody), 'RESOURCE_EXHAUSTED'],
+      ['8 MiB', sendRaw(Tree.Create, Buffer.alloc(8 * 1024 * 1024)), 'RESOURCE_EXHAUSTED'],
+      ['streaming', sendRaw(Tree.Watch, oversizedBody), 'RESOURCE_EXHAUSTED'],
+      ['a path', sendMessage(Tree.Create, { path: `/${'x'.repeat(5_000)}` }), 'INVALID_ARGUMENT'],
+      [
+        'a node',
+        sendMessage(Tree.Create, { path: '/f2', data: Buffer.alloc(1_048_577) }),
+        'TOO_LARGE',
+      ],
     ]);
-    const talk = thrower.harness.stream();
-    talk.send(large);
-    expect((await talk.items.end())?.code).toBe(status.RESOURCE_EXHAUSTED);
+    const stream = thrower.harness.stream();
+    stream.send(oversizedBody);
+    expect((await stream.items.end())?.code).toBe(status.RESOURCE_EXHAUSTED);
   });
 
   it('F3: compressed messages are rejected without being decompressed', async () => {
@@ -100,15 +112,15 @@ describe('malformed gRPC requests', () => {
   });
 
   it('F4: deeply nested messages and protobuf groups are rejected', async () => {
-    let deep: Buffer = Buffer.alloc(0);
-    for (let i = 0; i < 5_000; i++) deep = field(2, deep);
+    let nestedMessage: Buffer = Buffer.alloc(0);
+    for (let i = 0; i < 5_000; i++) nestedMessage = field(2, nestedMessage);
     const group = (n: number) => Buffer.alloc(n, (15 << 3) | 3);
     await expectErrorCodes([
-      ['known fields', raw(Tree.Transact, deep), 'INVALID_ARGUMENT'],
-      ['unknown fields', raw(Tree.Get, field(99, deep)), 'INVALID_ARGUMENT'],
-      ['a group', raw(Tree.Get, field(1, utf8('/kept')), group(1)), 'PROTOCOL'],
-      ['100 000 groups', raw(Tree.Get, group(100_000)), 'PROTOCOL'],
-      ['a closed group', raw(Tree.Get, group(1), Buffer.from([(15 << 3) | 4])), 'PROTOCOL'],
+      ['known fields', sendRaw(Tree.Transact, nestedMessage), 'INVALID_ARGUMENT'],
+      ['unknown fields', sendRaw(Tree.Get, field(99, nestedMessage)), 'INVALID_ARGUMENT'],
+      ['a group', sendRaw(Tree.Get, field(1, utf8('/kept')), group(1)), 'PROTOCOL'],
+      ['100 000 groups', sendRaw(Tree.Get, group(100_000)), 'PROTOCOL'],
+      ['a closed group', sendRaw(Tree.Get, group(1), Buffer.from([(15 << 3) | 4])), 'PROTOCOL'],
     ]);
   });
 
@@ -125,19 +137,26 @@ describe('malformed gRPC requests', () => {
       expect(instances.map(({ id }) => id)).toEqual([name]);
     }
     await expectErrorCodes([
-      ['a tag', of(Catalog.Register, { ...instance, tags: proto }), 'INVALID_ARGUMENT'],
-      ['a tag', of(Catalog.Register, { ...instance, tags: { constructor: 'x' } }), 'OK'],
+      ['a tag', sendMessage(Catalog.Register, { ...instance, tags: proto }), 'INVALID_ARGUMENT'],
+      ['a tag', sendMessage(Catalog.Register, { ...instance, tags: { constructor: 'x' } }), 'OK'],
       [
         'a port',
-        of(Catalog.Register, { ...instance, ports: Object.fromEntries([['__proto__', 1]]) }),
+        sendMessage(Catalog.Register, {
+          ...instance,
+          ports: Object.fromEntries([['__proto__', 1]]),
+        }),
         'INVALID_ARGUMENT',
       ],
       [
         'a field',
-        of(Catalog.SetService, { service: 'f5', settings: { fields: proto } }),
+        sendMessage(Catalog.SetService, { service: 'f5', settings: { fields: proto } }),
         'INVALID_ARGUMENT',
       ],
-      ['a filter', of(Catalog.Instances, { service: 'f5', filter: { tags: proto } }), 'OK'],
+      [
+        'a filter',
+        sendMessage(Catalog.Instances, { service: 'f5', filter: { tags: proto } }),
+        'OK',
+      ],
       [
         'a header',
         thrower.send(Tree.Get, field(1, utf8('/kept')), { __proto__x: '1', constructor: '2' }),
@@ -157,27 +176,29 @@ describe('malformed gRPC requests', () => {
       number(13, 1),
     ];
     await expectErrorCodes([
-      ['a lone byte', raw(Tree.Create, path(0xc3, 0x28)), 'PROTOCOL'],
-      ['a truncated sequence', raw(Tree.Create, path(0xe2, 0x82)), 'PROTOCOL'],
-      ['overlong', raw(Tree.Create, path(0xc0, 0xaf)), 'PROTOCOL'],
-      ['overlong NUL', raw(Tree.Create, path(0xc0, 0x80)), 'PROTOCOL'],
-      ['a lone surrogate', raw(Tree.Create, path(0xed, 0xa0, 0x80)), 'PROTOCOL'],
+      ['a lone byte', sendRaw(Tree.Create, path(0xc3, 0x28)), 'PROTOCOL'],
+      ['a truncated sequence', sendRaw(Tree.Create, path(0xe2, 0x82)), 'PROTOCOL'],
+      ['overlong', sendRaw(Tree.Create, path(0xc0, 0xaf)), 'PROTOCOL'],
+      ['overlong NUL', sendRaw(Tree.Create, path(0xc0, 0x80)), 'PROTOCOL'],
+      ['a lone surrogate', sendRaw(Tree.Create, path(0xed, 0xa0, 0x80)), 'PROTOCOL'],
       [
         'a pair of surrogates',
-        raw(Tree.Create, path(0xed, 0xa0, 0xbd, 0xed, 0xb8, 0x80)),
+        sendRaw(Tree.Create, path(0xed, 0xa0, 0xbd, 0xed, 0xb8, 0x80)),
         'PROTOCOL',
       ],
-      ['above U+10FFFF', raw(Tree.Create, path(0xf4, 0x90, 0x80, 0x80)), 'PROTOCOL'],
-      ['0xff', raw(Tree.Create, path(0xff)), 'PROTOCOL'],
-      ['in a name', raw(Catalog.Register, ...name(0x61, 0xc0, 0xaf)), 'PROTOCOL'],
-      ['in a tag', raw(Catalog.Register, field(8, field(1, Buffer.from([0xff])))), 'PROTOCOL'],
-      ['beyond the BMP', of(Tree.Create, { path: '/\u{1f600}' }), 'INVALID_ARGUMENT'],
-      ['a BOM before a path', of(Tree.Create, { path: '\ufeff/f6' }), 'INVALID_ARGUMENT'],
+      ['above U+10FFFF', sendRaw(Tree.Create, path(0xf4, 0x90, 0x80, 0x80)), 'PROTOCOL'],
+      ['0xff', sendRaw(Tree.Create, path(0xff)), 'PROTOCOL'],
+      ['in a name', sendRaw(Catalog.Register, ...name(0x61, 0xc0, 0xaf)), 'PROTOCOL'],
+      ['in a tag', sendRaw(Catalog.Register, field(8, field(1, Buffer.from([0xff])))), 'PROTOCOL'],
+      ['beyond the BMP', sendMessage(Tree.Create, { path: '/\u{1f600}' }), 'INVALID_ARGUMENT'],
+      ['a BOM before a path', sendMessage(Tree.Create, { path: '\ufeff/f6' }), 'INVALID_ARGUMENT'],
     ]);
     const bom = '\ufeffweb';
     await thrower.harness.call(Catalog.Register, { service: bom, id: bom, port: 1, static: true });
-    const { services: known } = await thrower.harness.call(Catalog.Services, { after: 'web' });
-    expect(known.map(({ service }) => service)).toContain(bom);
+    const { services: listedServices } = await thrower.harness.call(Catalog.Services, {
+      after: 'web',
+    });
+    expect(listedServices.map(({ service }) => service)).toContain(bom);
     const plain = await thrower.harness.call(Catalog.Instances, { service: 'web' });
     expect(plain.instances).toEqual([]);
   });
@@ -191,10 +212,10 @@ describe('sustained malformed input', () => {
       Buffer.alloc(512 * 1024, (15 << 3) | 3),
       field(1, Buffer.alloc(1024 * 1024, 0xc0)),
     ];
-    const round = () => Promise.all(bodies.map((body) => raw(Tree.Create, body)));
-    for (let i = 0; i < 10; i++) await round();
-    const before = process.memoryUsage().rss;
-    for (let i = 0; i < 30; i++) await round();
-    expect(process.memoryUsage().rss - before).toBeLessThan(96 * 1024 * 1024);
+    const sendBatch = () => Promise.all(bodies.map((body) => sendRaw(Tree.Create, body)));
+    for (let i = 0; i < 10; i++) await sendBatch();
+    const rssBefore = process.memoryUsage().rss;
+    for (let i = 0; i < 30; i++) await sendBatch();
+    expect(process.memoryUsage().rss - rssBefore).toBeLessThan(96 * 1024 * 1024);
   });
 });

@@ -22,14 +22,14 @@ async function start(maxConnections: number): Promise<Harness> {
 }
 
 /** Creates a client with its own connection. */
-function another(harness: Harness): Client {
+function createClient(harness: Harness): Client {
   const options = { 'grpc.use_local_subchannel_pool': 1, 'grpc.enable_retries': 0 };
   const client = new Client(harness.address, credentials.createInsecure(), options);
   cleanups.push(() => client.close());
   return client;
 }
 
-function ask(client: Client): Promise<ServiceError | undefined> {
+function requestStatus(client: Client): Promise<ServiceError | undefined> {
   const { path, requestSerialize, responseDeserialize } = services.Cluster.Status;
   return new Promise((resolve) => {
     const deadline = { deadline: Date.now() + 5_000 };
@@ -45,66 +45,70 @@ function ask(client: Client): Promise<ServiceError | undefined> {
   });
 }
 
-const countsOf = ({ member }: Harness) => member.service.connections;
+const getConnectionStats = ({ member }: Harness) => member.service.connections;
 
 test('a connection beyond the limit gets OVERLOADED with a retry delay, and existing connections keep working', async () => {
   const harness = await start(2);
-  const [first, second, third] = [another(harness), another(harness), another(harness)];
-  expect(await ask(first)).toBeUndefined();
-  expect(await ask(second)).toBeUndefined();
-  const error = await ask(third);
+  const [first, second, third] = [
+    createClient(harness),
+    createClient(harness),
+    createClient(harness),
+  ];
+  expect(await requestStatus(first)).toBeUndefined();
+  expect(await requestStatus(second)).toBeUndefined();
+  const error = await requestStatus(third);
   expect(error?.code).toBe(status.RESOURCE_EXHAUSTED);
   const [bytes] = error!.metadata.get(ERROR_TRAILER);
   const detail = codec('ErrorDetail').decode(bytes as Buffer);
   expect(detail).toMatchObject({ code: 'OVERLOADED', retryAfterMs: 250 });
-  expect(await ask(first)).toBeUndefined();
-  expect(countsOf(harness)).toMatchObject({ current: 2, limit: 2, opened: 2 });
-  expect(countsOf(harness).refused).toBeGreaterThan(0);
+  expect(await requestStatus(first)).toBeUndefined();
+  expect(getConnectionStats(harness)).toMatchObject({ current: 2, limit: 2, opened: 2 });
+  expect(getConnectionStats(harness).refused).toBeGreaterThan(0);
   expect(harness.member.service.status().connections).toBe(2);
 });
 
 test('a new connection is accepted once a connection slot is freed', async () => {
   const harness = await start(1);
-  const first = another(harness);
-  expect(await ask(first)).toBeUndefined();
+  const first = createClient(harness);
+  expect(await requestStatus(first)).toBeUndefined();
   first.close();
-  await eventually(() => countsOf(harness).current === 0);
-  expect(await ask(another(harness))).toBeUndefined();
-  expect(countsOf(harness).opened).toBe(2);
+  await eventually(() => getConnectionStats(harness).current === 0);
+  expect(await requestStatus(createClient(harness))).toBeUndefined();
+  expect(getConnectionStats(harness).opened).toBe(2);
 });
 
 test('connection traffic counters keep their totals after the connections close', async () => {
   const harness = await start(5);
-  const client = another(harness);
-  await ask(client);
-  const during = countsOf(harness).traffic();
-  expect(during.received).toBeGreaterThan(50);
-  expect(during.sent).toBeGreaterThan(50);
+  const client = createClient(harness);
+  await requestStatus(client);
+  const trafficWhileOpen = getConnectionStats(harness).traffic();
+  expect(trafficWhileOpen.received).toBeGreaterThan(50);
+  expect(trafficWhileOpen.sent).toBeGreaterThan(50);
   client.close();
-  await eventually(() => countsOf(harness).current === 0);
-  const after = countsOf(harness).traffic();
-  expect(after.received).toBeGreaterThanOrEqual(during.received);
-  expect(after.sent).toBeGreaterThanOrEqual(during.sent);
+  await eventually(() => getConnectionStats(harness).current === 0);
+  const trafficAfterClose = getConnectionStats(harness).traffic();
+  expect(trafficAfterClose.received).toBeGreaterThanOrEqual(trafficWhileOpen.received);
+  expect(trafficAfterClose.sent).toBeGreaterThanOrEqual(trafficWhileOpen.sent);
 });
 
 test('a flood of idle connections beyond the limit is closed promptly without affecting other clients', async () => {
   const harness = await start(1);
-  const client = another(harness);
-  await ask(client);
+  const client = createClient(harness);
+  await requestStatus(client);
   const port = Number(harness.address.split(':')[1]);
   const count = 3 * CONNECTIONS_REFUSED_AT_ONCE_MAX;
   const sockets = Array.from({ length: count }, () => connect(port, '127.0.0.1'));
   cleanups.push(() => sockets.forEach((socket) => void socket.destroy()));
-  let open = count;
-  for (const socket of sockets) watchEnd(socket, () => open--);
-  await eventually(() => open <= CONNECTIONS_REFUSED_AT_ONCE_MAX);
-  await eventually(() => open === 0);
-  expect(await ask(client)).toBeUndefined();
-  expect(countsOf(harness)).toMatchObject({ current: 1, opened: 1, refused: count });
+  let openCount = count;
+  for (const socket of sockets) onSocketClose(socket, () => openCount--);
+  await eventually(() => openCount <= CONNECTIONS_REFUSED_AT_ONCE_MAX);
+  await eventually(() => openCount === 0);
+  expect(await requestStatus(client)).toBeUndefined();
+  expect(getConnectionStats(harness)).toMatchObject({ current: 1, opened: 1, refused: count });
 });
 
-function watchEnd(socket: Socket, ended: () => void): void {
+function onSocketClose(socket: Socket, onClose: () => void): void {
   socket.on('error', () => {});
   socket.on('data', () => {});
-  socket.once('close', ended);
+  socket.once('close', onClose);
 }

@@ -34,7 +34,7 @@ function frame(type: number, flags: number, stream: number, payload: Buffer): Bu
   return Buffer.concat([head, payload]);
 }
 
-async function open(): Promise<Socket> {
+async function openSocket(): Promise<Socket> {
   const [host, port] = harness.address.split(':');
   const socket = connect(Number(port), host);
   socket.on('error', () => {});
@@ -44,7 +44,7 @@ async function open(): Promise<Socket> {
 
 /** Sends, and waits until the member has closed the connection. */
 async function sendUntilClosed(...parts: Buffer[]): Promise<void> {
-  const socket = await open();
+  const socket = await openSocket();
   let isClosed = false;
   socket.on('close', () => {
     isClosed = true;
@@ -78,7 +78,7 @@ describe('raw bytes sent to the gRPC port', () => {
   it('random bytes after the HTTP/2 preface do not affect the member', async () => {
     const samples = fc.sample(fc.uint8Array({ minLength: 9, maxLength: 400 }), 40);
     for (const bytes of samples) {
-      const socket = await open();
+      const socket = await openSocket();
       socket.write(PREFACE);
       socket.write(SETTINGS);
       socket.write(bytes);
@@ -92,23 +92,25 @@ it('requests beyond a connection’s budget for incomplete requests are rejected
   session.on('error', () => {});
   const headers = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
   const head = Buffer.from([0, 0, 0x17, 0, 0]);
-  const refused: unknown[] = [];
+  const rejectedStatuses: unknown[] = [];
   const streams = Array.from({ length: 60 }, () => {
     const stream = session.request({ ...headers, ':path': services.Tree.Set.path });
     stream.on('error', () => {});
-    stream.on('response', (answer) => refused.push(answer['grpc-status']));
+    stream.on('response', (responseHeaders) =>
+      rejectedStatuses.push(responseHeaders['grpc-status']),
+    );
     stream.resume();
     stream.write(Buffer.concat([head, Buffer.alloc(0x160000)]));
     return stream;
   });
   // 46 of the 60 requests fit into the per-connection budget for incomplete requests.
-  await eventually(() => refused.length === 14);
-  expect(new Set(refused)).toEqual(new Set([String(status.RESOURCE_EXHAUSTED)]));
+  await eventually(() => rejectedStatuses.length === 14);
+  expect(new Set(rejectedStatuses)).toEqual(new Set([String(status.RESOURCE_EXHAUSTED)]));
   for (const stream of streams) stream.close();
-  const again = session.request({ ...headers, ':path': services.Cluster.Status.path });
-  again.end(Buffer.alloc(5));
-  again.resume();
-  const [answer] = (await once(again, 'response')) as [Record<string, unknown>];
-  expect(answer[':status']).toBe(200);
+  const statusRequest = session.request({ ...headers, ':path': services.Cluster.Status.path });
+  statusRequest.end(Buffer.alloc(5));
+  statusRequest.resume();
+  const [responseHeaders] = (await once(statusRequest, 'response')) as [Record<string, unknown>];
+  expect(responseHeaders[':status']).toBe(200);
   session.destroy();
 });

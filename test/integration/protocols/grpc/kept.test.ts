@@ -19,51 +19,52 @@ const { cluster, callers, call, waitForDeparture } = useTtlCluster();
 
 describe('a renewed TTL registration', () => {
   test('a TTL registration can be renewed through any member, and expires when renewals stop', async () => {
-    const said = { ...WEB, service: 'lasting' };
-    const { instance, renewAfterMs } = await call(Catalog.RegisterTtl, said);
+    const request = { ...WEB, service: 'lasting' };
+    const { instance, renewAfterMs } = await call(Catalog.RegisterTtl, request);
     expect(renewAfterMs).toBe(Math.floor(TTL_MS / 3));
     for (let i = 0; i < 2 * callers.length; i++) {
       await new Promise((resolve) => setTimeout(resolve, renewAfterMs));
-      const again = await call(Catalog.RegisterTtl, said);
-      expect(again.instance).toEqual(instance);
+      const renewal = await call(Catalog.RegisterTtl, request);
+      expect(renewal.instance).toEqual(instance);
     }
     expect((await call(Catalog.Departures, { service: 'lasting' })).departures).toEqual([]);
     expect(await waitForDeparture('lasting')).toMatchObject({ reason: 'expired' });
   });
 
   test('renewing an unchanged TTL registration writes no log entries', async () => {
-    const said = { ...LONG_TTL_WEB, service: 'quiet' };
-    const { instance } = await call(Catalog.RegisterTtl, said);
+    const request = { ...LONG_TTL_WEB, service: 'quiet' };
+    const { instance } = await call(Catalog.RegisterTtl, request);
     // Renew once through each member, so that all of them know the registration.
-    for (const _ of callers) await call(Catalog.RegisterTtl, said);
+    for (const _ of callers) await call(Catalog.RegisterTtl, request);
     const leader = await cluster().leader();
-    const at = cluster().members.findIndex(({ name }) => name === leader);
-    const log = async () => (await callOn(callers[at]!, Cluster.Status, {})).appliedIndex;
-    const entriesOf = async (act: () => Promise<unknown>) => {
-      const before = await log();
-      await act();
-      return (await log()) - before;
+    const leaderIndex = cluster().members.findIndex(({ name }) => name === leader);
+    const getAppliedIndex = async () =>
+      (await callOn(callers[leaderIndex]!, Cluster.Status, {})).appliedIndex;
+    const countLogEntries = async (action: () => Promise<unknown>) => {
+      const indexBefore = await getAppliedIndex();
+      await action();
+      return (await getAppliedIndex()) - indexBefore;
     };
-    const again = await entriesOf(async () => {
+    const entriesWritten = await countLogEntries(async () => {
       for (let i = 0; i < 30; i++)
-        expect((await call(Catalog.RegisterTtl, said)).instance).toEqual(instance);
+        expect((await call(Catalog.RegisterTtl, request)).instance).toEqual(instance);
     });
     // The leader may append its own digest markers during this time.
-    expect(again).toBeLessThanOrEqual(2);
+    expect(entriesWritten).toBeLessThanOrEqual(2);
   });
 
   test('renewing a TTL registration with a shorter TTL applies the new TTL', async () => {
-    const said = { ...LONG_TTL_WEB, service: 'patient' };
-    await call(Catalog.RegisterTtl, said);
-    await call(Catalog.RegisterTtl, { ...said, ttlMs: TTL_MS });
+    const request = { ...LONG_TTL_WEB, service: 'patient' };
+    await call(Catalog.RegisterTtl, request);
+    await call(Catalog.RegisterTtl, { ...request, ttlMs: TTL_MS });
     expect(await waitForDeparture('patient')).toMatchObject({ reason: 'expired' });
   });
 });
 
 test('a TTL registration survives the loss of the member that accepted it', async () => {
-  const own = await startTestCluster({ seed: 2 });
-  onTestFinished(() => own.close());
-  const clients = own.members.map(({ name, endpoint }) => {
+  const dedicatedCluster = await startTestCluster({ seed: 2 });
+  onTestFinished(() => dedicatedCluster.close());
+  const clients = dedicatedCluster.members.map(({ name, endpoint }) => {
     return { name, client: new Client(endpoint, credentials.createInsecure()) };
   });
   onTestFinished(() => {
@@ -71,8 +72,8 @@ test('a TTL registration survives the loss of the member that accepted it', asyn
   });
   const [first, second, third] = clients as [(typeof clients)[0], ...typeof clients];
   const { instance } = await callOn(first.client, Catalog.RegisterTtl, WEB);
-  await own.kill(first.name);
-  await own.leader();
+  await dedicatedCluster.kill(first.name);
+  await dedicatedCluster.leader();
   for (const { client } of [second!, third!, second!, third!]) {
     await new Promise((resolve) => setTimeout(resolve, TTL_MS / 2));
     expect((await callOn(client, Catalog.RegisterTtl, WEB)).instance).toEqual(instance);

@@ -8,19 +8,22 @@ import { Harness } from '../../../support/protocols/grpc/harness.js';
 
 it('a member that shuts down ends its streams with a retryable UNAVAILABLE, expires no session, and exits in time', async () => {
   const harness = await Harness.start({ time: systemTime });
-  const talk = harness.stream();
+  const stream = harness.stream();
   const open = { secret: Buffer.alloc(16, 1), graceMs: 250 };
-  talk.send({ operations: [{ id: 1, open }] });
-  const { session } = (await talk.response(1)).open!;
+  stream.send({ operations: [{ id: 1, open }] });
+  const { session } = (await stream.response(1)).open!;
   const watch = harness.openServerStream(services.Tree.Watch, { path: '/' });
-  const hold = harness.openServerStream(services.Catalog.RegisterStream, { service: 'l', port: 1 });
-  await hold.next();
+  const registrationStream = harness.openServerStream(services.Catalog.RegisterStream, {
+    service: 'l',
+    port: 1,
+  });
+  await registrationStream.next();
   const startedAt = performance.now();
   const stopped = harness.stop();
-  for (const call of [talk.items, watch, hold]) {
-    const end = await call.end();
-    expect(end?.code).toBe(status.UNAVAILABLE);
-    expect(end?.detail).toMatchObject({ code: 'UNAVAILABLE', retryable: true });
+  for (const call of [stream.items, watch, registrationStream]) {
+    const endStatus = await call.end();
+    expect(endStatus?.code).toBe(status.UNAVAILABLE);
+    expect(endStatus?.detail).toMatchObject({ code: 'UNAVAILABLE', retryable: true });
   }
   await stopped;
   expect(session).toBeGreaterThan(0);
@@ -30,10 +33,10 @@ it('a member that shuts down ends its streams with a retryable UNAVAILABLE, expi
 it('a hanging client that never closes its connection does not delay member shutdown', async () => {
   const harness = await Harness.start({ time: systemTime });
   const [host, port] = harness.address.split(':');
-  const hung = connect({ host: host!, port: Number(port), allowHalfOpen: true });
-  onTestFinished(() => void hung.destroy());
-  await once(hung, 'connect');
-  hung.pause();
+  const hangingSocket = connect({ host: host!, port: Number(port), allowHalfOpen: true });
+  onTestFinished(() => void hangingSocket.destroy());
+  await once(hangingSocket, 'connect');
+  hangingSocket.pause();
   const startedAt = performance.now();
   await harness.stop();
   expect(performance.now() - startedAt).toBeLessThan(5_000);

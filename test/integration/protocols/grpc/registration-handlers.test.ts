@@ -16,59 +16,76 @@ async function setUp(members: 1 | 3) {
   const client = cluster.connect({ timeoutMs: 20_000 });
   const caller = new Client(cluster.endpoints[0]!, credentials.createInsecure());
   onTestFinished(() => caller.close());
-  const hold = (id: string, port: number, graceMs = 2_000, sessionTimeoutMs = 60_000) => {
+  const registerStream = (id: string, port: number, graceMs = 2_000, sessionTimeoutMs = 60_000) => {
     const { path, requestSerialize, responseDeserialize } = services.Catalog.RegisterStream;
-    const place = { service: 'held', id, port, address: '10.0.0.1' };
-    const terms = { ...place, label: 'holder', sessionTimeoutMs, graceMs };
-    const call = caller.makeServerStreamRequest(path, requestSerialize, responseDeserialize, terms);
+    const instanceFields = { service: 'held', id, port, address: '10.0.0.1' };
+    const request = { ...instanceFields, label: 'holder', sessionTimeoutMs, graceMs };
+    const call = caller.makeServerStreamRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      request,
+    );
     const ended = new Promise<void>((resolve) => call.on('error', () => resolve()));
     call.on('data', () => undefined);
     return { call, ended };
   };
-  const held = async () => {
-    let found = 0;
-    for await (const { label } of client.admin.sessions()) if (label === 'holder') found++;
-    return found;
+  const countSessions = async () => {
+    let count = 0;
+    for await (const { label } of client.admin.sessions()) if (label === 'holder') count++;
+    return count;
   };
-  return { cluster, client, caller, hold, held };
+  return { cluster, client, caller, registerStream, countSessions };
 }
 
 test('a stream-bound registration started without a quorum has exactly one session after the quorum returns', async () => {
-  const { cluster, client, hold, held } = await setUp(3);
+  const { cluster, client, registerStream, countSessions } = await setUp(3);
   const [, second, third] = cluster.members.map(({ name }) => name);
   for (const name of [second!, third!]) cluster.pause(name);
-  const holds = ['a', 'b', 'c'].map((id, i) => hold(id, i + 1));
+  const streams = ['a', 'b', 'c'].map((id, i) => registerStream(id, i + 1));
   // Wait longer than a member's default request timeout.
   await new Promise((resolve) => setTimeout(resolve, 7_000));
   for (const name of [second!, third!]) cluster.resume(name);
-  await until(async () => (await client.instances('held')).instances.length === 3, 'all instances are registered');
-  expect(await held()).toBe(3);
-  for (const { call } of holds) call.cancel();
+  await until(
+    async () => (await client.instances('held')).instances.length === 3,
+    'all instances are registered',
+  );
+  expect(await countSessions()).toBe(3);
+  for (const { call } of streams) call.cancel();
 });
 
 test('a stream-bound registration survives a loss of quorum that outlasts its session timeout', async () => {
-  const { cluster, client, hold } = await setUp(3);
+  const { cluster, client, registerStream } = await setUp(3);
   const timeoutMs = 3_000;
-  const { call } = hold('a', 1, 2_000, timeoutMs);
-  const list = async () => (await client.instances('held')).instances;
-  const { incarnation } = await until(async () => (await list())[0], 'the instance is registered');
-  const others = cluster.members.slice(1).map(({ name }) => name);
-  for (const name of others) cluster.pause(name);
+  const { call } = registerStream('a', 1, 2_000, timeoutMs);
+  const listInstances = async () => (await client.instances('held')).instances;
+  const { incarnation } = await until(
+    async () => (await listInstances())[0],
+    'the instance is registered',
+  );
+  const otherMembers = cluster.members.slice(1).map(({ name }) => name);
+  for (const name of otherMembers) cluster.pause(name);
   await sleep(2 * timeoutMs);
-  for (const name of others) cluster.resume(name);
-  await list();
+  for (const name of otherMembers) cluster.resume(name);
+  await listInstances();
   await sleep(timeoutMs + 1_000);
-  expect(await list()).toMatchObject([{ id: 'a', incarnation }]);
+  expect(await listInstances()).toMatchObject([{ id: 'a', incarnation }]);
   expect(await client.admin.departures('held')).toEqual([]);
   call.cancel();
 });
 
 test('rejected stream-bound registrations leave no session behind', async () => {
-  const { client, hold, held } = await setUp(1);
-  const { call } = hold('x', 1);
-  await until(async () => (await client.instances('held')).instances.length === 1, 'the instance is registered');
-  for (let port = 2; port < 7; port++) await hold('x', port, 0).ended;
-  await until(async () => (await held()) === 1, 'only the session of the first registration is left');
+  const { client, registerStream, countSessions } = await setUp(1);
+  const { call } = registerStream('x', 1);
+  await until(
+    async () => (await client.instances('held')).instances.length === 1,
+    'the instance is registered',
+  );
+  for (let port = 2; port < 7; port++) await registerStream('x', port, 0).ended;
+  await until(
+    async () => (await countSessions()) === 1,
+    'only the session of the first registration is left',
+  );
   const departures = await client.admin.departures('held');
   expect(departures).toEqual([]);
   call.cancel();
@@ -83,31 +100,36 @@ test('a client with only the register permission can use RegisterStream and is n
   await admin.admin.access.setMode('enforce');
   const metadata = new Metadata();
   metadata.set('authorization', `Bearer ${token}`);
-  const hold = (place: object) => {
+  const registerStream = (instanceFields: object) => {
     const { path, requestSerialize, responseDeserialize } = services.Catalog.RegisterStream;
-    const terms = { service: 'web-pay', address: '10.0.0.1', sessionTimeoutMs: 60_000, ...place };
+    const request = {
+      service: 'web-pay',
+      address: '10.0.0.1',
+      sessionTimeoutMs: 60_000,
+      ...instanceFields,
+    };
     const call = caller.makeServerStreamRequest(
       path,
       requestSerialize,
       responseDeserialize,
-      terms,
+      request,
       metadata,
     );
-    const said: Record<string, unknown>[] = [];
-    call.on('data', (message) => said.push(message));
+    const messages: Record<string, unknown>[] = [];
+    call.on('data', (message) => messages.push(message));
     const ended = new Promise<ServiceError>((resolve) => call.on('error', resolve));
-    return { call, said, ended };
+    return { call, messages, ended };
   };
-  const first = hold({ id: 'a', port: 1 });
-  await until(() => first.said.length > 0, 'the instance is registered');
+  const first = registerStream({ id: 'a', port: 1 });
+  await until(() => first.messages.length > 0, 'the instance is registered');
   await admin.admin.drain('web-pay', 'a');
-  await until(() => first.said.length > 1, 'the stream reports the drain');
-  const second = hold({ id: 'a', port: 2, takeover: true });
+  await until(() => first.messages.length > 1, 'the stream reports the drain');
+  const second = registerStream({ id: 'a', port: 2, takeover: true });
   await until(
-    () => first.said.at(-1)!.status === RegistrationStatus.REPLACED,
+    () => first.messages.at(-1)!.status === RegistrationStatus.REPLACED,
     'the stream reports the replacement',
   );
-  expect(first.said.at(-1)).toMatchObject({ instance: { address: '10.0.0.1', port: 2 } });
+  expect(first.messages.at(-1)).toMatchObject({ instance: { address: '10.0.0.1', port: 2 } });
   await admin.deregister('web-pay', 'a');
   const [detail] = (await second.ended).metadata.get(ERROR_TRAILER);
   expect(codec('ErrorDetail').decode(detail as Buffer).code).toBe('DEREGISTERED');

@@ -22,11 +22,11 @@ afterAll(async () => {
 });
 
 function watch(path: string) {
-  return ask('/rollcall.v1.Tree/Watch', codec('WatchRequest').encode({ path }));
+  return startCall('/rollcall.v1.Tree/Watch', codec('WatchRequest').encode({ path }));
 }
 
 /** Starts a raw gRPC call. Its response stays unread until a data listener is attached. */
-function ask(method: string, body: Buffer) {
+function startCall(method: string, body: Buffer) {
   const head = Buffer.alloc(5);
   head.writeUInt32BE(body.length, 1);
   const headers = { 'content-type': 'application/grpc+proto', te: 'trailers' };
@@ -44,27 +44,27 @@ test('many unread watches on one connection all receive the latest value once th
   await harness.call(services.Tree.Create, { path: '/large' });
   const calls = Array.from({ length: 60 }, () => watch('/large'));
   await eventually(() => harness.member.service.status().watches === 60);
-  const last = Buffer.alloc(300_000, 'z');
+  const finalValue = Buffer.alloc(300_000, 'z');
   for (const fill of ['x', 'y'])
     await harness.call(services.Tree.Set, { path: '/large', data: Buffer.alloc(300_000, fill) });
-  await harness.call(services.Tree.Set, { path: '/large', data: last });
-  let whole = 0;
-  const end = last.subarray(0, 1_000);
+  await harness.call(services.Tree.Set, { path: '/large', data: finalValue });
+  let completeCount = 0;
+  const finalValuePrefix = finalValue.subarray(0, 1_000);
   for (const call of calls) {
-    let isWhole = false;
+    let isComplete = false;
     call.on('data', (bytes: Buffer) => {
-      if (!isWhole && bytes.includes(end)) whole++;
-      isWhole ||= bytes.includes(end);
+      if (!isComplete && bytes.includes(finalValuePrefix)) completeCount++;
+      isComplete ||= bytes.includes(finalValuePrefix);
     });
   }
-  await eventually(() => whole === 60);
+  await eventually(() => completeCount === 60);
 });
 
 /**
  * Returns the ArrayBuffer memory of this process, which also runs the member, after a garbage
  * collection.
  */
-function heldBytes(): number {
+function measureBufferBytes(): number {
   setFlagsFromString('--expose-gc');
   runInNewContext('gc')();
   return process.memoryUsage().arrayBuffers;
@@ -73,22 +73,22 @@ function heldBytes(): number {
 test('unread unary responses use bounded memory, do not block writes, and all arrive once the client reads', async () => {
   const data = Buffer.alloc(1_000_000, 'x');
   await harness.call(services.Tree.Create, { path: '/heavy', data });
-  const before = heldBytes();
+  const bytesBefore = measureBufferBytes();
   const get = codec('GetRequest').encode({ path: '/heavy' });
-  const calls = Array.from({ length: 100 }, () => ask('/rollcall.v1.Tree/Get', get));
+  const calls = Array.from({ length: 100 }, () => startCall('/rollcall.v1.Tree/Get', get));
   await new Promise((resolve) => calls[0]!.once('response', resolve));
   // Later calls on the same connection still get responses. Once they do, the member has processed
   // the earlier reads.
   const create = codec('CreateRequest').encode({ path: '/beside' });
   for (let i = 0; i < 20; i++) {
-    const change = ask('/rollcall.v1.Tree/Create', create);
-    await new Promise((resolve) => change.once('end', resolve).resume());
+    const writeCall = startCall('/rollcall.v1.Tree/Create', create);
+    await new Promise((resolve) => writeCall.once('end', resolve).resume());
   }
-  expect(heldBytes() - before).toBeLessThan(6 * CONNECTION_UNSENT_BYTES_MAX);
+  expect(measureBufferBytes() - bytesBefore).toBeLessThan(6 * CONNECTION_UNSENT_BYTES_MAX);
   const lengths = await Promise.all(
     calls.map(async (call) => {
       let length = 0;
-      for await (const piece of call) length += (piece as Buffer).length;
+      for await (const chunk of call) length += (chunk as Buffer).length;
       return length;
     }),
   );
@@ -98,14 +98,14 @@ test('unread unary responses use bounded memory, do not block writes, and all ar
 test('when the member’s send budget is exceeded, only the client that does not read is disconnected', async () => {
   const { sendBufferBudget } = harness.member.service.connections;
   await harness.call(services.Tree.Create, { path: '/big', data: Buffer.alloc(900_000, 'x') });
-  const idle = connect(`http://${harness.address}`);
-  await new Promise((resolve) => idle.once('connect', resolve));
-  ask('/rollcall.v1.Tree/Get', codec('GetRequest').encode({ path: '/big' }));
+  const idleSession = connect(`http://${harness.address}`);
+  await new Promise((resolve) => idleSession.once('connect', resolve));
+  startCall('/rollcall.v1.Tree/Get', codec('GetRequest').encode({ path: '/big' }));
   await eventually(() => sendBufferBudget.used > 0);
   sendBufferBudget.used += sendBufferBudget.limit;
   await eventually(() => session.destroyed);
   sendBufferBudget.used -= sendBufferBudget.limit;
   await eventually(() => sendBufferBudget.used === 0);
-  expect(idle.destroyed).toBe(false);
-  idle.destroy();
+  expect(idleSession.destroyed).toBe(false);
+  idleSession.destroy();
 });

@@ -26,17 +26,17 @@ async function connect(path: string) {
   const client = new Client(proxy.address, credentials.createInsecure(), {
     'grpc.use_local_subchannel_pool': 1,
   });
-  const talk = harness.stream(client);
+  const stream = harness.stream(client);
   const secret = Buffer.from(path.padEnd(16));
-  talk.send({ operations: [{ id: 1, open: { secret, timeoutMs: 10_000, graceMs: 250 } }] });
-  await talk.response(1);
-  talk.send({
+  stream.send({ operations: [{ id: 1, open: { secret, timeoutMs: 10_000, graceMs: 250 } }] });
+  await stream.response(1);
+  stream.send({
     operations: [
       { id: 2, seq: 1, create: { path, kind: 1 } },
       { id: 3, watch: { path } },
     ],
   });
-  await talk.response(2);
+  await stream.response(2);
   return client;
 }
 
@@ -55,21 +55,21 @@ it('a connection that misses keepalive pings is dropped without starting the ses
 });
 
 it('a member whose own event loop stalls does not drop idle connections for a missed ping', async () => {
-  const quiet = `
+  const idleClientSource = `
     const { parentPort, workerData } = require('node:worker_threads');
     const session = require('node:http2').connect(workerData);
     session.on('error', () => {}).on('close', () => parentPort.postMessage('closed'));
     session.on('connect', () => parentPort.postMessage(session.socket.localPort));
   `;
   const workerData = `http://${harness.address}`;
-  const client = new Worker(quiet, { eval: true, workerData });
+  const client = new Worker(idleClientSource, { eval: true, workerData });
   onTestFinished(async () => void (await client.terminate()));
   const [port] = await once(client, 'message');
-  const said: string[] = [];
-  client.on('message', (text: string) => said.push(text));
+  const messages: string[] = [];
+  client.on('message', (text: string) => messages.push(text));
   await stallAtPing(harness.address, 600, port);
   await new Promise((resolve) => setTimeout(resolve, 100));
-  expect(said).toEqual([]);
+  expect(messages).toEqual([]);
 });
 
 it('closing a connection starts the session’s grace period', async () => {
@@ -91,56 +91,60 @@ it('a client that ends its streams without an error starts the grace period of e
     });
     call.on('error', () => {});
     call.resume();
-    const terms = { service: 'g', id, port: 1, sessionTimeoutMs: 60_000, graceMs: 250 };
-    const body = codec('RegisterStreamRequest').encode(terms);
+    const request = { service: 'g', id, port: 1, sessionTimeoutMs: 60_000, graceMs: 250 };
+    const body = codec('RegisterStreamRequest').encode(request);
     const head = Buffer.alloc(5);
     head.writeUInt32BE(body.length, 1);
     call.end(Buffer.concat([head, body]));
   }
   // Losing three instances at once triggers self-preservation, so they stay listed as suspects
   // without their sessions.
-  const held = async () => {
+  const countLiveInstances = async () => {
     const { instances } = await harness.call(services.Catalog.Instances, { service: 'g' });
     return instances.filter(({ suspect }) => !suspect).length;
   };
-  while ((await held()) < 3);
+  while ((await countLiveInstances()) < 3);
   session.destroy();
-  while ((await held()) > 0);
+  while ((await countLiveInstances()) > 0);
 });
 
 it('the member sends keepalive pings only on idle connections', async () => {
-  const pings = async (speak: (session: ClientHttp2Session) => void) => {
+  const countPings = async (sendTraffic: (session: ClientHttp2Session) => void) => {
     const session = connectHttp2(`http://${harness.address}`);
     let count = 0;
     session.on('ping', () => count++);
-    const speaking = setInterval(() => speak(session), 20);
+    const trafficTimer = setInterval(() => sendTraffic(session), 20);
     await new Promise((resolve) => setTimeout(resolve, 700));
-    clearInterval(speaking);
+    clearInterval(trafficTimer);
     session.destroy();
     return count;
   };
-  const [ofQuiet, ofSpeaking] = await Promise.all([
-    pings(() => {}),
-    pings((session) => void session.ping(() => {})),
+  const [idlePings, activePings] = await Promise.all([
+    countPings(() => {}),
+    countPings((session) => void session.ping(() => {})),
   ]);
-  expect(ofQuiet).toBeGreaterThan(1);
-  expect(ofSpeaking).toBe(0);
+  expect(idlePings).toBeGreaterThan(1);
+  expect(activePings).toBe(0);
 });
 
 it('a standby connection without calls is pinged less often than one with an open call', async () => {
-  const order: string[] = [];
-  const open = async (name: string, path: string, body: Buffer) => {
+  const pingOrder: string[] = [];
+  const openConnection = async (name: string, path: string, body: Buffer) => {
     const session = connectHttp2(`http://${harness.address}`);
     onTestFinished(() => session.destroy());
-    session.on('ping', () => order.push(name));
+    session.on('ping', () => pingOrder.push(name));
     const headers = { ':path': path, ':method': 'POST', 'content-type': 'application/grpc+proto' };
     const call = session.request(headers).on('error', () => {});
     call.end(frameMessage(body));
     await once(call, 'data');
   };
-  await open('watching', services.Tree.Watch.path, codec('WatchRequest').encode({ path: '/' }));
-  await open('spare', services.Cluster.Status.path, Buffer.alloc(0));
-  order.length = 0;
-  await eventually(() => order.includes('spare'));
-  expect(order.indexOf('spare')).toBeGreaterThanOrEqual(2);
+  await openConnection(
+    'watching',
+    services.Tree.Watch.path,
+    codec('WatchRequest').encode({ path: '/' }),
+  );
+  await openConnection('spare', services.Cluster.Status.path, Buffer.alloc(0));
+  pingOrder.length = 0;
+  await eventually(() => pingOrder.includes('spare'));
+  expect(pingOrder.indexOf('spare')).toBeGreaterThanOrEqual(2);
 });

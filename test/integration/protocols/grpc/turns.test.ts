@@ -10,7 +10,7 @@ import { codec, services } from '../../../../src/rpc/definitions.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../../support/drill.js';
 
-const MANY = 2_000;
+const GREEDY_WATCHES = 2_000;
 
 async function setUp() {
   const cluster = await startTestCluster({ members: 1 });
@@ -18,8 +18,8 @@ async function setUp() {
   const client = cluster.connect({ timeoutMs: 20_000 });
   const connect = async (name: string) => {
     const token = await client.admin.access.createToken(name, { roles: ['service'] });
-    const own = { 'grpc.use_local_subchannel_pool': 1 };
-    const caller = new Client(cluster.endpoints[0]!, credentials.createInsecure(), own);
+    const channelOptions = { 'grpc.use_local_subchannel_pool': 1 };
+    const caller = new Client(cluster.endpoints[0]!, credentials.createInsecure(), channelOptions);
     onTestFinished(() => caller.close());
     const metadata = new Metadata();
     metadata.set('authorization', `Bearer ${token}`);
@@ -30,46 +30,54 @@ async function setUp() {
 
 type Caller = Awaited<ReturnType<typeof setUp>>['ann'];
 
-interface Told {
-  begun: number;
-  told: number;
+interface WatchCounts {
+  started: number;
+  notified: number;
 }
 
-function watch({ caller, metadata }: Caller, path: string, told: Told, hear = () => {}): void {
+function watch(
+  { caller, metadata }: Caller,
+  path: string,
+  counts: WatchCounts,
+  onEvents = () => {},
+): void {
   const { path: method, requestSerialize, responseDeserialize } = services.Tree.Watch;
-  const asked = [
+  const callArgs = [
     method,
     requestSerialize,
     responseDeserialize,
     { path, snapshot: true },
     metadata,
   ] as const;
-  const call = caller.makeServerStreamRequest(...asked);
+  const call = caller.makeServerStreamRequest(...callArgs);
   call.on('error', () => {});
   call.on('data', ({ snapshot, events }: WatchResponse) => {
-    if (snapshot !== undefined) told.begun++;
+    if (snapshot !== undefined) counts.started++;
     if (events === undefined) return;
-    told.told++;
-    hear();
+    counts.notified++;
+    onEvents();
   });
 }
 
 test('a client with one watch is notified before most watches of a client that has thousands', async () => {
   const { client, greedy, ann } = await setUp();
   await client.create('/seen', '');
-  const ofGreedy = { begun: 0, told: 0 };
-  const ofAnn = { begun: 0, told: 0 };
-  let before = 0;
-  for (let i = 0; i < MANY; i++) watch(greedy, '/seen', ofGreedy);
-  await until(async () => ofGreedy.begun === MANY, 'all watches of the greedy client have started');
-  watch(ann, '/seen', ofAnn, () => {
-    before = ofGreedy.told;
+  const greedyCounts = { started: 0, notified: 0 };
+  const annCounts = { started: 0, notified: 0 };
+  let greedyNotifiedFirst = 0;
+  for (let i = 0; i < GREEDY_WATCHES; i++) watch(greedy, '/seen', greedyCounts);
+  await until(
+    async () => greedyCounts.started === GREEDY_WATCHES,
+    'all watches of the greedy client have started',
+  );
+  watch(ann, '/seen', annCounts, () => {
+    greedyNotifiedFirst = greedyCounts.notified;
   });
-  await until(async () => ofAnn.begun === 1, 'the watch of the other client has started');
+  await until(async () => annCounts.started === 1, 'the watch of the other client has started');
   await client.set('/seen', 'x');
-  await until(async () => ofAnn.told === 1, 'the other client is notified');
-  expect(before).toBeLessThan(MANY / 2);
-  await until(async () => ofGreedy.told === MANY, 'all watches are notified');
+  await until(async () => annCounts.notified === 1, 'the other client is notified');
+  expect(greedyNotifiedFirst).toBeLessThan(GREEDY_WATCHES / 2);
+  await until(async () => greedyCounts.notified === GREEDY_WATCHES, 'all watches are notified');
 });
 
 test('calls on a new connection keep their order while the member determines its quota key', async () => {
@@ -91,12 +99,12 @@ test('calls on a new connection keep their order while the member determines its
     call.end(Buffer.concat([head, body]));
     return new Promise((resolve) => call.on('end', resolve).resume());
   };
-  const seen: number[] = [];
+  const values: number[] = [];
   client.watch('/last', { from: 'now' }).subscribe((event) => {
     if (event.type !== 'change') return;
-    for (const { node } of event.changes) seen.push(Number(node.data));
+    for (const { node } of event.changes) values.push(Number(node.data));
   });
   await Promise.all(Array.from({ length: 1_000 }, (_, i) => set(i)));
-  await until(async () => seen.includes(999), 'all writes are observed');
-  expect(seen).toEqual([...seen].sort((a, b) => a - b));
+  await until(async () => values.includes(999), 'all writes are observed');
+  expect(values).toEqual([...values].sort((a, b) => a - b));
 });

@@ -23,7 +23,7 @@ afterAll(() => harness.stop());
 class UnreadCall extends EventEmitter {
   readonly connection = {};
   isOver = false;
-  written = 0;
+  writtenBytes = 0;
 
   readonly proven = [];
 
@@ -39,23 +39,28 @@ class UnreadCall extends EventEmitter {
 
   /** Never invokes the write callback, so the bytes stay buffered. */
   write(bytes: Buffer): boolean {
-    this.written += bytes.length;
+    this.writtenBytes += bytes.length;
     return false;
   }
 
-  end(): void {}
+  error(): void {}
 }
 
-function frameOf(operations: number) {
-  const nonsense = Array.from({ length: operations }, (_, i) => ({ id: i + 1, get: { path: '' } }));
-  return codec('StreamRequest').decode(codec('StreamRequest').encode({ operations: nonsense }));
+function createInvalidFrame(operations: number) {
+  const invalidOperations = Array.from({ length: operations }, (_, i) => ({
+    id: i + 1,
+    get: { path: '' },
+  }));
+  return codec('StreamRequest').decode(
+    codec('StreamRequest').encode({ operations: invalidOperations }),
+  );
 }
 
 it('a client that never reads is disconnected before its error responses exhaust memory, even from a few large frames', () => {
   const { service, metrics } = harness.member;
   const call = new UnreadCall();
-  const ends: unknown[] = [];
-  call.on('error', (end) => ends.push(end));
+  const errors: unknown[] = [];
+  call.on('error', (error) => errors.push(error));
   const context = createContext({
     service,
     metrics,
@@ -63,10 +68,10 @@ it('a client that never reads is disconnected before its error responses exhaust
     deps: createEnvironment(systemTime),
   });
   new SessionStream(context, call as never);
-  const frame = frameOf(10_000);
-  for (let i = 0; i < 30 && ends.length === 0; i++) call.emit('data', frame);
-  expect(ends).toMatchObject([{ code: status.RESOURCE_EXHAUSTED }]);
-  expect(call.written).toBeLessThan(16 * 1024 * 1024);
+  const frame = createInvalidFrame(10_000);
+  for (let i = 0; i < 30 && errors.length === 0; i++) call.emit('data', frame);
+  expect(errors).toMatchObject([{ code: status.RESOURCE_EXHAUSTED }]);
+  expect(call.writtenBytes).toBeLessThan(16 * 1024 * 1024);
 });
 
 it('the member builds no response for a unary call that has already ended', async () => {
@@ -77,21 +82,21 @@ it('the member builds no response for a unary call that has already ended', asyn
     logger: NOOP_LOGGER,
     deps: createEnvironment(systemTime),
   });
-  let made = 0;
-  const toResponse: typeof TREE_OPERATIONS.Get.toResponse = (...answered) => {
-    made++;
-    return TREE_OPERATIONS.Get.toResponse(...answered);
+  let responsesBuilt = 0;
+  const toResponse: typeof TREE_OPERATIONS.Get.toResponse = (...args) => {
+    responsesBuilt++;
+    return TREE_OPERATIONS.Get.toResponse(...args);
   };
   const { Get } = unaryHandlers(context, 'Tree', { Get: { ...TREE_OPERATIONS.Get, toResponse } });
   const request = codec('GetRequest').decode(codec('GetRequest').encode({ path: '/' }));
-  const gone = Object.assign(new UnreadCall(), { request });
-  const there = Object.assign(new UnreadCall(), { request, connection: gone.connection });
-  let isAnswered = false;
-  Get!(gone as never, () => {});
-  Get!(there as never, () => {
-    isAnswered = true;
+  const endedCall = Object.assign(new UnreadCall(), { request });
+  const activeCall = Object.assign(new UnreadCall(), { request, connection: endedCall.connection });
+  let hasResponse = false;
+  Get!(endedCall as never, () => {});
+  Get!(activeCall as never, () => {
+    hasResponse = true;
   });
-  gone.isOver = true;
-  await eventually(() => isAnswered);
-  expect(made).toBe(1);
+  endedCall.isOver = true;
+  await eventually(() => hasResponse);
+  expect(responsesBuilt).toBe(1);
 });

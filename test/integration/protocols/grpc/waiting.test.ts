@@ -22,14 +22,14 @@ beforeAll(async () => {
 });
 afterAll(() => harness.stop());
 
-class HeldCall extends EventEmitter {
+class ManualReadCall extends EventEmitter {
   readonly connection = {};
   readonly request: object;
   readonly messages: SubscribeResponse[] = [];
   /** Total number of instances received in snapshots. */
-  shown = 0;
+  snapshotInstanceCount = 0;
   readonly errors: { readonly code: status; readonly details: string }[] = [];
-  #untaken: (() => void)[] = [];
+  #pendingCallbacks: (() => void)[] = [];
 
   constructor(service: string) {
     super();
@@ -45,17 +45,17 @@ class HeldCall extends EventEmitter {
     return '127.0.0.1:1';
   }
 
-  write(bytes: Buffer, taken: () => void): boolean {
+  write(bytes: Buffer, onFlushed: () => void): boolean {
     const message = codec('SubscribeResponse').decode(bytes);
     this.messages.push(message);
-    this.shown += message.snapshot?.instances.length ?? 0;
-    this.#untaken.push(taken);
+    this.snapshotInstanceCount += message.snapshot?.instances.length ?? 0;
+    this.#pendingCallbacks.push(onFlushed);
     return false;
   }
 
   /** Simulates the client reading everything that was written so far. */
-  take(): void {
-    for (const taken of this.#untaken.splice(0)) taken();
+  readAll(): void {
+    for (const onFlushed of this.#pendingCallbacks.splice(0)) onFlushed();
   }
 
   end(): void {}
@@ -66,7 +66,7 @@ class HeldCall extends EventEmitter {
   }
 }
 
-function contextWith(waiting: { total: number }) {
+function createContextWithBacklog(backlog: { total: number }) {
   const { service, metrics } = harness.member;
   return {
     ...createContext({
@@ -75,7 +75,7 @@ function contextWith(waiting: { total: number }) {
       logger: NOOP_LOGGER,
       deps: createEnvironment(systemTime),
     }),
-    waiting,
+    waiting: backlog,
   };
 }
 
@@ -94,87 +94,92 @@ const register = (service: string, id: string, size = 700_000) =>
 
 it('a slow subscriber’s backlog is dropped at the limit and replaced by a resync snapshot when it reads again', async () => {
   await register('w1', 'a');
-  const waiting = { total: SUBSCRIPTIONS_WAITING_MAX - 1 };
-  const call = new HeldCall('w1');
-  expect(subscribe(contextWith(waiting) as never, call as never)).toBeUndefined();
+  const backlog = { total: SUBSCRIPTIONS_WAITING_MAX - 1 };
+  const call = new ManualReadCall('w1');
+  expect(subscribe(createContextWithBacklog(backlog) as never, call as never)).toBeUndefined();
   await eventually(() => call.kinds.length === 1);
   for (const id of ['b', 'c']) await register('w1', id, 1);
-  expect(waiting.total).toBe(SUBSCRIPTIONS_WAITING_MAX);
+  expect(backlog.total).toBe(SUBSCRIPTIONS_WAITING_MAX);
   expect(call.kinds).toEqual(['snapshot']);
   // Simulate other subscribers catching up, which frees capacity for this subscriber's snapshot.
-  waiting.total -= 100;
+  backlog.total -= 100;
   await eventually(() => {
-    call.take();
+    call.readAll();
     return call.kinds.length === 5;
   });
   const snapshots = call.messages.flatMap(({ snapshot }) => snapshot ?? []);
-  const shown = snapshots.map(({ resync, instances }) => [resync, instances.map(({ id }) => id)]);
-  expect(shown).toEqual([
+  const snapshotSummary = snapshots.map(({ resync, instances }) => [
+    resync,
+    instances.map(({ id }) => id),
+  ]);
+  expect(snapshotSummary).toEqual([
     [false, ['a']],
     [true, ['a']],
     [true, ['b', 'c']],
   ]);
   call.emit('cancelled');
-  expect([waiting.total, call.errors]).toEqual([SUBSCRIPTIONS_WAITING_MAX - 101, []]);
+  expect([backlog.total, call.errors]).toEqual([SUBSCRIPTIONS_WAITING_MAX - 101, []]);
 });
 
 it('at the backlog limit, a subscriber with no changes to drop is disconnected and its backlog is released', async () => {
   for (const id of ['a', 'b', 'c']) await register('w2', id);
-  const waiting = { total: SUBSCRIPTIONS_WAITING_MAX };
-  const call = new HeldCall('w2');
-  expect(subscribe(contextWith(waiting) as never, call as never)).toBeUndefined();
+  const backlog = { total: SUBSCRIPTIONS_WAITING_MAX };
+  const call = new ManualReadCall('w2');
+  expect(subscribe(createContextWithBacklog(backlog) as never, call as never)).toBeUndefined();
   await eventually(() => call.errors.length === 1);
   expect(call.errors[0]!.code).toBe(status.RESOURCE_EXHAUSTED);
   expect(call.errors[0]!.details).toMatchInlineSnapshot(
     `"this member holds too much data for slow subscribers"`,
   );
-  await eventually(() => waiting.total === SUBSCRIPTIONS_WAITING_MAX);
+  await eventually(() => backlog.total === SUBSCRIPTIONS_WAITING_MAX);
 });
 
 it('many subscribers that start at once all get a full snapshot, a few at a time', async () => {
   const count = 2_000;
   const ids = Array.from({ length: count }, (_, i) => `i${i}`);
-  for (let at = 0; at < count; at += 500)
-    await Promise.all(ids.slice(at, at + 500).map((id) => register('w3', id, 1)));
-  const free = 2 * SNAPSHOTS_AT_ONCE_MAX * count;
-  const waiting = { total: SUBSCRIPTIONS_WAITING_MAX - free };
-  const context = contextWith(waiting) as never;
-  const crowd = Array.from({ length: 40 }, () => new HeldCall('w3'));
-  for (const call of crowd) subscribe(context, call as never);
+  for (let offset = 0; offset < count; offset += 500)
+    await Promise.all(ids.slice(offset, offset + 500).map((id) => register('w3', id, 1)));
+  const freeCapacity = 2 * SNAPSHOTS_AT_ONCE_MAX * count;
+  const backlog = { total: SUBSCRIPTIONS_WAITING_MAX - freeCapacity };
+  const context = createContextWithBacklog(backlog) as never;
+  const subscribers = Array.from({ length: 40 }, () => new ManualReadCall('w3'));
+  for (const call of subscribers) subscribe(context, call as never);
   await eventually(() => {
-    for (const call of crowd) call.take();
-    return crowd.every((call) => call.shown === count || call.errors.length > 0);
+    for (const call of subscribers) call.readAll();
+    return subscribers.every(
+      (call) => call.snapshotInstanceCount === count || call.errors.length > 0,
+    );
   });
-  expect(crowd.flatMap(({ errors }) => errors)).toEqual([]);
-  for (const call of crowd) call.emit('cancelled');
-  expect(waiting.total).toBe(SUBSCRIPTIONS_WAITING_MAX - free);
+  expect(subscribers.flatMap(({ errors }) => errors)).toEqual([]);
+  for (const call of subscribers) call.emit('cancelled');
+  expect(backlog.total).toBe(SUBSCRIPTIONS_WAITING_MAX - freeCapacity);
 });
 
 it('subscribers that never read delay another subscriber’s snapshot only briefly', async () => {
   for (const id of ['a', 'b']) await register('w4', id);
-  const context = contextWith({ total: 0 }) as never;
-  const slow = Array.from({ length: SNAPSHOTS_AT_ONCE_MAX }, () => new HeldCall('w4'));
-  const prompt = new HeldCall('w4');
-  for (const call of [...slow, prompt]) subscribe(context, call as never);
-  await eventually(() => slow.every(({ kinds }) => kinds.length === 1));
-  expect(prompt.kinds).toEqual([]);
+  const context = createContextWithBacklog({ total: 0 }) as never;
+  const slowCalls = Array.from({ length: SNAPSHOTS_AT_ONCE_MAX }, () => new ManualReadCall('w4'));
+  const fastCall = new ManualReadCall('w4');
+  for (const call of [...slowCalls, fastCall]) subscribe(context, call as never);
+  await eventually(() => slowCalls.every(({ kinds }) => kinds.length === 1));
+  expect(fastCall.kinds).toEqual([]);
   await eventually(() => {
-    prompt.take();
-    return prompt.kinds.length === 3;
+    fastCall.readAll();
+    return fastCall.kinds.length === 3;
   });
-  for (const call of [...slow, prompt]) call.emit('cancelled');
+  for (const call of [...slowCalls, fastCall]) call.emit('cancelled');
 });
 
 /**
  * Creates two subscribers that read a snapshot of a service with a traffic split and then stop
  * reading.
  */
-async function stalledUnderSplit(service: string, waiting: { total: number }) {
+async function stallSubscribersUnderSplit(service: string, backlog: { total: number }) {
   await register(service, 'a', 1);
   const fields = toSplitFields({ tag: 'version', value: '8', weight: 5, seed: 'x' });
   await harness.call(services.Catalog.SetService, { service, settings: { fields } });
-  const context = contextWith(waiting);
-  const calls = [new HeldCall(service), new HeldCall(service)];
+  const context = createContextWithBacklog(backlog);
+  const calls = [new ManualReadCall(service), new ManualReadCall(service)];
   onTestFinished(() => {
     for (const call of calls) call.emit('cancelled');
     context.catalogCache.close();
@@ -187,27 +192,27 @@ async function stalledUnderSplit(service: string, waiting: { total: number }) {
 }
 
 it('slow subscribers of a service with a traffic split share one outdated view and get coalesced changes', async () => {
-  const waiting = { total: 0 };
-  const calls = await stalledUnderSplit('w5', waiting);
+  const backlog = { total: 0 };
+  const calls = await stallSubscribersUnderSplit('w5', backlog);
   for (const id of ['b', 'c']) await register('w5', id, 1);
-  expect(waiting.total).toBe(2);
-  for (const call of calls) call.take();
+  expect(backlog.total).toBe(2);
+  for (const call of calls) call.readAll();
   const { changes } = calls[0]!.messages.findLast(({ kind }) => kind === 'changes')!;
   expect(changes).toMatchObject({
     coalesced: true,
     changes: [{ instance: { id: 'b' } }, { instance: { id: 'c' } }],
   });
-  expect(waiting.total).toBe(0);
+  expect(backlog.total).toBe(0);
 });
 
 it('a slow subscriber of a service with a traffic split gets a resync snapshot when the backlog limit is exceeded', async () => {
-  const waiting = { total: SUBSCRIPTIONS_WAITING_MAX };
-  const [call] = await stalledUnderSplit('w6', waiting);
+  const backlog = { total: SUBSCRIPTIONS_WAITING_MAX };
+  const [call] = await stallSubscribersUnderSplit('w6', backlog);
   await register('w6', 'b', 1);
-  expect(waiting.total).toBe(SUBSCRIPTIONS_WAITING_MAX);
+  expect(backlog.total).toBe(SUBSCRIPTIONS_WAITING_MAX);
   await eventually(() => {
-    call!.take();
-    return call!.shown === 1 + 3;
+    call!.readAll();
+    return call!.snapshotInstanceCount === 1 + 3;
   });
   expect(call!.messages.findLast(({ snapshot }) => snapshot)!.snapshot!.resync).toBe(true);
   expect(call!.errors).toEqual([]);

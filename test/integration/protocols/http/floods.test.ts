@@ -28,7 +28,7 @@ beforeAll(async () => {
 });
 afterAll(() => http.stop());
 
-function open(): Socket {
+function openSocket(): Socket {
   const { hostname, port } = new URL(http.base);
   const socket = connect(Number(port), hostname);
   socket.on('error', () => {});
@@ -36,20 +36,20 @@ function open(): Socket {
   return socket;
 }
 
-function asked(verb: string, path: string, body = ''): string {
+function formatRequest(verb: string, path: string, body = ''): string {
   const { host } = new URL(http.base);
   return `${verb} /api/v1${path} HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
 }
 
 test('pipelined HTTP requests on one connection are executed in order', async () => {
-  const socket = open().setEncoding('utf8');
+  const socket = openSocket().setEncoding('utf8');
   let text = '';
-  socket.on('data', (more) => {
-    text += more;
+  socket.on('data', (chunk) => {
+    text += chunk;
   });
   const names = Array.from({ length: 20 }, (_, i) => `n${i}`);
-  const writes = names.map((name) => asked('PUT', '/nodes/turns', name));
-  socket.write([...writes, asked('GET', '/nodes/turns')].join(''));
+  const writes = names.map((name) => formatRequest('PUT', '/nodes/turns', name));
+  socket.write([...writes, formatRequest('GET', '/nodes/turns')].join(''));
   await until(() => text.endsWith('n19'), 'the last response');
   expect(text.match(/HTTP\/1.1 200/g)).toHaveLength(21);
   expect(text.match(/"version":(\d+)/g)).toEqual(names.map((_, i) => `"version":${i}`));
@@ -57,32 +57,32 @@ test('pipelined HTTP requests on one connection are executed in order', async ()
 
 test('an HTTP client that pipelines hundreds of requests without reading responses is disconnected', async () => {
   await http.put('/nodes/large', 'x'.repeat(1024 * 1024));
-  const socket = open().pause();
+  const socket = openSocket().pause();
   const closed = new Promise((resolve) => socket.once('close', resolve));
-  socket.write(asked('GET', '/nodes/large').repeat(10 * HTTP_PIPELINED_REQUESTS_MAX));
+  socket.write(formatRequest('GET', '/nodes/large').repeat(10 * HTTP_PIPELINED_REQUESTS_MAX));
   socket.resume();
   await closed;
   expect(socket.bytesRead).toBeLessThan(HTTP_PIPELINED_REQUESTS_MAX * 1024 * 1024);
 });
 
 test('a burst of four times the HTTP connection limit is served completely', async () => {
-  const sockets = Array.from({ length: 4 * HTTP_CONNECTIONS_MAX }, () => open());
+  const sockets = Array.from({ length: 4 * HTTP_CONNECTIONS_MAX }, () => openSocket());
   await Promise.all(sockets.map((socket) => once(socket, 'connect')));
-  const answers = sockets.map(async (socket) => {
+  const statusLines = sockets.map(async (socket) => {
     socket.setEncoding('utf8');
-    socket.end(asked('GET', '/services/crowd'));
+    socket.end(formatRequest('GET', '/services/crowd'));
     let text = '';
-    for await (const more of socket) text += more;
+    for await (const chunk of socket) text += chunk;
     return text.split('\r\n', 1)[0];
   });
-  expect(new Set(await Promise.all(answers))).toEqual(new Set(['HTTP/1.1 200 OK']));
+  expect(new Set(await Promise.all(statusLines))).toEqual(new Set(['HTTP/1.1 200 OK']));
 });
 
 test('unread HTTP responses count against the shared send budget, and large responses fail with 503 when it is exceeded', async () => {
   const { sendBufferBudget } = http.harness.member.service.connections;
   await http.put('/nodes/large', 'x'.repeat(1024 * 1024));
-  const socket = open().pause();
-  socket.write(asked('GET', '/nodes/large').repeat(20));
+  const socket = openSocket().pause();
+  socket.write(formatRequest('GET', '/nodes/large').repeat(20));
   await until(() => sendBufferBudget.used > 0, 'unread bytes are counted');
   sendBufferBudget.used += sendBufferBudget.limit;
   expect(await http.request('/nodes/large')).toMatchObject({
@@ -97,22 +97,22 @@ test('unread HTTP responses count against the shared send budget, and large resp
 });
 
 test('the member yields to the event loop between two large HTTP responses', async () => {
-  const turns = new ResponseScheduler(systemTime, { share: HTTP_IMMEDIATE_RESPONSE_BYTES_MAX });
+  const scheduler = new ResponseScheduler(systemTime, { share: HTTP_IMMEDIATE_RESPONSE_BYTES_MAX });
   const order: string[] = [];
   setImmediate(() => setImmediate(() => order.push('other')));
-  const long = ['first', 'second'].map((name) =>
-    turns.waitOrReject(HTTP_IMMEDIATE_RESPONSE_BYTES_MAX).then(() => order.push(name)),
+  const largeResponses = ['first', 'second'].map((name) =>
+    scheduler.waitOrReject(HTTP_IMMEDIATE_RESPONSE_BYTES_MAX).then(() => order.push(name)),
   );
-  await Promise.all(long);
+  await Promise.all(largeResponses);
   expect(order).toEqual(['first', 'other', 'second']);
 });
 
 test('a HEAD request for an event stream returns only the headers', async () => {
   for (const path of ['/services/headers?watch=true', '/nodes/services?watch=true']) {
-    const socket = open().setEncoding('utf8');
-    socket.write(asked('HEAD', path));
+    const socket = openSocket().setEncoding('utf8');
+    socket.write(formatRequest('HEAD', path));
     let text = '';
-    for await (const more of socket) text += more;
+    for await (const chunk of socket) text += chunk;
     expect(text).toMatch(/^HTTP\/1.1 200 OK\r\ncontent-type: text\/event-stream.*\r\n\r\n$/is);
   }
 });
@@ -120,18 +120,18 @@ test('a HEAD request for an event stream returns only the headers', async () => 
 test('a truncated request body fails with INVALID_ARGUMENT and releases its memory budget', async () => {
   const incoming = new Readable({ read: () => {} });
   incoming.push('half of it');
-  const bodies = new SharedBudget(HTTP_BODIES_BYTES_MAX);
-  const reading = readBody(incoming as IncomingMessage, bodies, 1_000);
+  const bodyBudget = new SharedBudget(HTTP_BODIES_BYTES_MAX);
+  const pendingBody = readBody(incoming as IncomingMessage, bodyBudget, 1_000);
   setImmediate(() => incoming.destroy());
-  await expect(reading).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
-  expect(bodies.used).toBe(0);
+  await expect(pendingBody).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(bodyBudget.used).toBe(0);
 });
 
 test('many unfinished uploads are limited by the request body budget, and small writes still succeed', async () => {
   const size = 1024 * 1024;
   const { host } = new URL(http.base);
-  const slow = Array.from({ length: 2 * (HTTP_BODIES_BYTES_MAX / size) }, async () => {
-    const socket = open().setEncoding('utf8');
+  const slowUploads = Array.from({ length: 2 * (HTTP_BODIES_BYTES_MAX / size) }, async () => {
+    const socket = openSocket().setEncoding('utf8');
     socket.write(
       `PUT /api/v1/nodes/slow HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${size}\r\n\r\n`,
     );
@@ -139,6 +139,6 @@ test('many unfinished uploads are limited by the request body budget, and small 
     const [text] = await once(socket, 'data');
     return text;
   });
-  expect(await Promise.race(slow)).toMatch(/^HTTP\/1.1 503 .*"code":"OVERLOADED"/s);
+  expect(await Promise.race(slowUploads)).toMatch(/^HTTP\/1.1 503 .*"code":"OVERLOADED"/s);
   expect((await http.put('/nodes/small', 'x')).status).toBe(200);
 });

@@ -24,9 +24,9 @@ test('event stream clients that never read block no other client, and their buff
   const events = await http.openEventStream('/nodes/busy');
   onTestFinished(() => events.close());
   await events.next('snapshot');
-  const large = 'x'.repeat(500_000);
+  const largeValue = 'x'.repeat(500_000);
   for (let i = 0; i < 20; i++) {
-    await http.put('/nodes/busy', `${i}${large}`);
+    await http.put('/nodes/busy', `${i}${largeValue}`);
     expect((await events.next('events'))!.data.events).toHaveLength(1);
   }
   expect(connections.sendBufferBudget.used).toBeGreaterThan(0);
@@ -49,8 +49,8 @@ test('the Prometheus discovery endpoint lists all services when they span severa
     });
   await client.close();
   const { body } = await http.request('/prometheus');
-  const found = (body as readonly { labels: Record<string, string> }[]).map(
+  const serviceNames = (body as readonly { labels: Record<string, string> }[]).map(
     ({ labels }) => labels.__meta_rollcall_service,
   );
-  expect(found).toEqual(expect.arrayContaining(names));
+  expect(serviceNames).toEqual(expect.arrayContaining(names));
 });

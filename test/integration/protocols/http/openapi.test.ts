@@ -25,7 +25,7 @@ interface Parameter {
   readonly schema: Schema;
 }
 
-interface Described {
+interface ApiOperation {
   readonly verb: string;
   readonly path: string;
   readonly parameters: readonly Parameter[];
@@ -62,7 +62,7 @@ const NAMES = fc.oneof(
 /**
  * Values for specific parameters. The `wait` values are short so that no request blocks for long.
  */
-const TEXTS: Readonly<Record<string, fc.Arbitrary<string>>> = {
+const PARAMETER_VALUES: Readonly<Record<string, fc.Arbitrary<string>>> = {
   wait: fc.constantFrom('1ms', '5ms', 'soon'),
   ttl: fc.constantFrom('2s', '15s', '1ms', 'x', '1000d'),
   for: fc.constantFrom('1h', '0', '99999999999d', '-1s'),
@@ -70,10 +70,10 @@ const TEXTS: Readonly<Record<string, fc.Arbitrary<string>>> = {
   tag: fc.constantFrom('a=b', 'a=', '=', 'x'),
 };
 
-function textFor({ name, schema }: Parameter): fc.Arbitrary<string> {
+function arbitraryText({ name, schema }: Parameter): fc.Arbitrary<string> {
   const { type } = schema;
   const valid =
-    TEXTS[name] ??
+    PARAMETER_VALUES[name] ??
     (type === 'integer'
       ? fc.oneof(fc.nat(20), fc.maxSafeNat()).map(String)
       : type === 'boolean'
@@ -82,9 +82,10 @@ function textFor({ name, schema }: Parameter): fc.Arbitrary<string> {
   return fc.oneof({ weight: 9, arbitrary: valid }, { weight: 1, arbitrary: NAMES });
 }
 
-function valueFor(schema: Schema): fc.Arbitrary<unknown> {
+function arbitraryValue(schema: Schema): fc.Arbitrary<unknown> {
   const { type, $ref, properties = {}, items, additionalProperties } = schema;
-  if ($ref !== undefined) return valueFor(document.components.schemas[$ref.split('/').at(-1)!]);
+  if ($ref !== undefined)
+    return arbitraryValue(document.components.schemas[$ref.split('/').at(-1)!]);
   if (schema.enum !== undefined) return fc.constantFrom(...schema.enum);
   switch (type) {
     case 'integer':
@@ -92,10 +93,13 @@ function valueFor(schema: Schema): fc.Arbitrary<unknown> {
     case 'boolean':
       return fc.boolean();
     case 'array':
-      return fc.array(valueFor(items!), { maxLength: 3 });
+      return fc.array(arbitraryValue(items!), { maxLength: 3 });
     case 'object': {
-      if (additionalProperties) return fc.dictionary(NAMES, valueFor(additionalProperties));
-      const fields = Object.entries(properties).map(([name, of]) => [name, valueFor(of)]);
+      if (additionalProperties) return fc.dictionary(NAMES, arbitraryValue(additionalProperties));
+      const fields = Object.entries(properties).map(([name, propertySchema]) => [
+        name,
+        arbitraryValue(propertySchema),
+      ]);
       return fc.record(Object.fromEntries(fields), { requiredKeys: [] });
     }
     default:
@@ -112,55 +116,66 @@ const BODIES: Readonly<Record<string, object>> = {
 
 const validBody = (path: string): string => JSON.stringify(BODIES[path.split('/').at(-1)!] ?? {});
 
-function bodyFor({ path, requestBody }: Described): fc.Arbitrary<string | Uint8Array | undefined> {
+function arbitraryBody({
+  path,
+  requestBody,
+}: ApiOperation): fc.Arbitrary<string | Uint8Array | undefined> {
   if (requestBody === undefined) return fc.constant(undefined);
   const schema = requestBody.content['application/json']?.schema;
   if (schema === undefined) return fc.uint8Array({ maxLength: 100 });
   return fc.oneof(
-    { weight: 6, arbitrary: valueFor(schema).map((value) => JSON.stringify(value)) },
+    { weight: 6, arbitrary: arbitraryValue(schema).map((value) => JSON.stringify(value)) },
     { weight: 4, arbitrary: fc.constant(validBody(path)) },
     { weight: 1, arbitrary: fc.json() },
     { weight: 1, arbitrary: fc.string() },
   );
 }
 
-const described = (): Described[] =>
+const listOperations = (): ApiOperation[] =>
   Object.entries(document.paths).flatMap(([path, verbs]) =>
-    Object.entries(verbs as object).map(([verb, row]) => ({ verb, path, ...row })),
+    Object.entries(verbs as object).map(([verb, operation]) => ({ verb, path, ...operation })),
   );
 
-const requests = () =>
-  fc.constantFrom(...described()).chain((row) => {
-    const { parameters } = row;
-    const said = parameters.map((parameter) => {
-      const text = textFor(parameter);
+const arbitraryRequest = () =>
+  fc.constantFrom(...listOperations()).chain((operation) => {
+    const { parameters } = operation;
+    const parameterValues = parameters.map((parameter) => {
+      const text = arbitraryText(parameter);
       if (parameter.in === 'path') return text;
       return fc.oneof(
         { weight: 5, arbitrary: fc.constant(undefined) },
         { weight: 1, arbitrary: text },
       );
     });
-    return fc.record({ row: fc.constant(row), said: fc.tuple(...said), body: bodyFor(row) });
+    return fc.record({
+      operation: fc.constant(operation),
+      parameterValues: fc.tuple(...parameterValues),
+      body: arbitraryBody(operation),
+    });
   });
 
-interface Made {
-  readonly row: Described;
-  readonly said: readonly (string | undefined)[];
+interface GeneratedRequest {
+  readonly operation: ApiOperation;
+  readonly parameterValues: readonly (string | undefined)[];
   readonly body: string | Uint8Array | undefined;
 }
 
-function send({ row, said, body }: Made): Promise<Response> {
-  let { path } = row;
+function send({ operation, parameterValues, body }: GeneratedRequest): Promise<Response> {
+  let { path } = operation;
   const query = new URLSearchParams();
   const headers = new Headers();
-  for (const [i, { name, in: place }] of row.parameters.entries()) {
-    const text = said[i];
+  for (const [i, { name, in: location }] of operation.parameters.entries()) {
+    const text = parameterValues[i];
     if (text === undefined) continue;
-    if (place === 'path') path = path.replace(`{${name}}`, () => encodeURIComponent(text));
-    else if (place === 'query') query.append(name, text);
+    if (location === 'path') path = path.replace(`{${name}}`, () => encodeURIComponent(text));
+    else if (location === 'query') query.append(name, text);
     else headers.set(name, encodeURIComponent(text));
   }
-  const options = { method: row.verb.toUpperCase(), headers, ...(body !== undefined && { body }) };
+  const options = {
+    method: operation.verb.toUpperCase(),
+    headers,
+    ...(body !== undefined && { body }),
+  };
   return fetch(`${http.base}/api/v1${path}?${query}`, options as RequestInit);
 }
 
@@ -168,23 +183,29 @@ function send({ row, said, body }: Made): Promise<Response> {
  * Returns one request per operation, ordered so that all succeed. Random requests rarely register
  * an instance or hit an existing session.
  */
-function rightRequests(session: number): Made[] {
+function buildValidRequests(session: number): GeneratedRequest[] {
   const names: Readonly<Record<string, string>> = {
     service: 'web',
     id: 'a',
     path: 'config',
     session: `${session}`,
   };
-  const made = (row: Described): Made => ({
-    row,
-    said: row.parameters.map(({ name, in: place }) => (place === 'path' ? names[name] : undefined)),
-    body: row.requestBody && validBody(row.path),
+  const toRequest = (operation: ApiOperation): GeneratedRequest => ({
+    operation,
+    parameterValues: operation.parameters.map(({ name, in: location }) =>
+      location === 'path' ? names[name] : undefined,
+    ),
+    body: operation.requestBody && validBody(operation.path),
   });
-  const by = (wanted: string) =>
-    described()
-      .filter(({ verb }) => verb === wanted)
-      .map(made);
-  return [...by('put'), ...by('get'), ...by('delete').reverse()];
+  const requestsByVerb = (wantedVerb: string) =>
+    listOperations()
+      .filter(({ verb }) => verb === wantedVerb)
+      .map(toRequest);
+  return [
+    ...requestsByVerb('put'),
+    ...requestsByVerb('get'),
+    ...requestsByVerb('delete').reverse(),
+  ];
 }
 
 test('random requests get responses that match the OpenAPI document, and the member stays healthy', {
@@ -192,42 +213,49 @@ test('random requests get responses that match the OpenAPI document, and the mem
 }, async () => {
   const ajv = new Ajv2020({ strict: false });
   ajv.addSchema({ ...document, $id: 'api' });
-  const fits = (pointer: string, body: unknown) => {
+  const validateAgainstSchema = (pointer: string, body: unknown) => {
     const validate = ajv.getSchema(`api#${pointer}`)!;
     const isValid = validate(body);
     return { isValid, errors: validate.errors };
   };
-  const seen = new Set<string>();
-  const check = async (made: Made): Promise<void> => {
-    const response = await send(made);
+  const succeededOperations = new Set<string>();
+  const check = async (request: GeneratedRequest): Promise<void> => {
+    const response = await send(request);
     const { status, headers } = response;
     const type = headers.get('content-type') ?? '';
     if (type.startsWith('text/event-stream')) return response.body!.cancel();
     const text = await response.text();
     expect(status, text).toBeLessThan(500);
-    const { verb, path } = made.row;
+    const { verb, path } = request.operation;
     if (status >= 400) {
       expect(type).toBe('application/problem+json');
-      const problem = JSON.parse(text);
-      expect(ERROR_CODES).toContain(problem.code);
-      expect(fits('/components/schemas/Problem', problem)).toMatchObject({ isValid: true });
+      const problemDocument = JSON.parse(text);
+      expect(ERROR_CODES).toContain(problemDocument.code);
+      expect(validateAgainstSchema('/components/schemas/Problem', problemDocument)).toMatchObject({
+        isValid: true,
+      });
       return;
     }
-    seen.add(`${verb} ${path}`);
+    succeededOperations.add(`${verb} ${path}`);
     if (type !== 'application/json') return;
-    const place = `${path.replaceAll('/', '~1')}/${verb}/responses/200/content/application~1json`;
-    const answer = fits(`/paths/${encodeURI(place)}/schema`, JSON.parse(text));
-    expect(answer, `${verb} ${path}`).toMatchObject({ isValid: true });
+    const schemaPointer = `${path.replaceAll('/', '~1')}/${verb}/responses/200/content/application~1json`;
+    const validation = validateAgainstSchema(
+      `/paths/${encodeURI(schemaPointer)}/schema`,
+      JSON.parse(text),
+    );
+    expect(validation, `${verb} ${path}`).toMatchObject({ isValid: true });
   };
   // This instance gets picked while the other one is drained, and it provides the session for the
   // session routes.
   await http.put('/services/web/instances/b?ttl=10m', BODIES['{id}']!);
   const { session } = (await http.request('/sessions')).body.sessions[0];
-  for (const made of rightRequests(session)) await check(made);
-  expect(seen).toEqual(new Set(described().map(({ verb, path }) => `${verb} ${path}`)));
-  seen.clear();
+  for (const request of buildValidRequests(session)) await check(request);
+  expect(succeededOperations).toEqual(
+    new Set(listOperations().map(({ verb, path }) => `${verb} ${path}`)),
+  );
+  succeededOperations.clear();
   const numRuns = scaled(1_000, 50_000);
-  await fc.assert(fc.asyncProperty(requests(), check), { numRuns });
+  await fc.assert(fc.asyncProperty(arbitraryRequest(), check), { numRuns });
   expect(http.harness.member.service.status().hasQuorum).toBe(true);
-  expect(seen.size).toBeGreaterThan(described().length * 0.7);
+  expect(succeededOperations.size).toBeGreaterThan(listOperations().length * 0.7);
 });

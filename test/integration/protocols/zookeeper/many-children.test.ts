@@ -12,31 +12,31 @@ import {
 
 it('getChildren returns all 60,000 children, in order with the other pipelined responses', async () => {
   await using cluster = await startTestCluster({ members: 1, zookeeper: true });
-  const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
+  const connection = await ZooKeeperWireClient.begin(cluster.zookeeper);
   const root = '/test';
-  await talk.do(...create(root));
+  await connection.do(...create(root));
   const names = Array.from({ length: 60_000 }, (_, i) => `log-${String(i).padStart(10, '0')}`);
   for (let i = 0; i < names.length; i += 1_000) {
-    const some = names.slice(i, i + 1_000).map((name) => create(`${root}/${name}`));
-    await talk.do(...transaction(...some));
+    const batch = names.slice(i, i + 1_000).map((name) => create(`${root}/${name}`));
+    await connection.do(...transaction(...batch));
   }
-  const list = children(root);
-  const heard = await talk.pipeline([
+  const listRequest = children(root);
+  const responses = await connection.pipeline([
     get(root),
-    list,
+    listRequest,
     create(`${root}/new`),
     exists(root),
-    list,
-    list,
+    listRequest,
+    listRequest,
   ]);
-  expect(heard.map(({ code }) => code)).toEqual([0, 0, 0, 0, 0, 0]);
-  const [before, after, again] = [1, 4, 5].map((i) => {
-    const { body } = heard[i]!;
-    const found = Array.from({ length: body.int() }, () => body.text());
+  expect(responses.map(({ code }) => code)).toEqual([0, 0, 0, 0, 0, 0]);
+  const [childrenBefore, childrenAfter, childrenRepeated] = [1, 4, 5].map((i) => {
+    const { body } = responses[i]!;
+    const childNames = Array.from({ length: body.int() }, () => body.text());
     expect([body.isInvalid, body.remaining]).toEqual([false, 0]);
-    return found;
+    return childNames;
   });
-  expect(before).toEqual(names);
-  expect(after).toEqual([...names, 'new']);
-  expect(again).toEqual(after);
+  expect(childrenBefore).toEqual(names);
+  expect(childrenAfter).toEqual([...names, 'new']);
+  expect(childrenRepeated).toEqual(childrenAfter);
 });

@@ -12,24 +12,27 @@ const EPHEMERAL = 1;
 
 it('a pinging ZooKeeper client keeps its session, and an idle one is disconnected when its session expires', async () => {
   await using cluster = await startTestCluster({ zookeeper: true });
-  const [first, second] = cluster.members.map(({ zookeeper }) => zookeeper) as [string, string];
-  const [lively, silent] = await Promise.all(
+  const [firstAddress, secondAddress] = cluster.members.map(({ zookeeper }) => zookeeper) as [
+    string,
+    string,
+  ];
+  const [pingingClient, idleClient] = await Promise.all(
     ['/lively', '/silent'].map(async (path) => {
-      const talk = await ZooKeeperWireClient.begin(second, { timeoutMs: 2_000 });
-      await talk.do(...create(path, '', EPHEMERAL));
-      return talk;
+      const connection = await ZooKeeperWireClient.begin(secondAddress, { timeoutMs: 2_000 });
+      await connection.do(...create(path, '', EPHEMERAL));
+      return connection;
     }),
   );
   let pongs = 0;
-  while (!silent!.isClosed) {
-    const { xid } = await lively!.do(...PING);
+  while (!idleClient!.isClosed) {
+    const { xid } = await pingingClient!.do(...PING);
     expect(xid).toBe(-2);
     pongs++;
   }
   expect(pongs).toBeGreaterThan(3);
-  expect(await existsAfterSync(first, '/silent')).toBe(NO_NODE);
-  expect(await existsAfterSync(first, '/lively')).toBe(OK);
-  const late = await ZooKeeperWireClient.begin(first, silent!.connectResponse);
-  expect(late.connectResponse).toMatchObject(EXPIRED_SESSION_RESPONSE);
-  lively!.close();
+  expect(await existsAfterSync(firstAddress, '/silent')).toBe(NO_NODE);
+  expect(await existsAfterSync(firstAddress, '/lively')).toBe(OK);
+  const reconnected = await ZooKeeperWireClient.begin(firstAddress, idleClient!.connectResponse);
+  expect(reconnected.connectResponse).toMatchObject(EXPIRED_SESSION_RESPONSE);
+  pingingClient!.close();
 });

@@ -15,21 +15,21 @@ test('unread ZooKeeper responses count against the send budget until the client 
   const harness = await Harness.start();
   onTestFinished(() => harness.stop());
   const { service } = harness.member;
-  const door = await startZooKeeperServer({ ...createFakeMemberContext({}), service });
-  onTestFinished(() => door.close(0));
+  const server = await startZooKeeperServer({ ...createFakeMemberContext({}), service });
+  onTestFinished(() => server.close(0));
   const { sendBufferBudget } = service.connections;
-  const [host, port] = door.address.split(':');
-  for (const goesOn of [true, false]) {
+  const [host, port] = server.address.split(':');
+  for (const resumesReading of [true, false]) {
     const socket = connect(Number(port), host);
-    const talk = new ZooKeeperWireClient(socket);
-    await talk.handshake({});
-    await talk.do(...create('/large', 'x'.repeat(MEGABYTE)));
+    const connection = new ZooKeeperWireClient(socket);
+    await connection.handshake({});
+    await connection.do(...create('/large', 'x'.repeat(MEGABYTE)));
     socket.pause();
-    for (let i = 0; i < 20; i++) talk.sendRequests(get('/large'));
+    for (let i = 0; i < 20; i++) connection.sendRequests(get('/large'));
     await expect
       .poll(() => sendBufferBudget.used, { timeout: 10_000 })
       .toBeGreaterThan(MEGABYTE / 2);
-    if (goesOn) socket.resume();
+    if (resumesReading) socket.resume();
     else socket.destroy();
     await expect.poll(() => sendBufferBudget.used, { timeout: 10_000 }).toBe(0);
     socket.destroy();

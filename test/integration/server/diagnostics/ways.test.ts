@@ -12,17 +12,24 @@ import { freePorts } from '../../../support/ports.js';
 test('a member probes the peer and client ports of the other members and reports why a port is unreachable', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
-  const open = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const openAddress = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const [port] = await freePorts(1);
-  const closed = `127.0.0.1:${port}`;
-  const member = (name: string, peerAddress: string, clientAddress: string) =>
-    ({ status: { name, peerAddress, clientAddress }, configuredAddress: open }) as MemberView;
-  const members = [member('r1', open, open), member('r2', open, closed), member('r3', '', '')];
-  const ways = await probePeers(members, 'r1');
+  const closedAddress = `127.0.0.1:${port}`;
+  const createMemberView = (name: string, peerAddress: string, clientAddress: string) =>
+    ({
+      status: { name, peerAddress, clientAddress },
+      configuredAddress: openAddress,
+    }) as MemberView;
+  const members = [
+    createMemberView('r1', openAddress, openAddress),
+    createMemberView('r2', openAddress, closedAddress),
+    createMemberView('r3', '', ''),
+  ];
+  const probes = await probePeers(members, 'r1');
   server.close();
-  expect(ways).toMatchObject([
-    { member: 'r2', port: 'peer', address: open, error: '' },
-    { member: 'r2', port: 'client', address: closed, error: 'ECONNREFUSED' },
-    { member: 'r3', port: 'peer', address: open, error: '' },
+  expect(probes).toMatchObject([
+    { member: 'r2', port: 'peer', address: openAddress, error: '' },
+    { member: 'r2', port: 'client', address: closedAddress, error: 'ECONNREFUSED' },
+    { member: 'r3', port: 'peer', address: openAddress, error: '' },
   ]);
 });

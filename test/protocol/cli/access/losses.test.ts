@@ -10,8 +10,8 @@ import { startTestCluster } from '../../../support/test-cluster.js';
 test('an access rule change lists the instances it would deregister, and needs --yes if there are many', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
-  const out = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
-  const notes = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => void vi.restoreAllMocks());
   const { access } = cluster.connect().admin;
   const ann = cluster.connect({ token: await access.createToken('ann', { roles: ['admin'] }) });
@@ -21,21 +21,21 @@ test('an access rule change lists the instances it would deregister, and needs -
     for (let port = 1; port <= (name === 'web' ? 3 : 1); port++)
       await server.register('web', { address: '10.0.0.1', port }, { id: `${name}-${port}` });
   }
-  const stranger = cluster.connect();
-  await stranger.register('db', { address: '10.0.0.1', port: 1 });
+  const anonymousClient = cluster.connect();
+  await anonymousClient.register('db', { address: '10.0.0.1', port: 1 });
   await expect(runMode(ann, 'enforce', { allowUnauthenticatedPeers: true })).rejects.toMatchObject({
     message: mentioning('db', '--yes'),
   });
   expect((await ann.instances('db')).instances).toHaveLength(1);
   // The change was rejected, so the message says "would" and no instance was deregistered.
-  expect(notes.mock.calls.join('')).toMatchInlineSnapshot(`
+  expect(stderr.mock.calls.join('')).toMatchInlineSnapshot(`
     "db: 1 of 1 instances would be deregistered
     "
   `);
   await runMode(ann, 'enforce', { yes: true, allowUnauthenticatedPeers: true });
   await expect.poll(async () => (await ann.instances('db')).instances.length).toBe(0);
   await revokeToken(ann, 'old', {});
-  expect(notes.mock.calls.join('')).toMatchInlineSnapshot(`
+  expect(stderr.mock.calls.join('')).toMatchInlineSnapshot(`
     "db: 1 of 1 instances would be deregistered
     db: 1 of 1 instances would be deregistered
     web: 1 of 4 instances would be deregistered
@@ -45,5 +45,5 @@ test('an access rule change lists the instances it would deregister, and needs -
   await expect(revokeRoles(ann, 'token:web', {})).rejects.toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: CONFIRMATION_REQUIRED: 3 of 3 instances of web would lose permission to register: give their servers a role with \`register\` first, or accept that they leave the roll (--yes, \`allowDeregistrations\`)]`,
   );
-  expect(out).toHaveBeenCalled();
+  expect(stdout).toHaveBeenCalled();
 });

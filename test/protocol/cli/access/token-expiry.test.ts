@@ -19,7 +19,7 @@ const SECRET = 's'.repeat(43);
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
-const AT = { address: '10.0.0.1', port: 80 };
+const ENDPOINT = { address: '10.0.0.1', port: 80 };
 
 let http: HttpHarness;
 let admin: Client;
@@ -27,29 +27,33 @@ const clients: Client[] = [];
 
 const bearer = (name: string) => ({ authorization: `Bearer ${formatToken(name, SECRET)}` });
 
-function clientOf(name: string): Client {
+function connectAs(name: string): Client {
   clients.push(connect(http.harness.address, { token: formatToken(name, SECRET) }));
   return clients.at(-1)!;
 }
 
-interface Token {
+interface TokenSpec {
   readonly role?: string;
   readonly ttlMs?: number;
   /** Time until the token expires. By default it never expires. */
-  readonly leftMs?: number;
+  readonly expiresInMs?: number;
   readonly namespace?: string;
 }
 
 /** Adds a token by writing its rule directly, so that it can have any age. */
-async function addToken(name: string, { role = 'service:web', ttlMs, leftMs, namespace }: Token) {
+async function addToken(
+  name: string,
+  { role = 'service:web', ttlMs, expiresInMs, namespace }: TokenSpec,
+) {
   const hash = createHash('sha256').update(SECRET).digest('hex');
-  const expiresAt = leftMs === undefined ? 0 : Math.floor(http.harness.time.wallMs()) + leftMs;
+  const expiresAt =
+    expiresInMs === undefined ? 0 : Math.floor(http.harness.time.wallMs()) + expiresInMs;
   const rule = { kind: 'token', name, roles: [role], hash, expiresAt, ttlMs };
   const headers = { ...bearer('admin'), 'rollcall-namespace': namespace ?? '' };
   await http.harness.call(services.Access.SetRule, { rule }, name === 'admin' ? {} : headers);
 }
 
-const warnedOf = async (client: Client) =>
+const expiringTokenNames = async (client: Client) =>
   (await client.status()).expiringTokens.map(({ name }) => name);
 
 async function fetchText(path: string, token: string): Promise<string> {
@@ -59,7 +63,7 @@ async function fetchText(path: string, token: string): Promise<string> {
 beforeEach(async () => {
   http = await HttpHarness.start();
   await addToken('admin', { role: 'admin' });
-  admin = clientOf('admin');
+  admin = connectAs('admin');
   await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
 });
 
@@ -70,60 +74,67 @@ afterEach(async () => {
 
 test('a token is reported as expiring from two weeks (or half its TTL) before expiry until a day after', async () => {
   await addToken('forever', {});
-  await addToken('far', { ttlMs: 365 * DAY, leftMs: 14 * DAY + HOUR });
-  await addToken('near', { ttlMs: 365 * DAY, leftMs: 14 * DAY - HOUR });
-  await addToken('unknown-ttl', { leftMs: 13 * DAY });
-  await addToken('fresh-week', { ttlMs: 7 * DAY, leftMs: 4 * DAY });
-  await addToken('old-week', { ttlMs: 7 * DAY, leftMs: 3 * DAY });
-  await addToken('just-expired', { ttlMs: 30 * DAY, leftMs: -23 * HOUR });
-  await addToken('long-expired', { ttlMs: 30 * DAY, leftMs: -25 * HOUR });
-  expect(await warnedOf(admin)).toEqual(['just-expired', 'old-week', 'unknown-ttl', 'near']);
+  await addToken('far', { ttlMs: 365 * DAY, expiresInMs: 14 * DAY + HOUR });
+  await addToken('near', { ttlMs: 365 * DAY, expiresInMs: 14 * DAY - HOUR });
+  await addToken('unknown-ttl', { expiresInMs: 13 * DAY });
+  await addToken('fresh-week', { ttlMs: 7 * DAY, expiresInMs: 4 * DAY });
+  await addToken('old-week', { ttlMs: 7 * DAY, expiresInMs: 3 * DAY });
+  await addToken('just-expired', { ttlMs: 30 * DAY, expiresInMs: -23 * HOUR });
+  await addToken('long-expired', { ttlMs: 30 * DAY, expiresInMs: -25 * HOUR });
+  expect(await expiringTokenNames(admin)).toEqual([
+    'just-expired',
+    'old-week',
+    'unknown-ttl',
+    'near',
+  ]);
 });
 
 test('a one-hour token is reported as expiring only in its second half, and only while a session uses it', async () => {
-  await addToken('fresh', { ttlMs: HOUR, leftMs: 40 * MINUTE });
-  await addToken('used', { ttlMs: HOUR, leftMs: 20 * MINUTE });
-  await addToken('unused', { ttlMs: HOUR, leftMs: 20 * MINUTE });
-  await addToken('expired', { ttlMs: HOUR, leftMs: -MINUTE });
-  for (const id of ['fresh', 'used']) await clientOf(id).register('web', AT, { id });
-  expect(await warnedOf(admin)).toEqual(['used']);
+  await addToken('fresh', { ttlMs: HOUR, expiresInMs: 40 * MINUTE });
+  await addToken('used', { ttlMs: HOUR, expiresInMs: 20 * MINUTE });
+  await addToken('unused', { ttlMs: HOUR, expiresInMs: 20 * MINUTE });
+  await addToken('expired', { ttlMs: HOUR, expiresInMs: -MINUTE });
+  for (const id of ['fresh', 'used']) await connectAs(id).register('web', ENDPOINT, { id });
+  expect(await expiringTokenNames(admin)).toEqual(['used']);
 });
 
 test('a client is warned only about its own token and the tokens of namespaces that it operates', async () => {
   await admin.admin.createNamespace('staging');
-  const due = { ttlMs: 365 * DAY, leftMs: DAY };
-  await addToken('web', due);
-  await addToken('ci', { ...due, leftMs: 2 * DAY, namespace: 'staging' });
+  const expiringSoon = { ttlMs: 365 * DAY, expiresInMs: DAY };
+  await addToken('web', expiringSoon);
+  await addToken('ci', { ...expiringSoon, expiresInMs: 2 * DAY, namespace: 'staging' });
   await addToken('caller', { role: 'caller' });
   await addToken('operator', { role: 'operator' });
   await addToken('admin2', { role: 'admin', namespace: 'staging' });
-  expect(await warnedOf(admin)).toEqual(['web', 'staging/ci']);
-  expect(await warnedOf(clientOf('operator'))).toEqual(['web']);
-  expect(await warnedOf(clientOf('web'))).toEqual(['web']);
-  expect(await warnedOf(clientOf('staging/admin2'))).toEqual(['staging/ci']);
-  expect(await clientOf('caller').status()).toMatchObject({
+  expect(await expiringTokenNames(admin)).toEqual(['web', 'staging/ci']);
+  expect(await expiringTokenNames(connectAs('operator'))).toEqual(['web']);
+  expect(await expiringTokenNames(connectAs('web'))).toEqual(['web']);
+  expect(await expiringTokenNames(connectAs('staging/admin2'))).toEqual(['staging/ci']);
+  expect(await connectAs('caller').status()).toMatchObject({
     expiringTokens: [],
     expiringTokenCount: 0,
   });
 });
 
 test('status, doctor, the web UI and the metrics all report a token that expires in 40 s', async () => {
-  await addToken('fleet', { ttlMs: 365 * DAY, leftMs: 40_000 });
+  await addToken('fleet', { ttlMs: 365 * DAY, expiresInMs: 40_000 });
   await addToken('caller', { role: 'caller' });
-  const advice = mentioning('fleet expires in', 'access token create fleet --replace');
+  const expectedWarning = mentioning('fleet expires in', 'access token create fleet --replace');
 
   vi.spyOn(process.stdout, 'write').mockReturnValue(true);
-  const notes = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => void vi.restoreAllMocks());
   await runStatus(admin, { output: 'json' });
-  expect(notes.mock.calls.join('')).toEqual(advice);
+  expect(stderr.mock.calls.join('')).toEqual(expectedWarning);
 
-  const facts = { status: await admin.status(), members: [], unhealthy: [], now: Date.now() };
-  expect(runAllChecks(facts).filter(({ check }) => check === 'access')).toMatchObject([
+  const diagnostics = { status: await admin.status(), members: [], unhealthy: [], now: Date.now() };
+  expect(runAllChecks(diagnostics).filter(({ check }) => check === 'access')).toMatchObject([
     { level: 'warning', what: mentioning('fleet'), hint: mentioning('--replace') },
   ]);
 
-  expect(JSON.parse(await fetchText('/ui/views/cluster', 'admin')).tokenWarning).toEqual(advice);
+  expect(JSON.parse(await fetchText('/ui/views/cluster', 'admin')).tokenWarning).toEqual(
+    expectedWarning,
+  );
   expect(JSON.parse(await fetchText('/ui/views/now', 'admin')).problems).toContainEqual(
     expect.objectContaining({ word: 'TOKEN', text: mentioning('fleet') }),
   );
@@ -131,31 +142,31 @@ test('status, doctor, the web UI and the metrics all report a token that expires
     expect(await fetchText(path, 'caller')).not.toContain('fleet');
   expect(await fetchText('/metrics', 'caller')).toContain('\nrollcall_access_tokens_expiring 1\n');
 
-  await addToken('fleet', { ttlMs: 365 * DAY, leftMs: 365 * DAY });
+  await addToken('fleet', { ttlMs: 365 * DAY, expiresInMs: 365 * DAY });
   expect(await fetchText('/metrics', 'caller')).toContain('\nrollcall_access_tokens_expiring 0\n');
 });
 
 test('rollcall why names token expiry as the cause for SDK and TTL registrations, but not for a clean exit', async () => {
-  await addToken('brief', { ttlMs: 5_000, leftMs: 5_000 });
-  const server = clientOf('brief');
-  await (await server.register('web', AT, { id: 'stopped' })).close();
-  await server.register('web', AT, { id: 'sdk' });
-  await http.put('/services/web/instances/rest?ttl=8s', AT, bearer('brief'));
+  await addToken('brief', { ttlMs: 5_000, expiresInMs: 5_000 });
+  const server = connectAs('brief');
+  await (await server.register('web', ENDPOINT, { id: 'stopped' })).close();
+  await server.register('web', ENDPOINT, { id: 'sdk' });
+  await http.put('/services/web/instances/rest?ttl=8s', ENDPOINT, bearer('brief'));
   const departures = () => admin.admin.departures('web');
   await http.harness.advanceUntil(async () => (await departures()).length === 3);
   const causes = Object.fromEntries(
     (await departures()).map(({ id, actorReason }) => [id, actorReason]),
   );
   expect(causes).toEqual({ stopped: '', sdk: TOKEN_EXPIRED, rest: TOKEN_EXPIRED });
-  const facts = await fetchInstanceDetails(admin, { service: 'web', id: 'sdk' });
-  const text = describeWhy(facts, Date.now()).join('\n');
+  const diagnostics = await fetchInstanceDetails(admin, { service: 'web', id: 'sdk' });
+  const text = describeWhy(diagnostics, Date.now()).join('\n');
   expect(text).toEqual(mentioning('its token expired', '--replace'));
   expect(text).not.toContain('killed');
 });
 
 test('why names the expired token from a request that was rejected after the departure', async () => {
-  await addToken('brief', { ttlMs: 5_000, leftMs: 5_000 });
-  await http.put('/services/web/instances/rest?ttl=8s', AT, bearer('brief'));
+  await addToken('brief', { ttlMs: 5_000, expiresInMs: 5_000 });
+  await http.put('/services/web/instances/rest?ttl=8s', ENDPOINT, bearer('brief'));
   const departures = () => admin.admin.departures('web');
   await http.harness.advanceUntil(async () => (await departures()).length === 1);
   const { time } = (await departures())[0]!;
@@ -163,12 +174,12 @@ test('why names the expired token from a request that was rejected after the dep
     type: 'log',
     event: 'access.login_failed',
     time: time + afterMs,
-    text: `refused a caller (peer ${AT.address}, problem token ${token} ended)`,
+    text: `refused a caller (peer ${ENDPOINT.address}, problem token ${token} ended)`,
   });
   const events = [rejection('brief', 3_000), rejection('unrelated', MINUTE)];
   vi.spyOn(admin.admin.diagnosis, 'events').mockResolvedValue({ events } as never);
-  const facts = await fetchInstanceDetails(admin, { service: 'web', id: 'rest' });
-  const text = describeWhy(facts, Date.now()).join('\n');
+  const diagnostics = await fetchInstanceDetails(admin, { service: 'web', id: 'rest' });
+  const text = describeWhy(diagnostics, Date.now()).join('\n');
   expect(text).toEqual(mentioning('its token expired', 'token brief', '--replace'));
   expect(text).not.toContain('unrelated');
 });

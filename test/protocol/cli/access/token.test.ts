@@ -35,15 +35,15 @@ afterAll(async () => {
 const WEB = { name: 'web', service: 'web' } as const;
 
 /** Captures stdout and stderr. Returns a function that returns everything written so far. */
-function listen(): () => string {
-  const out = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
-  const notes = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+function captureOutput(): () => string {
+  const stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => void vi.restoreAllMocks());
-  return () => [...out.mock.calls, ...notes.mock.calls].map(([text]) => text).join('');
+  return () => [...stdout.mock.calls, ...stderr.mock.calls].map(([text]) => text).join('');
 }
 
 test('an existing token is replaced only with --replace or --leaked, and the audit log records it', async () => {
-  const said = listen();
+  const output = captureOutput();
   await createToken(client, WEB);
   await expect(createToken(client, WEB)).rejects.toMatchObject({
     message: mentioning('web'),
@@ -69,7 +69,7 @@ test('an existing token is replaced only with --replace or --leaked, and the aud
     ]
   `);
   expect(
-    redact(said(), { token: /rct_\S+/g, revision: /(?<=revision )\d+/g }),
+    redact(output(), { token: /rct_\S+/g, revision: /(?<=revision )\d+/g }),
   ).toMatchInlineSnapshot(`
     "<token>
     <token>
@@ -83,29 +83,29 @@ test('an existing token is replaced only with --replace or --leaked, and the aud
   `);
 });
 
-async function ruleOf(token: string) {
+async function findTokenRule(token: string) {
   const rules = await client.admin.access.rules();
   return rules.find(({ kind, name }) => kind === 'token' && name === token);
 }
 
 test('a token without --ttl does not expire, before or after a rotation', async () => {
-  listen();
+  captureOutput();
   await createToken(client, { name: 'plain', role: ['caller'] });
-  expect(await ruleOf('plain')).toMatchObject({ expiresAt: 0 });
+  expect(await findTokenRule('plain')).toMatchObject({ expiresAt: 0 });
   await createToken(client, { name: 'plain', replace: true });
-  expect(await ruleOf('plain')).toMatchObject({ expiresAt: 0, roles: ['caller'] });
+  expect(await findTokenRule('plain')).toMatchObject({ expiresAt: 0, roles: ['caller'] });
 });
 
 test('rotating a token keeps its roles and TTL, unless the command specifies new ones', async () => {
-  listen();
+  captureOutput();
   const ttlMs = 30 * 86_400_000;
   await createToken(client, { name: 'job', service: 'job', role: ['caller'], ttl: ttlMs });
   const rotatedAt = Date.now();
   await createToken(client, { name: 'job', leaked: true });
-  expect(await ruleOf('job')).toMatchObject({ roles: ['service:job', 'caller'], ttlMs });
-  expect((await ruleOf('job'))!.expiresAt).toBeGreaterThanOrEqual(rotatedAt + ttlMs);
+  expect(await findTokenRule('job')).toMatchObject({ roles: ['service:job', 'caller'], ttlMs });
+  expect((await findTokenRule('job'))!.expiresAt).toBeGreaterThanOrEqual(rotatedAt + ttlMs);
   await createToken(client, { name: 'job', replace: true, role: ['caller'], ttl: 'forever' });
-  expect(await ruleOf('job')).toMatchObject({ roles: ['caller'], ttlMs: 0, expiresAt: 0 });
+  expect(await findTokenRule('job')).toMatchObject({ roles: ['caller'], ttlMs: 0, expiresAt: 0 });
 });
 
 test('creating a token without --service or --role is a usage error', async () => {
@@ -115,22 +115,22 @@ test('creating a token without --service or --role is a usage error', async () =
 });
 
 test('creating a token with the role "service" prints a hint about --service', async () => {
-  const said = listen();
+  const output = captureOutput();
   await createToken(client, { name: 'agent', role: ['service'] });
-  expect(said()).toEqual(mentioning('--service'));
+  expect(output()).toEqual(mentioning('--service'));
 });
 
 test('the access list shows the grants of a per-service role only while a token has that role', async () => {
-  const said = listen();
-  const listed = async () => {
+  const output = captureOutput();
+  const listOutput = async () => {
     vi.mocked(process.stdout.write).mockClear();
     await listRules(client, { output: 'table' });
-    return said();
+    return output();
   };
   await createToken(client, { name: 'shop', service: 'shop' });
-  expect(await listed()).toMatch(/role +service:shop +register shop, read \*/);
+  expect(await listOutput()).toMatch(/role +service:shop +register shop, read \*/);
   await revokeToken(client, 'shop', {});
-  expect(await listed()).not.toContain('register shop');
+  expect(await listOutput()).not.toContain('register shop');
 });
 
 test('an expired token does not count as existing, so its name can be reused', () => {
@@ -143,19 +143,19 @@ test('an expired token does not count as existing, so its name can be reused', (
 
 test('a token created in a namespace is printed with its full name, as used in rules', async () => {
   await client.admin.createNamespace('staging');
-  await using there = connect(harness.address, { namespace: 'staging' });
-  const said = listen();
-  await createToken(there, { name: 'ci', role: ['operator'], ttl: 'forever' });
-  expect(said()).toEqual(mentioning('token:staging/ci', 'operator'));
-  const again = createToken(there, { name: 'ci', role: ['operator'], ttl: 'forever' });
-  await expect(again).rejects.toThrowErrorMatchingInlineSnapshot(
+  await using stagingClient = connect(harness.address, { namespace: 'staging' });
+  const output = captureOutput();
+  await createToken(stagingClient, { name: 'ci', role: ['operator'], ttl: 'forever' });
+  expect(output()).toEqual(mentioning('token:staging/ci', 'operator'));
+  const duplicate = createToken(stagingClient, { name: 'ci', role: ['operator'], ttl: 'forever' });
+  await expect(duplicate).rejects.toThrowErrorMatchingInlineSnapshot(
     `[Exit: token ci already exists; overwriting it would lock out the clients that use it]`,
   );
 });
 
 test('an unknown role name is rejected with a suggestion of the closest role', async () => {
-  const unknown = { identity: 'cert:ann', roles: ['callr'], reason: undefined };
-  await expect(grantRoles(client, unknown)).rejects.toMatchObject({
+  const grantOptions = { identity: 'cert:ann', roles: ['callr'], reason: undefined };
+  await expect(grantRoles(client, grantOptions)).rejects.toMatchObject({
     message: mentioning('callr', 'caller'),
   });
   await expect(createToken(client, { ...WEB, name: 'x', role: ['servic'] })).rejects.toMatchObject({
@@ -164,12 +164,12 @@ test('an unknown role name is rejected with a suggestion of the closest role', a
 });
 
 test('granting a role to an unknown token suggests creating the token', async () => {
-  const granted = grantRoles(client, {
+  const grantResult = grantRoles(client, {
     identity: 'token:nobody',
     roles: ['caller'],
     reason: undefined,
   });
-  await expect(granted).rejects.toMatchObject({ code: 2, hint: CAUSES.unknownToken.hint });
+  await expect(grantResult).rejects.toMatchObject({ code: 2, hint: CAUSES.unknownToken.hint });
 });
 
 test('revoking an unknown token suggests listing the rules', async () => {

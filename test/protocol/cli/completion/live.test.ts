@@ -20,14 +20,14 @@ it('tab completion lists registered instances first, then departed ones with the
     await (await client.register('web', { port: 2 }, { id })).close();
   }
   await client.register('web', { port: 2 }, { id: 'here-again' });
-  const place: Completion = {
+  const completion: Completion = {
     word: 'web/',
     prefix: '',
     candidates: [],
     endpoints: undefined,
     live: 'instances',
   };
-  expect(await lookUpLiveNames(client, place)).toMatchInlineSnapshot(`
+  expect(await lookUpLiveNames(client, completion)).toMatchInlineSnapshot(`
     [
       {
         "about": "127.0.0.1:1 UP",

@@ -11,7 +11,7 @@ import { FrameDecoder } from '../../../../src/protocols/zookeeper/jute/framing.j
 import { GET_DATA, PING_XID } from '../../../../src/protocols/zookeeper/jute/opcodes.js';
 
 /** An empty secret: the client connects without a user or password. */
-const NOBODY = new Secret('');
+const NO_CREDENTIALS = new Secret('');
 
 const TIMEOUT_MS = 60;
 
@@ -29,19 +29,20 @@ function frame(...ints: readonly number[]): Buffer {
 async function startServer(): Promise<string> {
   const server = createServer((socket) => {
     const frames = new FrameDecoder(1024);
-    const questions: number[] = [];
-    let isGreeted = false;
+    const pendingXids: number[] = [];
+    let isHandshakeDone = false;
     socket.on('data', (chunk) => {
       frames.add(chunk);
       for (let next = frames.next(); next !== undefined; next = frames.next()) {
         const xid = Buffer.from(next).readInt32BE();
-        if (!isGreeted) socket.write(frame(0, TIMEOUT_MS, 0, 1, 0));
-        else if (xid !== PING_XID) questions.push(xid);
+        if (!isHandshakeDone) socket.write(frame(0, TIMEOUT_MS, 0, 1, 0));
+        else if (xid !== PING_XID) pendingXids.push(xid);
         else {
           socket.write(frame(PING_XID, 0, 0, 0));
-          for (const question of questions.splice(0)) socket.write(frame(question, 0, 0, 0, 4711));
+          for (const pendingXid of pendingXids.splice(0))
+            socket.write(frame(pendingXid, 0, 0, 0, 4711));
         }
-        isGreeted = true;
+        isHandshakeDone = true;
       }
     });
     socket.on('error', () => {});
@@ -55,8 +56,8 @@ test("a ping response that overtakes an earlier request is not mistaken for that
   // Freeze the clock, so that a slow test machine does not make the server appear to time out.
   const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());
-  const connection = await ZooKeeperConnection.open([await startServer()], NOBODY);
+  const connection = await ZooKeeperConnection.open([await startServer()], NO_CREDENTIALS);
   onTestFinished(() => connection.close());
-  const answer = await connection.request(GET_DATA, (writer) => writer.text('/a'));
-  expect(answer.int()).toBe(4711);
+  const response = await connection.request(GET_DATA, (writer) => writer.text('/a'));
+  expect(response.int()).toBe(4711);
 });

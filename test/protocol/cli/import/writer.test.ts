@@ -12,7 +12,7 @@ import { Secret } from '../../../../src/lib/secret.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
 /** An empty secret: the client connects without a user or password. */
-const NOBODY = new Secret('');
+const NO_CREDENTIALS = new Secret('');
 
 let cluster: TestCluster;
 let client: Client;
@@ -23,18 +23,22 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-const READERS = [
+const READ_ONLY_ACL = [
   { scheme: 'world', id: 'anyone', permissions: 1 },
   { scheme: 'ip', id: '10.0.0.0/8', permissions: 31 },
 ];
 
 function node(path: string, changes: Partial<PortableNode> = {}): PortableNode {
-  const plain = { kind: 'persistent', ttlMs: 0, acl: [], version: 0, createCount: 0 } as const;
-  return { path, data: Buffer.from(path), ...plain, ...changes };
+  const defaults = { kind: 'persistent', ttlMs: 0, acl: [], version: 0, createCount: 0 } as const;
+  return { path, data: Buffer.from(path), ...defaults, ...changes };
 }
 
 /** The nonzero counters of `tally`. */
-function countsOf({ outcomeCounts, ephemerals, skipped }: ImportStats): Record<string, number> {
+function nonzeroCounts({
+  outcomeCounts,
+  ephemerals,
+  skipped,
+}: ImportStats): Record<string, number> {
   const counts = Object.entries({ ...outcomeCounts, ephemerals, leftOut: skipped });
   return Object.fromEntries(counts.filter(([, count]) => count > 0));
 }
@@ -42,47 +46,53 @@ function countsOf({ outcomeCounts, ephemerals, skipped }: ImportStats): Record<s
 async function write(nodes: readonly PortableNode[], overwrite = false): Promise<ImportStats> {
   const stats = new ImportStats();
   const writer = new TreeWriter(client, { stats, overwrite });
-  for (const each of nodes) await writer.add(each);
+  for (const movedNode of nodes) await writer.add(movedNode);
   await writer.end();
   return stats;
 }
 
 /** Returns a queue node with 20 jobs, more than fit into one transaction. */
-const queue = (top: string): PortableNode[] => [
-  node(top, { createCount: 1_000, version: 7 }),
+const queueNodes = (rootPath: string): PortableNode[] => [
+  node(rootPath, { createCount: 1_000, version: 7 }),
   ...Array.from({ length: 20 }, (_, i) =>
-    node(`${top}/job-${String(i + 300).padStart(10, '0')}`, { data: Buffer.alloc(20_000, i) }),
+    node(`${rootPath}/job-${String(i + 300).padStart(10, '0')}`, { data: Buffer.alloc(20_000, i) }),
   ),
 ];
 
 test('after an import, sequential names and versions continue from the imported counters', async () => {
-  expect(countsOf(await write(queue('/queue')))).toEqual({ created: 21 });
+  expect(nonzeroCounts(await write(queueNodes('/queue')))).toEqual({ created: 21 });
   const { path } = await client.create('/queue/job-', '', { sequential: true });
   expect(path).toBe('/queue/job-0000001000');
   expect((await client.get('/queue'))?.stat.version).toBe(7);
 });
 
 test('a second import run completes an interrupted one, and a third run writes nothing', async () => {
-  const nodes = queue('/cut');
+  const nodes = queueNodes('/cut');
   const stats = new ImportStats();
-  const cut = new TreeWriter(client, { stats, overwrite: false });
-  for (const each of nodes.slice(0, 18)) await cut.add(each);
-  const there = stats.outcomeCounts.created;
-  expect(there).toBeGreaterThan(0);
-  expect(countsOf(await write(nodes))).toEqual({ created: 21 - there, there });
+  const interruptedWriter = new TreeWriter(client, { stats, overwrite: false });
+  for (const movedNode of nodes.slice(0, 18)) await interruptedWriter.add(movedNode);
+  const alreadyCreated = stats.outcomeCounts.created;
+  expect(alreadyCreated).toBeGreaterThan(0);
+  expect(nonzeroCounts(await write(nodes))).toEqual({
+    created: 21 - alreadyCreated,
+    there: alreadyCreated,
+  });
   expect((await client.get('/cut'))?.stat.createCount).toBe(1_000);
   const { revision } = await client.list('/');
-  expect(countsOf(await write(nodes))).toEqual({ there: 21 });
+  expect(nonzeroCounts(await write(nodes))).toEqual({ there: 21 });
   expect((await client.list('/')).revision).toBe(revision);
 });
 
 test('an imported ACL that forbids creating children is applied only after the last child is created', async () => {
-  const nodes = [node('/listed', { acl: READERS }), node('/listed/a', { acl: READERS })];
-  expect(countsOf(await write(nodes))).toEqual({ created: 2 });
-  for (const { path } of nodes) expect((await client.acl(path))?.acl).toEqual(READERS);
-  expect(countsOf(await write(nodes))).toEqual({ there: 2 });
-  const more = [...nodes, node('/listed/b'), node('/beside')];
-  expect((await write(more)).describe()).toMatchInlineSnapshot(
+  const nodes = [
+    node('/listed', { acl: READ_ONLY_ACL }),
+    node('/listed/a', { acl: READ_ONLY_ACL }),
+  ];
+  expect(nonzeroCounts(await write(nodes))).toEqual({ created: 2 });
+  for (const { path } of nodes) expect((await client.acl(path))?.acl).toEqual(READ_ONLY_ACL);
+  expect(nonzeroCounts(await write(nodes))).toEqual({ there: 2 });
+  const extendedNodes = [...nodes, node('/listed/b'), node('/beside')];
+  expect((await write(extendedNodes)).describe()).toMatchInlineSnapshot(
     `"1 node created, 2 there already, 1 left out"`,
   );
 });
@@ -100,17 +110,17 @@ test('an import keeps an existing node that differs, unless --overwrite is given
 });
 
 test('an import creates missing parent nodes, as needed for a subtree or a filtered export', async () => {
-  const picked = ['/deep/er/a', '/deep/er/b', '/deep/x/y/z', '/deep/er/c'].map((path) =>
+  const selectedNodes = ['/deep/er/a', '/deep/er/b', '/deep/x/y/z', '/deep/er/c'].map((path) =>
     node(path),
   );
-  expect(countsOf(await write(picked))).toEqual({ created: 4 });
+  expect(nonzeroCounts(await write(selectedNodes))).toEqual({ created: 4 });
   expect((await client.get('/deep/x/y'))?.data).toHaveLength(0);
 });
 
-async function* fromZooKeeper(top: string, tally: ImportStats): AsyncGenerator<PortableNode> {
-  const connection = await ZooKeeperConnection.open([cluster.zookeeper], NOBODY);
+async function* fromZooKeeper(rootPath: string, tally: ImportStats): AsyncGenerator<PortableNode> {
+  const connection = await ZooKeeperConnection.open([cluster.zookeeper], NO_CREDENTIALS);
   try {
-    yield* new ZooKeeperTree(connection, tally).read(top);
+    yield* new ZooKeeperTree(connection, tally).read(rootPath);
   } finally {
     connection.close();
   }
@@ -119,15 +129,19 @@ async function* fromZooKeeper(top: string, tally: ImportStats): AsyncGenerator<P
 async function copy(from: string, to: string): Promise<ImportStats> {
   const stats = new ImportStats();
   const writer = new TreeWriter(client, { stats, overwrite: false });
-  for await (const each of fromZooKeeper(from, stats))
-    await writer.add({ ...each, path: to + each.path.slice(from.length) });
+  for await (const movedNode of fromZooKeeper(from, stats))
+    await writer.add({ ...movedNode, path: to + movedNode.path.slice(from.length) });
   await writer.end();
   return stats;
 }
 
 test('an import from a live ZooKeeper copies ACLs and counters, and skips ephemeral nodes', async () => {
-  await write([node('/zk'), ...queue('/zk/queue'), node('/zk/secret', { acl: READERS })]);
-  await client.create('/zk/nobody', 'x', { acl: [{ ...READERS[1]!, permissions: 31 }] });
+  await write([
+    node('/zk'),
+    ...queueNodes('/zk/queue'),
+    node('/zk/secret', { acl: READ_ONLY_ACL }),
+  ]);
+  await client.create('/zk/nobody', 'x', { acl: [{ ...READ_ONLY_ACL[1]!, permissions: 31 }] });
   await using session = await client.session();
   await session.create('/zk/held', '', { kind: 'ephemeral' });
   expect((await copy('/zk', '/moved')).describe()).toMatchInlineSnapshot(
@@ -135,18 +149,20 @@ test('an import from a live ZooKeeper copies ACLs and counters, and skips epheme
   );
   const { path } = await client.create('/moved/queue/job-', '', { sequential: true });
   expect(path).toBe('/moved/queue/job-0000001000');
-  expect((await client.acl('/moved/secret'))?.acl).toEqual(READERS);
+  expect((await client.acl('/moved/secret'))?.acl).toEqual(READ_ONLY_ACL);
 });
 
 test('an import fails promptly, naming the cause, if ZooKeeper is down, is no ZooKeeper or lacks the path', async () => {
   const other = await startTestCluster({ members: 1, zookeeper: true });
-  const connection = await ZooKeeperConnection.open([other.zookeeper], NOBODY);
+  const connection = await ZooKeeperConnection.open([other.zookeeper], NO_CREDENTIALS);
   const reading = new ZooKeeperTree(connection, new ImportStats()).read('/');
   await reading.next();
   await other.close();
   await expect(reading.next()).rejects.toThrow(other.zookeeper);
-  await expect(ZooKeeperConnection.open([other.zookeeper], NOBODY)).rejects.toThrow('ECONNREFUSED');
-  await expect(ZooKeeperConnection.open(cluster.endpoints, NOBODY)).rejects.toThrow(
+  await expect(ZooKeeperConnection.open([other.zookeeper], NO_CREDENTIALS)).rejects.toThrow(
+    'ECONNREFUSED',
+  );
+  await expect(ZooKeeperConnection.open(cluster.endpoints, NO_CREDENTIALS)).rejects.toThrow(
     cluster.endpoints[0],
   );
   await expect(copy('/no/such', '/x')).rejects.toThrowErrorMatchingInlineSnapshot(

@@ -16,10 +16,11 @@ import { errorWith, mentioning } from '../../../support/errors.js';
 import { startTestCluster } from '../../../support/test-cluster.js';
 
 const PATH = '/locks/nightly';
-const failure = (error: unknown) => describeFailure(toLockFailure(error, PATH), 'r1:8655');
+const describeLockFailure = (error: unknown) =>
+  describeFailure(toLockFailure(error, PATH), 'r1:8655');
 
 /** Returns what the lock command reports when the cluster denies `client` the lock. */
-async function denial(client: Client, path: string) {
+async function describeDenial(client: Client, path: string) {
   const error = await client
     .lock(path)
     .acquire()
@@ -32,21 +33,27 @@ async function denial(client: Client, path: string) {
 }
 
 it('rollcall lock exits with 1, or the configured conflict code, when the lock is held elsewhere', () => {
-  expect(failure(new LockHeldError(1, 'held')).exitCode).toBe(1);
-  expect(failure(new LockHeldError(99, 'held')).exitCode).toBe(99);
+  expect(describeLockFailure(new LockHeldError(1, 'held')).exitCode).toBe(1);
+  expect(describeLockFailure(new LockHeldError(99, 'held')).exitCode).toBe(99);
 });
 
 it.each(ERROR_CODES)('rollcall lock exits with a code above 1 for the error %s', (code) => {
-  expect(failure(new RollcallError(code, 'because')).exitCode).toBeGreaterThan(1);
+  expect(describeLockFailure(new RollcallError(code, 'because')).exitCode).toBeGreaterThan(1);
 });
 
-it.each([new Exit(1, 'no namespace'), new TypeError('a bug')])('rollcall lock exits with 125 for the unrelated error %s', (error) => {
-  expect(failure(error)).toMatchObject({ exitCode: 125, message: expect.stringMatching(/no|bug/) });
-});
+it.each([new Exit(1, 'no namespace'), new TypeError('a bug')])(
+  'rollcall lock exits with 125 for the unrelated error %s',
+  (error) => {
+    expect(describeLockFailure(error)).toMatchObject({
+      exitCode: 125,
+      message: expect.stringMatching(/no|bug/),
+    });
+  },
+);
 
 it('rollcall lock exits with 3 without a quorum, and names the endpoints that are unreachable', () => {
-  expect(failure(new RollcallError('NO_QUORUM', 'x')).exitCode).toBe(3);
-  expect(failure(new RollcallError('UNAVAILABLE', 'x')).message).toContain('r1:8655');
+  expect(describeLockFailure(new RollcallError('NO_QUORUM', 'x')).exitCode).toBe(3);
+  expect(describeLockFailure(new RollcallError('UNAVAILABLE', 'x')).message).toContain('r1:8655');
 });
 
 it("a denied lock suggests grants for the lock's path, not for its generated sequential node", async () => {
@@ -55,14 +62,16 @@ it("a denied lock suggests grants for the lock's path, not for its generated seq
   const admin = cluster.connect({ token: await access.createToken('ann', { roles: ['admin'] }) });
   const web = cluster.connect({ token: await access.createToken('web', { roles: ['caller'] }) });
   await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
-  expect(await denial(web, PATH)).toEqual({
+  expect(await describeDenial(web, PATH)).toEqual({
     exitCode: 125,
     message: mentioning('token:web', PATH),
     hint: mentioning('rollcall access role locker "read /locks" "write /locks"', 'grant token:web'),
   });
-  expect((await denial(web, PATH)).message).not.toContain('lock-');
-  expect((await denial(web, '/own/place')).hint).toContain('"read /own/place" "write /own/place"');
-  expect(await denial(cluster.connect(), PATH)).toEqual({
+  expect((await describeDenial(web, PATH)).message).not.toContain('lock-');
+  expect((await describeDenial(web, '/own/place')).hint).toContain(
+    '"read /own/place" "write /own/place"',
+  );
+  expect(await describeDenial(cluster.connect(), PATH)).toEqual({
     exitCode: 125,
     message: mentioning('ip:127.0.0.1', PATH),
     hint: CAUSES.showedNothing.hint,
@@ -73,7 +82,7 @@ it('a lock denied by an ACL keeps the original error and suggests no role', asyn
   await using cluster = await startTestCluster({ members: 1 });
   const client = cluster.connect();
   await client.create('/private', '', { acl: [{ scheme: 'world', id: 'anyone', permissions: 1 }] });
-  expect(await denial(client, '/private')).toEqual({
+  expect(await describeDenial(client, '/private')).toEqual({
     exitCode: 125,
     message: mentioning('DENIED', '/private'),
     hint: expect.not.stringContaining('locker'),
@@ -85,18 +94,18 @@ it('a semaphore limit mismatch exits with 2 and its own message, without the --h
   onTestFinished(() => cluster.close());
   const client = cluster.connect();
   await client.semaphore(PATH, { limit: 2 }).acquire();
-  const refused = await client
+  const mismatchError = await client
     .lock(PATH)
     .acquire()
     .catch((error) => error);
-  expect(failure(refused)).toMatchObject({ exitCode: 2, hint: '' });
-  expect(refused).toMatchObject({ code: 'INVALID_ARGUMENT', reason: 'LIMIT_MISMATCH' });
-  expect(failure(refused).message).toBe(refused.message);
+  expect(describeLockFailure(mismatchError)).toMatchObject({ exitCode: 2, hint: '' });
+  expect(mismatchError).toMatchObject({ code: 'INVALID_ARGUMENT', reason: 'LIMIT_MISMATCH' });
+  expect(describeLockFailure(mismatchError).message).toBe(mismatchError.message);
   const invalid = await client
     .lock(PATH)
     .acquire({ timeoutMs: -1 })
     .catch((error) => error);
-  expect(failure(invalid)).toMatchObject({ exitCode: 2, hint: mentioning('--help') });
+  expect(describeLockFailure(invalid)).toMatchObject({ exitCode: 2, hint: mentioning('--help') });
 });
 
 it('rollcall lock -n 3 is rejected with an explanation, because -n does not set a limit', () => {

@@ -10,8 +10,12 @@ const NODE = { Node: 'n1', Address: '10.0.0.1' };
 const SERVICE = { ID: 'web/1', Service: 'web', Address: '', Port: 8080 };
 
 test('a Consul instance without its own address is mirrored with the address of its node', () => {
-  const found = fromConsulEntry({ Node: NODE, Service: { ...SERVICE, Tags: null }, Checks: null });
-  expect(found).toMatchObject({
+  const instance = fromConsulEntry({
+    Node: NODE,
+    Service: { ...SERVICE, Tags: null },
+    Checks: null,
+  });
+  expect(instance).toMatchObject({
     service: 'web',
     id: 'web%2F1@n1',
     address: '10.0.0.1',
@@ -23,10 +27,18 @@ test('a Consul instance without its own address is mirrored with the address of 
 });
 
 test('a mirrored Consul instance keeps its tags, weight and zone, and is DOWN if any check is critical', () => {
-  const more = { Tags: ['version=2', 'canary'], Meta: { zone: 'a' }, Weights: { Passing: 3 } };
+  const serviceFields = {
+    Tags: ['version=2', 'canary'],
+    Meta: { zone: 'a' },
+    Weights: { Passing: 3 },
+  };
   const Checks = [{ Status: 'passing' }, { Status: 'critical' }];
-  const found = fromConsulEntry({ Node: NODE, Service: { ...SERVICE, ...more }, Checks });
-  expect(found).toMatchObject({
+  const instance = fromConsulEntry({
+    Node: NODE,
+    Service: { ...SERVICE, ...serviceFields },
+    Checks,
+  });
+  expect(instance).toMatchObject({
     state: 'DOWN',
     weight: 300,
     zone: 'a',
@@ -35,10 +47,10 @@ test('a mirrored Consul instance keeps its tags, weight and zone, and is DOWN if
 });
 
 test('the Consul mirror aborts a response whose body never ends', async () => {
-  const more = Buffer.alloc(1024 * 1024, ' ');
+  const filler = Buffer.alloc(1024 * 1024, ' ');
   const port = await startHttpServer((_, response) => {
-    const say = (): unknown => response.write(more, (error) => !error && say());
-    say();
+    const writeForever = (): unknown => response.write(filler, (error) => !error && writeForever());
+    writeForever();
   });
   const source = new ConsulSource(`127.0.0.1:${port}`, '');
   const lists = source.watch(new AbortController().signal);

@@ -15,7 +15,7 @@ import { mentioning } from '../../../support/errors.js';
 import { redact } from '../../../support/redact.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
-const MANY = 4 * DEPARTURES_PER_SERVICE_MAX;
+const INSTANCE_COUNT = 4 * DEPARTURES_PER_SERVICE_MAX;
 
 let cluster: TestCluster;
 let client: Client;
@@ -23,43 +23,48 @@ let client: Client;
 beforeAll(async () => {
   cluster = await startTestCluster({ members: 1 });
   client = cluster.connect();
-  await comeAndGo('early', 1);
-  await comeAndGo('m', MANY);
+  await registerAndClose('early', 1);
+  await registerAndClose('m', INSTANCE_COUNT);
 });
 
 afterAll(() => cluster.close());
 
-async function comeAndGo(prefix: string, many: number): Promise<void> {
+async function registerAndClose(prefix: string, count: number): Promise<void> {
   const server = cluster.connect();
-  const ids = Array.from({ length: many }, (_, i) => `${prefix}${i}`);
+  const ids = Array.from({ length: count }, (_, i) => `${prefix}${i}`);
   await Promise.all(ids.map((id) => server.register('web', { port: 80, zone: 'b' }, { id })));
   await server.close();
-  await until(async () => (await client.instances('web')).instances.length === 0, 'all instances are deregistered');
+  await until(
+    async () => (await client.instances('web')).instances.length === 0,
+    'all instances are deregistered',
+  );
 }
 
-const why = (id: string): Promise<InstanceDetails> =>
+const readFacts = (id: string): Promise<InstanceDetails> =>
   fetchInstanceDetails(client, { service: 'web', id });
 
 it('rollcall why uses the bulk change event for an instance whose departure record was evicted', async () => {
   const recorded = new Set((await client.admin.departures('web')).map(({ id }) => id));
-  const ids = Array.from({ length: MANY }, (_, i) => `m${i}`).filter((id) => !recorded.has(id));
-  expect(ids).toHaveLength(MANY - DEPARTURES_PER_SERVICE_MAX);
+  const ids = Array.from({ length: INSTANCE_COUNT }, (_, i) => `m${i}`).filter(
+    (id) => !recorded.has(id),
+  );
+  expect(ids).toHaveLength(INSTANCE_COUNT - DEPARTURES_PER_SERVICE_MAX);
   for (const id of ['early0', ids[0]!, ids.at(-1)!]) {
-    const facts = await why(id);
+    const facts = await readFacts(id);
     expect(facts.departures).toEqual([]);
     expect(facts.bulkChange).toMatchObject({ type: 'left', names: [`web/${id}`] });
-    const [gone, how, more] = describeWhy(facts, Date.now());
-    expect(redact(gone!, { id })).toMatchSnapshot();
-    expect(how).toEqual(mentioning('zone b', 'closed'));
-    expect(more).toMatch(/`rollcall events --since \d+m`/);
+    const [summaryLine, causeLine, hintLine] = describeWhy(facts, Date.now());
+    expect(redact(summaryLine!, { id })).toMatchSnapshot();
+    expect(causeLine).toEqual(mentioning('zone b', 'closed'));
+    expect(hintLine).toMatch(/`rollcall events --since \d+m`/);
   }
 });
 
 it('rollcall why uses no bulk change event for a recorded departure or an unknown instance', async () => {
   const [last] = await client.admin.departures('web');
-  expect(await why(last!.id)).toMatchObject({
+  expect(await readFacts(last!.id)).toMatchObject({
     departures: [{ id: last!.id }],
     bulkChange: undefined,
   });
-  expect((await why('never')).bulkChange).toBeUndefined();
+  expect((await readFacts('never')).bulkChange).toBeUndefined();
 });

@@ -18,8 +18,8 @@ import { EventStream, KEEP_ALIVE_MS } from '../../../support/protocols/http/aski
 import { redact } from '../../../support/redact.js';
 
 const SECRET = 's'.repeat(43);
-const ANN = formatToken('ann', SECRET);
-const OLD = formatToken('old', SECRET);
+const ANN_TOKEN = formatToken('ann', SECRET);
+const EXPIRED_TOKEN = formatToken('old', SECRET);
 
 let harness: Harness;
 let address: string;
@@ -28,14 +28,20 @@ beforeAll(async () => {
   harness = await Harness.start({ extraListeners: [startHttpServer, startHttpServer] });
   address = harness.member.protocolServers[1]!.address;
   const hash = createHash('sha256').update(SECRET).digest('hex');
-  const set = (rule: Outgoing<AccessRule>) => harness.call(services.Access.SetRule, { rule });
-  await set({ kind: 'token', name: 'root', roles: ['admin'], hash });
-  await set({ kind: 'role', name: 'looker', grants: ['read *'] });
-  await set({ kind: 'token', name: 'ann', roles: ['looker'], hash });
-  await set({ kind: 'token', name: 'old', roles: ['looker'], hash, expiresAt: Date.now() - 1_000 });
+  const setRule = (rule: Outgoing<AccessRule>) => harness.call(services.Access.SetRule, { rule });
+  await setRule({ kind: 'token', name: 'root', roles: ['admin'], hash });
+  await setRule({ kind: 'role', name: 'looker', grants: ['read *'] });
+  await setRule({ kind: 'token', name: 'ann', roles: ['looker'], hash });
+  await setRule({
+    kind: 'token',
+    name: 'old',
+    roles: ['looker'],
+    hash,
+    expiresAt: Date.now() - 1_000,
+  });
   const rule = { kind: 'mode', mode: 'enforce' };
-  const asked = { rule, allowUnauthenticatedPeers: true, allowDeregistrations: true };
-  await harness.call(services.Access.SetRule, asked, {
+  const enforceRequest = { rule, allowUnauthenticatedPeers: true, allowDeregistrations: true };
+  await harness.call(services.Access.SetRule, enforceRequest, {
     authorization: `Bearer ${formatToken('root', SECRET)}`,
   });
   admin = connect(harness.address, { token: formatToken('root', SECRET) });
@@ -47,7 +53,7 @@ afterAll(async () => {
 
 type Headers = Readonly<Record<string, string>>;
 
-interface Answer {
+interface HttpResponse {
   readonly status: number;
   readonly cookie: string;
   // biome-ignore lint/suspicious/noExplicitAny: what a browser sees that knows no types.
@@ -55,68 +61,80 @@ interface Answer {
 }
 
 /** Sends a request as a browser does, with control over the Origin and Host headers. */
-function ask(method: string, path: string, headers: Headers = {}, body = ''): Promise<Answer> {
+function browserRequest(
+  method: string,
+  path: string,
+  headers: Headers = {},
+  body = '',
+): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
     const [host, port] = address.split(':');
-    const asked = request({ host, port, method, path, headers: { host: address, ...headers } });
-    asked.once('error', reject).once('response', (response) => {
-      text(response).then((said) => {
+    const outgoing = request({ host, port, method, path, headers: { host: address, ...headers } });
+    outgoing.once('error', reject).once('response', (response) => {
+      text(response).then((bodyText) => {
         const [cookie = ''] = response.headers['set-cookie'] ?? [];
         const isJson = response.headers['content-type']?.includes('json') === true;
-        resolve({ status: response.statusCode!, cookie, body: isJson ? JSON.parse(said) : said });
+        resolve({
+          status: response.statusCode!,
+          cookie,
+          body: isJson ? JSON.parse(bodyText) : bodyText,
+        });
       }, reject);
     });
-    asked.end(body);
+    outgoing.end(body);
   });
 }
 
-const own = (): Headers => ({
+const sameOriginHeaders = (): Headers => ({
   origin: `http://${address}`,
   referer: `http://${address}/a/b/ui/`,
   'content-type': 'application/json',
 });
 
-const signIn = (token: string, headers = own()) =>
-  ask('POST', '/a/b/ui/session', headers, JSON.stringify({ token }));
+const signIn = (token: string, headers = sameOriginHeaders()) =>
+  browserRequest('POST', '/a/b/ui/session', headers, JSON.stringify({ token }));
 
 /** Returns the headers that the UI sends to use the session from a sign-in response. */
-function credentialsOf({ cookie, body }: Answer) {
+function sessionHeaders({ cookie, body }: HttpResponse) {
   return { cookie: cookie.split(';')[0]!, [UI_SESSION_HEADER]: body.key as string };
 }
 
-const statusWith = async (headers: Headers) =>
-  (await ask('GET', '/ui/views/overview', headers)).status;
+const fetchStatus = async (headers: Headers) =>
+  (await browserRequest('GET', '/ui/views/overview', headers)).status;
 
 test('a UI session has the permissions of the token that it was created from', async () => {
-  expect(await ask('GET', '/ui/views/overview')).toMatchObject({
+  expect(await browserRequest('GET', '/ui/views/overview')).toMatchObject({
     status: 401,
     body: { code: 'UNAUTHENTICATED' },
   });
-  const signed = await signIn(ANN);
-  expect(signed.status).toBe(200);
-  expect(signed.cookie).toMatch(
+  const signInResponse = await signIn(ANN_TOKEN);
+  expect(signInResponse.status).toBe(200);
+  expect(signInResponse.cookie).toMatch(
     /^rollcall_\w{16}=[\w-]{43}; Path=\/a\/b\/; HttpOnly; SameSite=Strict; Max-Age=28800$/,
   );
-  expect(JSON.stringify(signed)).not.toContain(SECRET);
-  const session = credentialsOf(signed);
-  const { status, body } = await ask('GET', '/ui/views/overview', session);
+  expect(JSON.stringify(signInResponse)).not.toContain(SECRET);
+  const session = sessionHeaders(signInResponse);
+  const { status, body } = await browserRequest('GET', '/ui/views/overview', session);
   expect([status, body.frame.who]).toEqual([200, 'token:ann']);
   expect(body.frame.may).toEqual({ operate: false, write: false, readValues: true });
   expect(body.unseen).toMatchInlineSnapshot(
     `"Instance and member events are shown only in the default namespace, to cluster operators."`,
   );
-  const out = await ask('DELETE', '/a/b/ui/session', { ...own(), ...session });
-  expect(out.cookie).toMatch(/=; Path=\/a\/b\/; .*Max-Age=0$/);
+  const signOutResponse = await browserRequest('DELETE', '/a/b/ui/session', {
+    ...sameOriginHeaders(),
+    ...session,
+  });
+  expect(signOutResponse.cookie).toMatch(/=; Path=\/a\/b\/; .*Max-Age=0$/);
 });
 
 test('the session cookie has the Secure attribute when the origin is HTTPS', async () => {
-  const headers = { ...own(), origin: `https://${address}` };
-  expect((await signIn(ANN, headers)).cookie).toMatch(/; Secure;/);
+  const headers = { ...sameOriginHeaders(), origin: `https://${address}` };
+  expect((await signIn(ANN_TOKEN, headers)).cookie).toMatch(/; Secure;/);
 });
 
 test.each([
   ['that does not exist', formatToken('bo', SECRET), 'UNAUTHENTICATED'],
-  ['that has expired', OLD, 'UNAUTHENTICATED'],
+  ['that has expired', EXPIRED_TOKEN, 'UNAUTHENTICATED'],
   ['that would inject cookie attributes', 'x; Path=/', 'INVALID_ARGUMENT'],
 ])('sign-in with a token %s fails with the reason and sets no cookie', async (_, token, code) => {
   const { status, cookie, body } = await signIn(token);
@@ -126,85 +144,98 @@ test.each([
 });
 
 test("a cross-site request is not authenticated by the user's UI session", async () => {
-  const session = credentialsOf(await signIn(ANN));
-  const strangers: readonly [string, Headers][] = [
+  const session = sessionHeaders(await signIn(ANN_TOKEN));
+  const crossSiteRequests: readonly [string, Headers][] = [
     ['GET', { origin: 'http://evil.example' }],
     ['GET', { 'sec-fetch-site': 'same-site' }],
     ['PUT', {}],
     ['PUT', { origin: 'http://evil.example' }],
   ];
-  for (const [method, headers] of strangers) {
+  for (const [method, headers] of crossSiteRequests) {
     const path = method === 'GET' ? '/ui/views/overview' : '/api/v1/nodes/x';
-    const { status, body } = await ask(method, path, { ...headers, ...session });
+    const { status, body } = await browserRequest(method, path, { ...headers, ...session });
     expect([method, headers, status, body.code]).toEqual([method, headers, 401, 'UNAUTHENTICATED']);
   }
-  const foreign = { ...own(), origin: 'http://evil.example' };
-  expect((await signIn(ANN, foreign)).status).toBe(403);
-  const form = { ...own(), 'content-type': 'application/x-www-form-urlencoded' };
-  expect((await signIn(ANN, form)).status).toBe(400);
+  const foreignHeaders = { ...sameOriginHeaders(), origin: 'http://evil.example' };
+  expect((await signIn(ANN_TOKEN, foreignHeaders)).status).toBe(403);
+  const formHeaders = {
+    ...sameOriginHeaders(),
+    'content-type': 'application/x-www-form-urlencoded',
+  };
+  expect((await signIn(ANN_TOKEN, formHeaders)).status).toBe(400);
 });
 
 test('neither the session cookie nor the session key authenticates alone, or as a bearer token', async () => {
-  const session = credentialsOf(await signIn(ANN));
-  const other = credentialsOf(await signIn(ANN));
+  const session = sessionHeaders(await signIn(ANN_TOKEN));
+  const otherSession = sessionHeaders(await signIn(ANN_TOKEN));
   const { cookie, [UI_SESSION_HEADER]: key } = session;
   const attempts: readonly Headers[] = [
     { cookie },
     { [UI_SESSION_HEADER]: key },
-    { ...other, cookie },
+    { ...otherSession, cookie },
     { authorization: `Bearer ${cookie.split('=')[1]}` },
     { authorization: `Bearer ${key}` },
   ];
   for (const headers of attempts)
-    expect([headers, await statusWith(headers)]).toEqual([headers, 401]);
-  expect(await statusWith(session)).toBe(200);
+    expect([headers, await fetchStatus(headers)]).toEqual([headers, 401]);
+  expect(await fetchStatus(session)).toBe(200);
 });
 
 test('signing in on another port of the same host sets a separate cookie that is valid only on that port', async () => {
-  const here = credentialsOf(await signIn(ANN));
+  const localSession = sessionHeaders(await signIn(ANN_TOKEN));
   const origin = `http://${harness.member.protocolServers[2]!.address}`;
   const response = await fetch(`${origin}/ui/session`, {
     method: 'POST',
     headers: { origin, 'content-type': 'application/json' },
-    body: JSON.stringify({ token: ANN }),
+    body: JSON.stringify({ token: ANN_TOKEN }),
   });
   const cookie = response.headers.get('set-cookie')!;
-  const there = credentialsOf({ status: response.status, cookie, body: await response.json() });
-  expect(there.cookie.split('=')[0]).not.toBe(here.cookie.split('=')[0]);
-  const both = `${there.cookie}; ${here.cookie}`;
-  expect(await statusWith({ ...here, cookie: both })).toBe(200);
-  expect(await statusWith({ ...there, cookie: both })).toBe(401);
+  const otherPortSession = sessionHeaders({
+    status: response.status,
+    cookie,
+    body: await response.json(),
+  });
+  expect(otherPortSession.cookie.split('=')[0]).not.toBe(localSession.cookie.split('=')[0]);
+  const bothCookies = `${otherPortSession.cookie}; ${localSession.cookie}`;
+  expect(await fetchStatus({ ...localSession, cookie: bothCookies })).toBe(200);
+  expect(await fetchStatus({ ...otherPortSession, cookie: bothCookies })).toBe(401);
 });
 
-const hashOf = (secret: string) => createHash('sha256').update(secret).digest('hex');
+const sha256 = (secret: string) => createHash('sha256').update(secret).digest('hex');
 
 function setToken(name: string, fields: Outgoing<AccessRule>) {
-  const rule = { kind: 'token', name, roles: ['looker'], hash: hashOf(SECRET), ...fields };
+  const rule = { kind: 'token', name, roles: ['looker'], hash: sha256(SECRET), ...fields };
   const authorization = `Bearer ${formatToken('root', SECRET)}`;
   return harness.call(services.Access.SetRule, { rule }, { authorization });
 }
 
 const LIFETIME_MS = 20_000;
-const ENDINGS: Readonly<Record<string, (name: string, session: Headers) => Promise<unknown>>> = {
-  'sign-out': (_, session) => ask('DELETE', '/ui/session', { ...own(), ...session }),
+const SESSION_TERMINATIONS: Readonly<
+  Record<string, (name: string, session: Headers) => Promise<unknown>>
+> = {
+  'sign-out': (_, session) =>
+    browserRequest('DELETE', '/ui/session', { ...sameOriginHeaders(), ...session }),
   revocation: (name) => admin.admin.access.remove('token', name),
-  rotation: (name) => setToken(name, { hash: hashOf('another secret') }),
+  rotation: (name) => setToken(name, { hash: sha256('another secret') }),
   expiry: () => harness.time.advance(LIFETIME_MS),
 };
 
-test.each(Object.keys(ENDINGS))('%s ends a UI session and closes its open streams', async (name) => {
-  const expiresAt = name === 'expiry' ? Math.round(harness.time.wallMs()) + LIFETIME_MS : 0;
-  await setToken(name, { expiresAt });
-  const session = credentialsOf(await signIn(formatToken(name, SECRET)));
-  const headers = { ...session, accept: 'text/event-stream' };
-  const response = await fetch(`http://${address}/ui/views/overview`, { headers });
-  const events = new EventStream(response, new AbortController());
-  expect(await events.next('view')).toBeDefined();
-  await ENDINGS[name]!(name, session);
-  await harness.time.advance(KEEP_ALIVE_MS);
-  expect(await events.next('problem')).toBeDefined();
-  expect(await events.next()).toBeUndefined();
-  const refused = statusWith(session);
-  await harness.time.advanceUntil(refused);
-  expect(await refused).toBe(401);
-});
+test.each(Object.keys(SESSION_TERMINATIONS))(
+  '%s ends a UI session and closes its open streams',
+  async (name) => {
+    const expiresAt = name === 'expiry' ? Math.round(harness.time.wallMs()) + LIFETIME_MS : 0;
+    await setToken(name, { expiresAt });
+    const session = sessionHeaders(await signIn(formatToken(name, SECRET)));
+    const headers = { ...session, accept: 'text/event-stream' };
+    const response = await fetch(`http://${address}/ui/views/overview`, { headers });
+    const events = new EventStream(response, new AbortController());
+    expect(await events.next('view')).toBeDefined();
+    await SESSION_TERMINATIONS[name]!(name, session);
+    await harness.time.advance(KEEP_ALIVE_MS);
+    expect(await events.next('problem')).toBeDefined();
+    expect(await events.next()).toBeUndefined();
+    const pendingStatus = fetchStatus(session);
+    await harness.time.advanceUntil(pendingStatus);
+    expect(await pendingStatus).toBe(401);
+  },
+);

@@ -17,22 +17,25 @@ import { refreshUntil, useFixedRefreshInterval } from '../../../support/protocol
 useFixedRefreshInterval();
 
 let harness: Harness;
-let base: string;
+let baseUrl: string;
 beforeAll(async () => {
   harness = await Harness.start({ extraListeners: [startHttpServer] });
-  base = `http://${harness.member.protocolServers[1]!.address}`;
+  baseUrl = `http://${harness.member.protocolServers[1]!.address}`;
 });
 afterAll(() => harness.stop());
 
 test('the root path redirects a browser to the web UI and lists the endpoints for curl', async () => {
-  const browser = await fetch(base, { headers: { accept: 'text/html' }, redirect: 'manual' });
-  expect([browser.status, browser.headers.get('location')]).toEqual([302, 'ui/']);
-  expect(await (await fetch(base)).text()).toContain('/readyz');
+  const browserResponse = await fetch(baseUrl, {
+    headers: { accept: 'text/html' },
+    redirect: 'manual',
+  });
+  expect([browserResponse.status, browserResponse.headers.get('location')]).toEqual([302, 'ui/']);
+  expect(await (await fetch(baseUrl)).text()).toContain('/readyz');
 });
 
 test('the web UI works under any proxy path prefix, whether or not the proxy strips it', async () => {
-  const behind = await fetch(`${base}/tools/rollcall/ui/views/overview`);
-  expect(behind.status).toBe(200);
+  const proxiedResponse = await fetch(`${baseUrl}/tools/rollcall/ui/views/overview`);
+  expect(proxiedResponse.status).toBe(200);
   expect(withoutPrefix('/a/b/ui')).toBe('/ui');
   expect(withoutPrefix('/a/b/api/v1/nodes/x/ui/y?z=/ui/')).toBe('/api/v1/nodes/x/ui/y?z=/ui/');
   expect(withoutPrefix('/api/v1/nodes/x/ui/y')).toBe('/api/v1/nodes/x/ui/y');
@@ -41,14 +44,14 @@ test('the web UI works under any proxy path prefix, whether or not the proxy str
 });
 
 test('the web UI is served with a strict CSP and immutable assets, and no other file is exposed', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-page-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  mkdirSync(join(folder, 'assets'));
-  writeFileSync(join(folder, 'index.html'), '<!doctype html>');
-  writeFileSync(join(folder, 'assets', 'page-AB12.js'), 'export {}');
-  writeFileSync(join(folder, 'secret.js'), 'secret');
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-page-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  mkdirSync(join(dir, 'assets'));
+  writeFileSync(join(dir, 'index.html'), '<!doctype html>');
+  writeFileSync(join(dir, 'assets', 'page-AB12.js'), 'export {}');
+  writeFileSync(join(dir, 'secret.js'), 'secret');
   const app = new Hono<HttpEnv>();
-  serveUiFiles(app, folder);
+  serveUiFiles(app, dir);
   const page = await app.request('/ui/');
   expect(await page.text()).toBe('<!doctype html>');
   expect(page.headers.get('cache-control')).toBe('no-store');
@@ -65,17 +68,17 @@ test('the web UI is served with a strict CSP and immutable assets, and no other 
 
 test('the overview counts a newly registered service and its instance', async () => {
   const register = (id: string) =>
-    fetch(`${base}/api/v1/services/web/instances/${id}?ttl=600s`, {
+    fetch(`${baseUrl}/api/v1/services/web/instances/${id}?ttl=600s`, {
       method: 'PUT',
       body: '{"port":80}',
     });
   expect((await register('a')).status).toBe(200);
-  const look = async () =>
-    (await (await fetch(`${base}/ui/views/overview`)).json()) as OverviewView;
+  const fetchOverview = async () =>
+    (await (await fetch(`${baseUrl}/ui/views/overview`)).json()) as OverviewView;
   // The view is cached and recomputed at most twice a second, so an earlier result may still be
   // returned.
-  await refreshUntil(harness, async () => expect((await look()).services).toBe(1));
-  const view = await look();
+  await refreshUntil(harness, async () => expect((await fetchOverview()).services).toBe(1));
+  const view = await fetchOverview();
   expect(view).toMatchObject({ counts: { up: 1 }, problems: [] });
   expect(view.frame).toMatchObject({ namespace: 'default', leaderlessSince: 0 });
 });

@@ -18,16 +18,16 @@ beforeAll(async () => {
 afterAll(() => member.stop());
 
 /** An open browser tab that is subscribed to a view. */
-class Page {
+class BrowserTab {
   readonly tags: string[] = [];
   readonly events: string[] = [];
-  readonly answer: IncomingMessage;
+  readonly response: IncomingMessage;
 
-  private constructor(answer: IncomingMessage) {
-    this.answer = answer;
+  private constructor(response: IncomingMessage) {
+    this.response = response;
     let text = '';
-    answer.on('data', (piece) => {
-      text += piece;
+    response.on('data', (chunk) => {
+      text += chunk;
       const blocks = text.split('\n\n');
       text = blocks.pop()!;
       for (const block of blocks) {
@@ -39,11 +39,11 @@ class Page {
     });
   }
 
-  static open(view: string): Promise<Page> {
+  static open(view: string): Promise<BrowserTab> {
     const headers = { accept: 'text/event-stream' };
     return new Promise((resolve, reject) => {
-      get(`${member.base}/ui/views/${view}`, { headers }, (answer) =>
-        resolve(new Page(answer)),
+      get(`${member.base}/ui/views/${view}`, { headers }, (response) =>
+        resolve(new BrowserTab(response)),
       ).once('error', reject);
     });
   }
@@ -53,29 +53,27 @@ const register = (id: string) =>
   member.put(`/services/web/instances/${id}?ttl=600s`, { port: 8080, address: '10.0.0.1' });
 
 test('all subscribers of a view receive the same updates, at most twice a second', async () => {
-  const pages = await Promise.all(Array.from({ length: 20 }, () => Page.open('overview')));
+  const tabs = await Promise.all(Array.from({ length: 20 }, () => BrowserTab.open('overview')));
   // The view may change while the tabs are opening, so start comparing once all have the same
   // version.
   await vi.waitFor(() => {
-    const latest = new Set(pages.map(({ tags }) => tags.at(-1)));
-    expect([latest.size, latest.has(undefined)]).toEqual([1, false]);
-    for (const { tags } of pages) tags.splice(0, tags.length - 1);
+    const latestTags = new Set(tabs.map(({ tags }) => tags.at(-1)));
+    expect([latestTags.size, latestTags.has(undefined)]).toEqual([1, false]);
+    for (const { tags } of tabs) tags.splice(0, tags.length - 1);
   }, WAIT_TIMEOUT_MS);
-  const beganAt = member.harness.time.nowMs();
+  const startedAtMs = member.harness.time.nowMs();
   for (let i = 0; i < 60; i++) await register(`i${i}`);
   await refreshUntil(member.harness, async () => {
-    expect(pages[0]!.tags.length).toBeGreaterThan(1);
+    expect(tabs[0]!.tags.length).toBeGreaterThan(1);
     const { headers } = await fetch(`${member.base}/ui/views/overview`);
-    expect(pages.map(({ tags }) => `"${tags.at(-1)}"`)).toEqual(
-      pages.map(() => headers.get('etag')),
-    );
+    expect(tabs.map(({ tags }) => `"${tags.at(-1)}"`)).toEqual(tabs.map(() => headers.get('etag')));
   });
-  const [{ tags }] = pages as [Page];
-  const tookMs = member.harness.time.nowMs() - beganAt;
-  expect(tags.length).toBeLessThanOrEqual(3 + tookMs / UI_REFRESH_INTERVAL_MS);
-  for (const page of pages) {
-    expect(page.tags).toEqual(tags);
-    page.answer.destroy();
+  const [{ tags }] = tabs as [BrowserTab];
+  const elapsedMs = member.harness.time.nowMs() - startedAtMs;
+  expect(tags.length).toBeLessThanOrEqual(3 + elapsedMs / UI_REFRESH_INTERVAL_MS);
+  for (const tab of tabs) {
+    expect(tab.tags).toEqual(tags);
+    tab.response.destroy();
   }
 });
 
@@ -88,10 +86,10 @@ async function revalidate(): Promise<number> {
   const first = await fetch(`${member.base}/ui/views/cluster`);
   const etag = first.headers.get('etag')!;
   await first.text();
-  const again = await fetch(`${member.base}/ui/views/cluster`, {
+  const second = await fetch(`${member.base}/ui/views/cluster`, {
     headers: { 'if-none-match': etag },
   });
-  return again.status;
+  return second.status;
 }
 
 test.each([
@@ -100,17 +98,20 @@ test.each([
   ['values?path=x', 400],
   ['services?from=-1', 400],
   ['constructor', 404],
-])('rejects the invalid view request %s, both as a plain GET and as a stream', async (view, status) => {
-  expect((await fetch(`${member.base}/ui/views/${view}`)).status).toBe(status);
-  const headers = { accept: 'text/event-stream' };
-  expect((await fetch(`${member.base}/ui/views/${view}`, { headers })).status).toBe(status);
-});
+])(
+  'rejects the invalid view request %s, both as a plain GET and as a stream',
+  async (view, status) => {
+    expect((await fetch(`${member.base}/ui/views/${view}`)).status).toBe(status);
+    const headers = { accept: 'text/event-stream' };
+    expect((await fetch(`${member.base}/ui/views/${view}`, { headers })).status).toBe(status);
+  },
+);
 
 test('a member that shuts down tells its open UI streams to reconnect to another member', async () => {
-  const page = await Page.open('services');
-  await vi.waitFor(() => expect(page.events).toEqual(['view']), WAIT_TIMEOUT_MS);
+  const tab = await BrowserTab.open('services');
+  await vi.waitFor(() => expect(tab.events).toEqual(['view']), WAIT_TIMEOUT_MS);
   const closed = member.stop();
-  await vi.waitFor(() => expect(page.events.at(-1)).toBe('going'), WAIT_TIMEOUT_MS);
+  await vi.waitFor(() => expect(tab.events.at(-1)).toBe('going'), WAIT_TIMEOUT_MS);
   await closed;
   member = await HttpHarness.start();
 });

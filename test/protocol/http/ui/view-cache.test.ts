@@ -21,18 +21,21 @@ afterAll(() => member.stop());
 test('a request for a view that is still being computed shares that result, however long it takes', async () => {
   const { service } = member.harness.member;
   const { deps: parts, close } = createApi({ ...createFakeMemberContext({}), service });
-  let laterMs = 0;
-  const deps = { ...createEnvironment(systemTime), nowMs: () => systemTime.nowMs() + laterMs };
-  const makings = new ViewCache({ ...parts, context: { ...parts.context, deps } });
+  let clockOffsetMs = 0;
+  const deps = {
+    ...createEnvironment(systemTime),
+    nowMs: () => systemTime.nowMs() + clockOffsetMs,
+  };
+  const viewCache = new ViewCache({ ...parts, context: { ...parts.context, deps } });
   const viewer = { principal: { identities: [], namespace: '' }, isLocalClient: true };
-  const wanted: ViewRequest = { name: 'services', query: {}, viewer, quotaKey: 'ip:10.0.0.1' };
-  const first = makings.get(wanted);
-  laterMs = 60_000;
-  const second = makings.get(wanted);
+  const viewRequest: ViewRequest = { name: 'services', query: {}, viewer, quotaKey: 'ip:10.0.0.1' };
+  const first = viewCache.get(viewRequest);
+  clockOffsetMs = 60_000;
+  const second = viewCache.get(viewRequest);
   expect(await second).toBe(await first);
-  laterMs = 120_000;
-  expect(await makings.get(wanted)).not.toBe(await first);
-  makings.close();
+  clockOffsetMs = 120_000;
+  expect(await viewCache.get(viewRequest)).not.toBe(await first);
+  viewCache.close();
   close();
 });
 
@@ -48,23 +51,23 @@ test("a subscriber receives a new version of a view even if another client's req
     return () => void timers.delete(run);
   };
   const deps = { ...createEnvironment(systemTime), nowMs: () => nowMs, after };
-  const makings = new ViewCache({ ...parts, context: { ...parts.context, deps } });
+  const viewCache = new ViewCache({ ...parts, context: { ...parts.context, deps } });
   const viewer = { principal: { identities: [], namespace: '' }, isLocalClient: true };
-  const wanted: ViewRequest = { name: 'services', query: {}, viewer, quotaKey: 'ip:10.0.0.1' };
-  const told: unknown[] = [];
-  makings.subscribe(wanted, {
-    onView: ({ tag }) => told.push(tag),
-    fail: (error) => told.push(error),
+  const viewRequest: ViewRequest = { name: 'services', query: {}, viewer, quotaKey: 'ip:10.0.0.1' };
+  const delivered: unknown[] = [];
+  viewCache.subscribe(viewRequest, {
+    onView: ({ tag }) => delivered.push(tag),
+    fail: (error) => delivered.push(error),
   });
-  const first = await makings.get(wanted);
+  const first = await viewCache.get(viewRequest);
   await member.put('/services/web/instances/asked-for?ttl=600s', { port: 80, address: '10.0.0.1' });
   nowMs = 3_600_000;
-  const second = await makings.get(wanted);
+  const second = await viewCache.get(viewRequest);
   expect(second.tag).not.toBe(first.tag);
-  expect(told).toEqual([first.tag]);
-  for (const ring of [...timers]) ring();
-  await vi.waitFor(() => expect(told).toEqual([first.tag, second.tag]), WAIT_TIMEOUT_MS);
-  makings.close();
+  expect(delivered).toEqual([first.tag]);
+  for (const fireTimer of [...timers]) fireTimer();
+  await vi.waitFor(() => expect(delivered).toEqual([first.tag, second.tag]), WAIT_TIMEOUT_MS);
+  viewCache.close();
   close();
   await member.delete('/services/web/instances/asked-for');
 });
@@ -72,16 +75,16 @@ test("a subscriber receives a new version of a view even if another client's req
 test('a client that requests hundreds of different views gets OVERLOADED, while other clients are still served', async () => {
   const { service } = member.harness.member;
   const { deps, close } = createApi({ ...createFakeMemberContext({}), service });
-  const makings = new ViewCache(deps);
+  const viewCache = new ViewCache(deps);
   const viewer = { principal: { identities: [], namespace: '' }, isLocalClient: true };
-  const look = (find: string, quotaKey: string) =>
-    makings.get({ name: 'services', query: { find }, viewer, quotaKey });
-  const greedy = Array.from({ length: UI_CACHED_VIEWS_MAX }, async (_, i) =>
-    look(`${i}`, 'ip:10.0.0.1'),
+  const getView = (find: string, quotaKey: string) =>
+    viewCache.get({ name: 'services', query: { find }, viewer, quotaKey });
+  const greedyRequests = Array.from({ length: UI_CACHED_VIEWS_MAX }, async (_, i) =>
+    getView(`${i}`, 'ip:10.0.0.1'),
   );
-  const ends = await Promise.allSettled(greedy);
-  expect(ends.at(-1)).toMatchObject({ reason: { code: 'OVERLOADED' } });
-  expect((await look('mine', 'ip:10.0.0.2')).text).toContain('"rows":[]');
-  makings.close();
+  const results = await Promise.allSettled(greedyRequests);
+  expect(results.at(-1)).toMatchObject({ reason: { code: 'OVERLOADED' } });
+  expect((await getView('mine', 'ip:10.0.0.2')).text).toContain('"rows":[]');
+  viewCache.close();
   close();
 });

@@ -15,24 +15,24 @@ import { INITIAL_ROLLOUT } from '../../../support/rollouts.js';
 useFixedRefreshInterval();
 
 let harness: Harness;
-let base: string;
+let baseUrl: string;
 beforeAll(async () => {
   harness = await Harness.start({ extraListeners: [startHttpServer] });
-  base = `http://${harness.member.protocolServers[1]!.address}`;
+  baseUrl = `http://${harness.member.protocolServers[1]!.address}`;
 });
 afterAll(() => harness.stop());
 
-async function view<Name extends keyof Views>(name: Name, query = ''): Promise<Views[Name]> {
-  const response = await fetch(`${base}/ui/views/${name}?${query}`);
-  const said = await response.json();
-  expect([response.status, said]).toEqual([200, expect.anything()]);
-  return said as Views[Name];
+async function fetchView<Name extends keyof Views>(name: Name, query = ''): Promise<Views[Name]> {
+  const response = await fetch(`${baseUrl}/ui/views/${name}?${query}`);
+  const json = await response.json();
+  expect([response.status, json]).toEqual([200, expect.anything()]);
+  return json as Views[Name];
 }
 
 async function send(method: string, path: string, body?: object | string): Promise<void> {
   const text = typeof body === 'object' ? JSON.stringify(body) : body;
   const headers = { 'content-type': 'application/json' };
-  const response = await fetch(`${base}/api/v1/${path}`, {
+  const response = await fetch(`${baseUrl}/api/v1/${path}`, {
     method,
     headers,
     ...(text === undefined ? {} : { body: text }),
@@ -44,10 +44,10 @@ async function send(method: string, path: string, body?: object | string): Promi
  * Registers an instance with a long TTL. Self-preservation keeps instances that time out together,
  * so only the instance under test may time out.
  */
-const register = (place: string, tags: object = {}) => {
-  const [service, id] = place.split('/');
-  const said = { port: 8080, address: '10.0.0.1', zone: 'a', tags };
-  return send('PUT', `services/${service}/instances/${id}?ttl=600s`, said);
+const register = (serviceAndId: string, tags: object = {}) => {
+  const [service, id] = serviceAndId.split('/');
+  const instance = { port: 8080, address: '10.0.0.1', zone: 'a', tags };
+  return send('PUT', `services/${service}/instances/${id}?ttl=600s`, instance);
 };
 
 const redactSession = (text: string) => redact(text, { session: /0x[0-9a-f]+/g });
@@ -57,13 +57,19 @@ describe('the service view', () => {
     await register('web/a', { version: '7' });
     await register('web/b');
     await send('DELETE', 'services/web/instances/b');
-    const { service, instances, gone, settings, callers } = await view('service', 'name=web');
+    const {
+      service,
+      instances,
+      gone: departed,
+      settings,
+      callers,
+    } = await fetchView('service', 'name=web');
     // Viewing a service in the UI does not count as calling it.
     expect(callers).toEqual([]);
     expect(service).toMatchObject({ name: 'web', up: 1, instances: 1 });
     expect(instances).toMatchObject([{ id: 'a', state: 'UP', version: '7', zone: 'a' }]);
-    expect(gone).toMatchObject([{ id: 'b', reason: expect.any(String) }]);
-    expect(redactSession(gone[0]!.text)).toMatchInlineSnapshot(
+    expect(departed).toMatchObject([{ id: 'b', reason: expect.any(String) }]);
+    expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
       `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
     );
     expect(JSON.parse(settings)).toMatchObject({ fields: {} });
@@ -75,7 +81,7 @@ test('the service view reports the progress of a rollout', async () => {
   const split = { tag: 'version', value: '8', weight: 5, seed: 'x' };
   const fields = toRolloutFields({ ...INITIAL_ROLLOUT, split, steps: [5, 100], since: 4_711 });
   await send('PUT', 'services/rolled/settings', { fields });
-  const { rollout } = await view('service', 'name=rolled');
+  const { rollout } = await fetchView('service', 'name=rolled');
   expect(rollout).toEqual({
     text: mentioning('version=8', '5', '100'),
     since: 4_711,
@@ -92,7 +98,7 @@ test('the overview reports a service with no instances as broken until the servi
   await register('hello/a');
   await send('DELETE', 'services/hello/instances/a');
   const problem = { level: 'broken', cause: 'services/hello?tab=left' };
-  const problems = async () => (await view('overview')).problems;
+  const problems = async () => (await fetchView('overview')).problems;
   await refreshUntil(harness, async () => expect(await problems()).toMatchObject([problem]));
   expect((await problems())[0]!.word).toMatchInlineSnapshot(`"NOBODY UP"`);
   await send('DELETE', 'nodes/services/hello');
@@ -101,9 +107,9 @@ test('the overview reports a service with no instances as broken until the servi
 
 test('the service view updates its since timestamp as soon as the service falls below its expected count', async () => {
   await register('few/a');
-  const before = await view('service', 'name=few');
+  const before = await fetchView('service', 'name=few');
   await send('PUT', 'services/few/settings', { fields: { expected: '2' } });
-  const { since } = (await view('service', 'name=few&find=a')).service;
+  const { since } = (await fetchView('service', 'name=few&find=a')).service;
   expect(since).toBeGreaterThan(before.service.since);
   await send('PUT', 'services/few/settings', { fields: { expected: '1' } });
 });
@@ -112,42 +118,45 @@ test('an instance that deregistered and registered again is listed as departed, 
   await register('back/a');
   await send('DELETE', 'services/back/instances/a');
   await register('back/a');
-  const { gone, instances } = await view('service', 'name=back');
-  expect(gone).toMatchObject([{ id: 'a', isBack: true }]);
-  expect(redactSession(gone[0]!.text)).toMatchInlineSnapshot(
+  const { gone: departed, instances } = await fetchView('service', 'name=back');
+  expect(departed).toMatchObject([{ id: 'a', isBack: true }]);
+  expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
     `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
   );
   expect(instances).toHaveLength(1);
   // Its second registration is the newest event, although other instances registered before it
   // deregistered.
-  const latest = async () => (await view('events', 'kind=instances')).happenings[0]!.kind;
-  await refreshUntil(harness, async () => expect(await latest()).toBe('joined'));
+  const latestEventKind = async () =>
+    (await fetchView('events', 'kind=instances')).happenings[0]!.kind;
+  await refreshUntil(harness, async () => expect(await latestEventKind()).toBe('joined'));
 });
 
 test('a warning caused by a drained instance links to the instance list, not to the departed instances', async () => {
   await register('held/a');
   await send('PUT', 'services/held/settings', { fields: { expected: '2' } });
   await send('PUT', 'services/held/instances/a/override', { action: 'drain', reason: 'disk' });
-  const find = async () =>
-    (await view('overview')).problems.find(({ text }) =>
+  const findAlert = async () =>
+    (await fetchView('overview')).problems.find(({ text }) =>
       ['held', '0', '2'].every((v) => text.includes(v)),
     );
   await refreshUntil(harness, async () =>
-    expect(await find()).toMatchObject({ cause: 'services/held' }),
+    expect(await findAlert()).toMatchObject({ cause: 'services/held' }),
   );
   await send('DELETE', 'services/held/instances/a/override');
   await send('PUT', 'services/held/settings', { fields: { expected: '1' } });
-  await refreshUntil(harness, async () => expect(await find()).toBeUndefined());
+  await refreshUntil(harness, async () => expect(await findAlert()).toBeUndefined());
 });
 
 test('every view responds when the cluster has almost no data', async () => {
-  const now = await view('overview');
-  expect(now).toMatchObject({ problems: [], unseen: '', survival: expect.any(String) });
-  expect(now.happenings.map(({ kind }) => kind)).toContain('left');
-  expect(await view('services', 'find=wbe')).toMatchObject({ rows: [], closest: ['web'] });
-  expect(await view('values')).toMatchObject({ path: '/', children: [] });
-  expect((await view('events', 'kind=members')).happenings.at(-1)).toMatchObject({ kind: 'start' });
-  expect((await view('cluster')).members).toMatchObject([{ name: 'a', role: 'leader' }]);
+  const overview = await fetchView('overview');
+  expect(overview).toMatchObject({ problems: [], unseen: '', survival: expect.any(String) });
+  expect(overview.happenings.map(({ kind }) => kind)).toContain('left');
+  expect(await fetchView('services', 'find=wbe')).toMatchObject({ rows: [], closest: ['web'] });
+  expect(await fetchView('values')).toMatchObject({ path: '/', children: [] });
+  expect((await fetchView('events', 'kind=members')).happenings.at(-1)).toMatchObject({
+    kind: 'start',
+  });
+  expect((await fetchView('cluster')).members).toMatchObject([{ name: 'a', role: 'leader' }]);
 });
 
 test('the search view finds registered instances, departed instances with the reason, and nodes', async () => {
@@ -155,17 +164,17 @@ test('the search view finds registered instances, departed instances with the re
   await register('shop/till-2');
   await send('DELETE', 'services/shop/instances/till-2');
   await send('PUT', 'nodes/tills', 'two');
-  const { instances, gone, values } = await view('find', 'text=TILL');
+  const { instances, gone: departed, values } = await fetchView('find', 'text=TILL');
   expect(instances).toEqual([{ service: 'shop', id: 'till-1' }]);
-  expect(gone).toMatchObject([{ service: 'shop', id: 'till-2' }]);
-  expect(redactSession(gone[0]!.text)).toMatchInlineSnapshot(
+  expect(departed).toMatchObject([{ service: 'shop', id: 'till-2' }]);
+  expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
     `"It deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."`,
   );
   expect(values).toEqual(['/tills']);
-  expect((await view('find', 'text=team')).instances).toHaveLength(1);
-  expect((await view('find', 'text=shop')).services).toMatchObject([{ name: 'shop', up: 1 }]);
+  expect((await fetchView('find', 'text=team')).instances).toHaveLength(1);
+  expect((await fetchView('find', 'text=shop')).services).toMatchObject([{ name: 'shop', up: 1 }]);
   await register('shop/till-2');
-  expect((await view('find', 'text=till')).gone).toEqual([]);
+  expect((await fetchView('find', 'text=till')).gone).toEqual([]);
 });
 
 /**
@@ -174,11 +183,11 @@ test('the search view finds registered instances, departed instances with the re
  */
 test('a service that lost an instance is flagged in every view, even without an expected instance count', async () => {
   await register('losing/stays');
-  const said = { port: 8080, address: '10.0.0.1' };
-  await send('PUT', 'services/losing/instances/goes?ttl=2s', said);
-  const row = async () => (await view('services', 'find=losing&problems=true')).rows[0];
-  await refreshUntil(harness, async () => expect(await row()).toMatchObject({ lost: 1 }));
-  const { problems } = await view('overview');
+  const instance = { port: 8080, address: '10.0.0.1' };
+  await send('PUT', 'services/losing/instances/goes?ttl=2s', instance);
+  const fetchRow = async () => (await fetchView('services', 'find=losing&problems=true')).rows[0];
+  await refreshUntil(harness, async () => expect(await fetchRow()).toMatchObject({ lost: 1 }));
+  const { problems } = await fetchView('overview');
   const lost = problems.find(({ cause }) => cause.startsWith('services/losing'))!;
   expect([lost.word, lost.text]).toMatchInlineSnapshot(`
     [

@@ -18,7 +18,10 @@ import { startTestCluster, type TestCluster } from '../../../support/test-cluste
 const POLICY = 'looks_at_endpoints';
 
 /** Registers a round-robin policy that reports each endpoint list that it receives. */
-function registerPolicy(grpc: GrpcJs, show: (endpoints: readonly ServiceEndpoint[]) => void): void {
+function registerPolicy(
+  grpc: GrpcJs,
+  onEndpoints: (endpoints: readonly ServiceEndpoint[]) => void,
+): void {
   class Config implements experimental.TypedLoadBalancingConfig {
     getLoadBalancerName = () => POLICY;
     toJsonObject = () => ({ [POLICY]: {} });
@@ -28,11 +31,12 @@ function registerPolicy(grpc: GrpcJs, show: (endpoints: readonly ServiceEndpoint
     override updateAddressList(
       ...args: Parameters<experimental.LoadBalancer['updateAddressList']>
     ) {
-      const [given, , ...rest] = args;
-      const list = 'ok' in given ? (given.ok ? given.value : []) : given;
-      show(list as unknown as readonly ServiceEndpoint[]);
+      const [endpointsArg, , ...rest] = args;
+      const list =
+        'ok' in endpointsArg ? (endpointsArg.ok ? endpointsArg.value : []) : endpointsArg;
+      onEndpoints(list as unknown as readonly ServiceEndpoint[]);
       const config = grpc.experimental.parseLoadBalancingConfig({ round_robin: {} });
-      return super.updateAddressList(given, config, ...rest);
+      return super.updateAddressList(endpointsArg, config, ...rest);
     }
   }
   grpc.experimental.registerLoadBalancerType(POLICY, Policy, Config);
@@ -57,14 +61,14 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     const target = { address: '127.0.0.1', port: server.port, weight: 300, zone: 'east' };
     await client.register('web', target, { id: 'a' });
     await client.register('web', { ...target, weight: 100, zone: 'west' }, { id: 'b' });
-    const seen: (readonly ServiceEndpoint[])[] = [];
-    registerPolicy(grpc, (endpoints) => seen.push(endpoints));
+    const endpointLists: (readonly ServiceEndpoint[])[] = [];
+    registerPolicy(grpc, (endpoints) => endpointLists.push(endpoints));
     installResolver(client, { grpc });
     const config = JSON.stringify({ loadBalancingConfig: [{ [POLICY]: {} }] });
     const caller = createCaller(grpc, 'rollcall:///web', { 'grpc.service_config': config });
     expect(await caller.fetchServerName({ timeoutMs: WAIT_TIMEOUT_MS })).toBe('a');
     caller[Symbol.dispose]();
-    expect(seen.at(-1)).toMatchObject([
+    expect(endpointLists.at(-1)).toMatchObject([
       {
         addresses: [{ host: '127.0.0.1', port: server.port }],
         instance: { id: 'a', zone: 'east', weight: 300 },

@@ -42,33 +42,33 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
     return server;
   }
 
-  async function settled(...names: readonly string[]): Promise<void> {
+  async function waitForResponders(...names: readonly string[]): Promise<void> {
     await until(async () => {
-      const spread = await caller.countByServer(6).catch(() => ({}));
-      return Object.keys(spread).sort().join() === names.join();
+      const callsByServer = await caller.countByServer(6).catch(() => ({}));
+      return Object.keys(callsByServer).sort().join() === names.join();
     }, `responses come from ${names.join()}`);
   }
 
   test('an instance that reports NOT_SERVING receives no calls until it reports SERVING', async () => {
     const a = await serve('a', { health: 'SERVING' });
     await serve('b', { health: 'SERVING' });
-    await settled('a', 'b');
+    await waitForResponders('a', 'b');
     a.setHealth('NOT_SERVING');
-    await settled('b');
+    await waitForResponders('b');
     a.setHealth('SERVING');
-    await settled('a', 'b');
+    await waitForResponders('a', 'b');
   });
 
   test('a server that does not implement health checks is treated as SERVING', async () => {
     await serve('a', { health: 'NOT_SERVING' });
     await serve('b');
-    await settled('b');
+    await waitForResponders('b');
   });
 
   test('calls fail with an error that names the service when no instance is SERVING', async () => {
     await serve('a', { health: 'NOT_SERVING' });
     await until(async () => {
-      const error = await caller.fetchServerName().catch((found: unknown) => found);
+      const error = await caller.fetchServerName().catch((caught: unknown) => caught);
       return /\bweb\b.*\bSERVING\b/.test(String(error));
     }, 'calls are rejected');
   });
@@ -76,23 +76,23 @@ describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   test('health checking resumes when a server restarts on the same port', async () => {
     const a = await serve('a', { health: 'NOT_SERVING' });
     await serve('b', { health: 'SERVING' });
-    await settled('b');
+    await waitForResponders('b');
     a.crash();
     servers.push(await startServer('a', { port: a.port, health: 'SERVING' }));
-    await settled('a', 'b');
+    await waitForResponders('a', 'b');
   });
 
   test('the health check queries only the configured gRPC service name', async () => {
     installResolver(client, { grpc, scheme: 'named', health: { service: 'orders' } });
     await serve('a', { health: 'SERVING' });
-    const named = createCaller(grpc, 'named:///web');
+    const namedServiceCaller = createCaller(grpc, 'named:///web');
     try {
       await until(async () => {
-        const error = await named.fetchServerName().catch((found: unknown) => found);
+        const error = await namedServiceCaller.fetchServerName().catch((caught: unknown) => caught);
         return /\bSERVING\b/.test(String(error));
       }, 'a does not know orders');
     } finally {
-      named[Symbol.dispose]();
+      namedServiceCaller[Symbol.dispose]();
     }
     expect(await caller.fetchServerName({ timeoutMs: WAIT_TIMEOUT_MS })).toBe('a');
   });

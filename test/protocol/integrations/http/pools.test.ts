@@ -10,11 +10,11 @@ import { until } from '../../../support/drill.js';
 import { type HttpServer, startServer } from '../../../support/integrations/http/support.js';
 
 let server: HttpServer;
-let asked = 0;
+let receivedRequests = 0;
 
 beforeEach(async () => {
-  asked = 0;
-  server = await startServer('busy', () => void asked++);
+  receivedRequests = 0;
+  server = await startServer('busy', () => void receivedRequests++);
 });
 
 afterEach(() => server[Symbol.asyncDispose]());
@@ -35,15 +35,15 @@ const instance = (id: string, fields: Partial<Instance> = {}): Instance =>
 
 test('destroys the oldest busy retired pools when their number exceeds the limit', async () => {
   const pools = new Pools({}, () => {});
-  const ended: number[] = [];
+  const abortedIndexes: number[] = [];
   const requests = Array.from({ length: RETIRED_POOLS_MAX + 2 }, async (_, i) => {
     const pool = pools.poolFor(instance(`i${i}`));
-    await pool.request({ path: '/', method: 'GET' }).catch(() => ended.push(i));
+    await pool.request({ path: '/', method: 'GET' }).catch(() => abortedIndexes.push(i));
   });
-  await until(() => asked === requests.length, 'all requests are in flight');
+  await until(() => receivedRequests === requests.length, 'all requests are in flight');
   pools.retainOnly([]);
-  await until(() => ended.length === 2, 'two requests are aborted');
-  expect(ended.sort()).toEqual([0, 1]);
+  await until(() => abortedIndexes.length === 2, 'two requests are aborted');
+  expect(abortedIndexes.sort()).toEqual([0, 1]);
   await pools.destroy(null);
   await Promise.all(requests);
   await expect.poll(() => server.sockets).toBe(0);

@@ -42,27 +42,27 @@ afterAll(async () => {
 
 test("a dispatcher verifies the certificate against the instance's host name and rejects an untrusted CA", async () => {
   const request = { origin: 'http://web.rollcall', path: '/', method: 'GET' as const };
-  const trusting = createDispatcher(world.discovery, { pool: { connect: { ca } } });
-  const { body } = await trusting.request(request);
+  const trustingDispatcher = createDispatcher(world.discovery, { pool: { connect: { ca } } });
+  const { body } = await trustingDispatcher.request(request);
   expect(await body.text()).toBe('localhost localhost');
-  const other = createDispatcher(world.discovery);
-  await expect(other.request(request)).rejects.toThrow(/certificate/);
-  await Promise.all([trusting.close(), other.close()]);
+  const untrustingDispatcher = createDispatcher(world.discovery);
+  await expect(untrustingDispatcher.request(request)).rejects.toThrow(/certificate/);
+  await Promise.all([trustingDispatcher.close(), untrustingDispatcher.close()]);
 });
 
 test("createFetch connects with TLS and verifies the certificate against the instance's host name", async () => {
-  const ask = createFetch(world.discovery, { pool: { connect: { ca } } });
-  expect(await (await ask('/')).text()).toBe('localhost localhost');
+  const serviceFetch = createFetch(world.discovery, { pool: { connect: { ca } } });
+  expect(await (await serviceFetch('/')).text()).toBe('localhost localhost');
 });
 
 test("an agent uses TLS and verifies the instance's certificate, even for a node:http request", async () => {
   const agent = createAgent(world.discovery, { ca });
-  const [answer] = await once(get('http://web/', { agent }), 'response');
-  expect(await text(answer as IncomingMessage)).toBe('localhost localhost');
+  const [response] = await once(get('http://web/', { agent }), 'response');
+  expect(await text(response as IncomingMessage)).toBe('localhost localhost');
   agent.destroy();
-  const other = createAgent(world.discovery);
-  await expect(once(get('http://web/', { agent: other }), 'response')).rejects.toThrow(
+  const untrustingAgent = createAgent(world.discovery);
+  await expect(once(get('http://web/', { agent: untrustingAgent }), 'response')).rejects.toThrow(
     /certificate/,
   );
-  other.destroy();
+  untrustingAgent.destroy();
 });

@@ -23,11 +23,14 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-let services = 0;
+let serviceCount = 0;
 
 /** Creates a new service with instances that have the given IDs, and returns a view of it. */
-async function view(ids: readonly string[], options: DiscoverOptions = {}): Promise<Discovery> {
-  const service = `s${++services}`;
+async function createView(
+  ids: readonly string[],
+  options: DiscoverOptions = {},
+): Promise<Discovery> {
+  const service = `s${++serviceCount}`;
   for (const [i, id] of ids.entries()) {
     await client.register(service, { address: '127.0.0.1', port: 8_000 + i }, { id });
   }
@@ -38,10 +41,15 @@ async function view(ids: readonly string[], options: DiscoverOptions = {}): Prom
 /** Returns the service's metric lines, without the metric prefix and the `service` label. */
 async function scrape(registry: Registry, { service }: { service: string }): Promise<string[]> {
   const lines = (await registry.metrics()).split('\n');
-  const mark = `service="${service}"`;
-  const own = lines.filter((line) => /^rollcall_client/.test(line) && line.includes(mark));
-  return own.map((line) =>
-    line.replace('rollcall_client_', '').replace(`${mark},`, '').replace(`{${mark}}`, ''),
+  const serviceLabel = `service="${service}"`;
+  const serviceLines = lines.filter(
+    (line) => /^rollcall_client/.test(line) && line.includes(serviceLabel),
+  );
+  return serviceLines.map((line) =>
+    line
+      .replace('rollcall_client_', '')
+      .replace(`${serviceLabel},`, '')
+      .replace(`{${serviceLabel}}`, ''),
   );
 }
 
@@ -50,33 +58,33 @@ async function scrape(registry: Registry, { service }: { service: string }): Pro
  * counts the active listeners.
  */
 function countListeners(discovery: Discovery): () => number {
-  const listening = new Set<object>();
-  const counted = <T>(watch: (listener: T) => Disposable) => {
+  const subscriptions = new Set<object>();
+  const withCounting = <T>(watch: (listener: T) => Disposable) => {
     return (listener: T): Disposable => {
-      const watching = watch(listener);
-      listening.add(watching);
+      const subscription = watch(listener);
+      subscriptions.add(subscription);
       return {
         [Symbol.dispose]: () => {
-          listening.delete(watching);
-          watching[Symbol.dispose]();
+          subscriptions.delete(subscription);
+          subscription[Symbol.dispose]();
         },
       };
     };
   };
-  discovery.watchCalls = counted(discovery.watchCalls.bind(discovery));
-  discovery.watchHealth = counted(discovery.watchHealth.bind(discovery));
-  return () => listening.size;
+  discovery.watchCalls = withCounting(discovery.watchCalls.bind(discovery));
+  discovery.watchHealth = withCounting(discovery.watchHealth.bind(discovery));
+  return () => subscriptions.size;
 }
 
 test('client metrics count requests by result, and count retries', async () => {
   const registry = new Registry();
-  const discovery = await view(['a', 'b']);
+  const discovery = await createView(['a', 'b']);
   using _ = instrument(discovery, { registry });
   await discovery.run(async () => 'well');
-  const fails = async (_: unknown, { attempt }: { attempt: number }) => {
+  const failFirstAttempt = async (_: unknown, { attempt }: { attempt: number }) => {
     if (attempt === 1) throw new Error('broken');
   };
-  await discovery.run(fails, { idempotent: true });
+  await discovery.run(failFirstAttempt, { idempotent: true });
   discovery.acquire()[Symbol.dispose]();
   discovery.acquire({ attempt: 2 }).report('error', 7);
   expect(await scrape(registry, discovery)).toEqual(
@@ -91,7 +99,7 @@ test('client metrics count requests by result, and count retries', async () => {
 
 test('client metrics count failed picks by error code', async () => {
   const registry = new Registry();
-  const discovery = await view(['a'], { balancing: { limits: { maxRequests: 1 } } });
+  const discovery = await createView(['a'], { balancing: { limits: { maxRequests: 1 } } });
   using _ = instrument(discovery, { registry });
   expect(() => discovery.acquire({ exclude: ['a'] })).toThrow();
   using _held = discovery.acquire();
@@ -109,16 +117,16 @@ test('client metrics count failed picks by error code', async () => {
 
 test('the latency histogram has cumulative buckets and ignores cancelled requests', async () => {
   const registry = new Registry();
-  const discovery = await view(['a']);
+  const discovery = await createView(['a']);
   using _ = instrument(discovery, { registry });
   for (const latencyMs of [0, 1, 1.5, 100, 60_000, Number.NaN, -1]) {
     discovery.acquire().report('ok', latencyMs);
   }
   discovery.acquire().report('cancelled', 3);
   const lines = await scrape(registry, discovery);
-  const found = lines.filter((line) => line.startsWith('request_seconds'));
-  expect(found).toHaveLength(20);
-  expect(found).toEqual(
+  const histogramLines = lines.filter((line) => line.startsWith('request_seconds'));
+  expect(histogramLines).toHaveLength(20);
+  expect(histogramLines).toEqual(
     expect.arrayContaining([
       'request_seconds_bucket{le="0.0008"} 1',
       'request_seconds_bucket{le="0.0016"} 3',
@@ -134,12 +142,13 @@ test('the latency histogram has cumulative buckets and ignores cancelled request
 test('client metrics report ejections, circuit breakers and panic mode as gauges and as event counters', async () => {
   const registry = new Registry();
   const balancing = { ejection: { consecutiveErrors: 2 }, breaker: { minCalls: 4 } };
-  const discovery = await view(['a', 'b', 'c', 'd', 'e'], { balancing });
+  const discovery = await createView(['a', 'b', 'c', 'd', 'e'], { balancing });
   using _ = instrument(discovery, { registry });
-  const only = (id: string) => ['a', 'b', 'c', 'd', 'e'].filter((each) => each !== id);
-  for (let i = 0; i < 40; i++) discovery.acquire({ exclude: only('a') }).report('ok', 1);
-  const underWay = Array.from({ length: 4 }, () => discovery.acquire({ exclude: only('b') }));
-  for (const picked of underWay) picked.report('error');
+  const allExcept = (id: string) =>
+    ['a', 'b', 'c', 'd', 'e'].filter((candidate) => candidate !== id);
+  for (let i = 0; i < 40; i++) discovery.acquire({ exclude: allExcept('a') }).report('ok', 1);
+  const inFlight = Array.from({ length: 4 }, () => discovery.acquire({ exclude: allExcept('b') }));
+  for (const pick of inFlight) pick.report('error');
   expect(await scrape(registry, discovery)).toEqual(
     expect.arrayContaining([
       'health_events_total{type="ejected"} 1',
@@ -157,7 +166,7 @@ test('client metrics report ejections, circuit breakers and panic mode as gauges
 
 test("client metrics report the view's state, its age and the number of instances in each state", async () => {
   const registry = new Registry();
-  const discovery = await view(['a', 'b']);
+  const discovery = await createView(['a', 'b']);
   using _ = instrument(discovery, { registry });
   const { service } = discovery;
   await client.register(service, { address: '127.0.0.1', port: 9 }, { id: 'c', state: 'STARTING' });
@@ -180,7 +189,7 @@ test("client metrics report the view's state, its age and the number of instance
 
 test('client metrics count a suspect instance as suspect, not as UP', async () => {
   const registry = new Registry();
-  const discovery = await view(['a']);
+  const discovery = await createView(['a']);
   using _ = instrument(discovery, { registry });
   const data = encodeInstance(spec({ service: discovery.service, id: 'b' }));
   await client.create(
@@ -195,11 +204,11 @@ test('client metrics count a suspect instance as suspect, not as UP', async () =
 describe('a metrics registry', () => {
   test('one registry holds several views of a client, labelled by service', async () => {
     const registry = new Registry();
-    const [one, other] = [await view(['a']), await view(['a', 'b'])];
-    using _ = instrument(one, { registry });
-    using _other = instrument(other, { registry });
-    expect(await scrape(registry, one)).toContain('instances{state="UP"} 1');
-    expect(await scrape(registry, other)).toContain('instances{state="UP"} 2');
+    const [firstView, secondView] = [await createView(['a']), await createView(['a', 'b'])];
+    using _ = instrument(firstView, { registry });
+    using _second = instrument(secondView, { registry });
+    expect(await scrape(registry, firstView)).toContain('instances{state="UP"} 1');
+    expect(await scrape(registry, secondView)).toContain('instances{state="UP"} 2');
     const names = (await registry.metrics()).match(/^# TYPE \S+/gm)!;
     expect(new Set(names).size).toBe(METRIC_DEFINITIONS.length);
     expect(names).toHaveLength(METRIC_DEFINITIONS.length);
@@ -207,7 +216,7 @@ describe('a metrics registry', () => {
 
   test('a registry accepts one view per service and prefix, and another once the first is closed', async () => {
     const registry = new Registry();
-    const first = await view(['a']);
+    const first = await createView(['a']);
     const second = client.discover(first.service);
     instrument(first, { registry });
     expect(() => instrument(second, { registry })).toThrow(
@@ -224,7 +233,7 @@ describe('a metrics registry', () => {
 
   test("disposing the instrumentation removes the view's metrics and listeners", async () => {
     const registry = new Registry();
-    const discovery = await view(['a']);
+    const discovery = await createView(['a']);
     const listeners = countListeners(discovery);
     const instrumented = instrument(discovery, { registry });
     expect(listeners()).toBe(2);
@@ -239,18 +248,18 @@ describe('a metrics registry', () => {
 
   test('after a registry is cleared, instrumenting another view restores the metrics of earlier views', async () => {
     const registry = new Registry();
-    const [one, other] = [await view(['a']), await view(['a'])];
-    using _ = instrument(one, { registry });
+    const [firstView, secondView] = [await createView(['a']), await createView(['a'])];
+    using _ = instrument(firstView, { registry });
     registry.clear();
-    using _other = instrument(other, { registry });
-    expect(await scrape(registry, one)).toContain('instances{state="UP"} 1');
+    using _second = instrument(secondView, { registry });
+    expect(await scrape(registry, firstView)).toContain('instances{state="UP"} 1');
   });
 
   test('instrument() throws and leaves the registry unchanged if a metric name is already taken', async () => {
     const registry = new Registry();
     const name = 'rollcall_client_panic';
     new Counter({ name, help: 'Somebody else.', registers: [registry] });
-    const discovery = await view(['a']);
+    const discovery = await createView(['a']);
     expect(() => instrument(discovery, { registry })).toThrow(errorWith('INVALID_ARGUMENT', name));
     expect(registry.getMetricsAsArray()).toHaveLength(1);
   });
@@ -258,12 +267,12 @@ describe('a metrics registry', () => {
   test('an OpenMetrics registry does not repeat the _total suffix of counters across scrapes', async () => {
     const registry = new Registry();
     registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE as never);
-    const [one, other] = [await view(['a']), await view(['a'])];
-    using _ = instrument(one, { registry });
+    const [firstView, secondView] = [await createView(['a']), await createView(['a'])];
+    using _ = instrument(firstView, { registry });
     await registry.metrics();
-    using _other = instrument(other, { registry });
+    using _second = instrument(secondView, { registry });
     const text = await registry.metrics();
-    expect(text).toContain(`rollcall_client_retries_total{service="${one.service}"} 0`);
+    expect(text).toContain(`rollcall_client_retries_total{service="${firstView.service}"} 0`);
     expect(text).not.toContain('total_total');
     expect(text.match(/^# TYPE rollcall_client_retries counter$/gm)).toHaveLength(1);
   });
@@ -271,21 +280,21 @@ describe('a metrics registry', () => {
 
 test('instrument() rejects invalid arguments with an error that names the argument', async () => {
   const registry = new Registry();
-  const discovery = await view(['a']);
-  const bad = instrument as (discovery: unknown, options: unknown) => unknown;
-  expect(() => bad(undefined, { registry })).toThrow(/discovery/);
-  expect(() => bad(client, { registry })).toThrow(/discovery/);
-  expect(() => bad(discovery, undefined)).toThrow(/registry/);
-  expect(() => bad(discovery, { registry: {} })).toThrow(/registry/);
+  const discovery = await createView(['a']);
+  const untypedInstrument = instrument as (discovery: unknown, options: unknown) => unknown;
+  expect(() => untypedInstrument(undefined, { registry })).toThrow(/discovery/);
+  expect(() => untypedInstrument(client, { registry })).toThrow(/discovery/);
+  expect(() => untypedInstrument(discovery, undefined)).toThrow(/registry/);
+  expect(() => untypedInstrument(discovery, { registry: {} })).toThrow(/registry/);
   for (const prefix of ['', '1a', 'a-b', 7]) {
-    expect(() => bad(discovery, { registry, prefix })).toThrow(/prefix/);
+    expect(() => untypedInstrument(discovery, { registry, prefix })).toThrow(/prefix/);
   }
   expect(registry.getMetricsAsArray()).toEqual([]);
 });
 
 test('no client metric label contains an instance ID', async () => {
   const registry = new Registry();
-  const discovery = await view(['named-a', 'named-b']);
+  const discovery = await createView(['named-a', 'named-b']);
   using _ = instrument(discovery, { registry });
   for (let i = 0; i < 20; i++) discovery.acquire().report('error');
   expect(await registry.metrics()).not.toContain('named-');
@@ -294,9 +303,9 @@ test('no client metric label contains an instance ID', async () => {
 test('docs/guides/balancing.md lists every client metric with its type, labels and help text', () => {
   const file = new URL('../../../../docs/guides/balancing.md', import.meta.url);
   const rows = readFileSync(file, 'utf8').match(/^\| `rollcall_client_.*$/gm);
-  const wanted = METRIC_DEFINITIONS.map(({ name, type, label = '', help }) => {
+  const expectedRows = METRIC_DEFINITIONS.map(({ name, type, label = '', help }) => {
     const labels = label === '' ? 'service' : `service, ${label}`;
     return `| \`rollcall_client_${name}\` | ${type} | ${labels} | ${help} |`;
   });
-  expect(rows).toEqual(wanted);
+  expect(rows).toEqual(expectedRows);
 });

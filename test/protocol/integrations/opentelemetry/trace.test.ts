@@ -33,11 +33,12 @@ const tracer = provider.getTracer('test');
  * Installs a context manager like the one of the OpenTelemetry Node SDK, which propagates the
  * context across `await`.
  */
-function followContext(): void {
+function installContextManager(): void {
   const storage = new AsyncLocalStorage<Context>();
   const manager: Parameters<typeof context.setGlobalContextManager>[0] = {
     active: () => storage.getStore() ?? ROOT_CONTEXT,
-    with: (active, fn, that, ...args) => storage.run(active, () => fn.call(that as never, ...args)),
+    with: (active, fn, thisArg, ...args) =>
+      storage.run(active, () => fn.call(thisArg as never, ...args)),
     bind: (_, target) => target,
     enable: () => manager,
     disable: () => manager,
@@ -46,7 +47,7 @@ function followContext(): void {
 }
 
 beforeAll(async () => {
-  followContext();
+  installContextManager();
   cluster = await startTestCluster({ members: 1 });
   client = cluster.connect();
   for (const [i, id] of ['a', 'b'].entries()) {
@@ -87,10 +88,10 @@ describe('a traced call', () => {
   test('a retried call creates one sibling span for each attempt', async () => {
     const run = trace(discovery, { tracer });
     await tracer.startActiveSpan('page', async (page) => {
-      const fails = async (_: unknown, { attempt }: { attempt: number }) => {
+      const failFirstAttempt = async (_: unknown, { attempt }: { attempt: number }) => {
         if (attempt < 2) throw Object.assign(new Error('broken'), { code: 'ECONNRESET' });
       };
-      await run(fails, { idempotent: true });
+      await run(failFirstAttempt, { idempotent: true });
       page.end();
     });
     const [first, second, page] = spans();
@@ -116,10 +117,10 @@ describe('a traced call', () => {
 
   test('a traced call that synchronously throws a non-Error value still ends its span', async () => {
     const run = trace(discovery, { tracer });
-    const thrown = run(() => {
+    const call = run(() => {
       throw 'no';
     });
-    await expect(thrown).rejects.toBe('no');
+    await expect(call).rejects.toBe('no');
     expect(spans().map(({ status }) => status)).toEqual([
       { code: SpanStatusCode.ERROR, message: 'no' },
     ]);
@@ -137,19 +138,19 @@ describe('a traced call', () => {
   });
 
   test('a traced call that fails after its timeout does not modify its already ended span', async () => {
-    const warned: string[] = [];
-    const warn = (message: string) => void warned.push(message);
-    const quiet = () => undefined;
-    diag.setLogger({ error: warn, warn, info: quiet, debug: quiet, verbose: quiet });
-    const heeds = (_: unknown, { signal }: { signal: AbortSignal }) =>
+    const warnings: string[] = [];
+    const warn = (message: string) => void warnings.push(message);
+    const ignore = () => undefined;
+    diag.setLogger({ error: warn, warn, info: ignore, debug: ignore, verbose: ignore });
+    const rejectOnAbort = (_: unknown, { signal }: { signal: AbortSignal }) =>
       new Promise<void>((_, reject) => {
         signal.addEventListener('abort', () => reject(new Error('heard')));
       });
-    const call = trace(discovery, { tracer })(heeds, { timeoutMs: 10 });
+    const call = trace(discovery, { tracer })(rejectOnAbort, { timeoutMs: 10 });
     await expect(call).rejects.toThrow();
     await new Promise((resolve) => setImmediate(resolve));
     diag.disable();
-    expect([spans().length, warned]).toEqual([1, []]);
+    expect([spans().length, warnings]).toEqual([1, []]);
   });
 
   test('a traced call with no available instance creates no span and fails with NO_INSTANCE', async () => {
@@ -166,8 +167,8 @@ test('traced calls work normally when no OpenTelemetry SDK is installed', async 
 });
 
 test('trace() rejects an argument that is not a Discovery, and a missing function', async () => {
-  const bad = trace as (discovery: unknown) => Discovery['run'];
-  expect(() => bad(undefined)).toThrow(/discovery/);
-  expect(() => bad(client)).toThrow(/discovery/);
+  const untypedTrace = trace as (discovery: unknown) => Discovery['run'];
+  expect(() => untypedTrace(undefined)).toThrow(/discovery/);
+  expect(() => untypedTrace(client)).toThrow(/discovery/);
   await expect(trace(discovery)(undefined as never)).rejects.toThrow(/fn/);
 });

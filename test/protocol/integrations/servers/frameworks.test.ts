@@ -18,17 +18,17 @@ test("Fastify's onClose hooks run only after the instance is deregistered", asyn
   app.addHook('onClose', async () => {
     states.push((await stage.find('hooked'))?.state);
   });
-  const served = await stage.serve('hooked', app);
-  await served.stop();
+  const running = await stage.serve('hooked', app);
+  await running.stop();
   expect(states).toEqual([undefined]);
 });
 
 test('stop() completes at its deadline even if a Fastify onClose hook never finishes', async () => {
   const app = Fastify();
   app.addHook('onClose', () => new Promise(() => undefined));
-  const served = await stage.serve('endless', app, { deadlineMs: 100 });
-  await served.stop();
-  expect(served.registration?.state).toBe('CLOSED');
+  const running = await stage.serve('endless', app, { deadlineMs: 100 });
+  await running.stop();
+  expect(running.registration?.state).toBe('CLOSED');
 });
 
 test('a failing Fastify onClose hook rejects stop(), after the server is closed and deregistered', async () => {
@@ -36,9 +36,9 @@ test('a failing Fastify onClose hook rejects stop(), after the server is closed 
   app.addHook('onClose', async () => {
     throw new Error('not closed');
   });
-  const served = await serve(stage.client, 'failing', app, TEST_SERVE_OPTIONS);
-  await expect(served.stop()).rejects.toThrow('not closed');
-  expect([served.registration?.state, app.server.listening]).toEqual(['CLOSED', false]);
+  const running = await serve(stage.client, 'failing', app, TEST_SERVE_OPTIONS);
+  await expect(running.stop()).rejects.toThrow('not closed');
+  expect([running.registration?.state, app.server.listening]).toEqual(['CLOSED', false]);
 });
 
 test('serve() uses an already listening server as it is, and rejects a conflicting port option', async () => {
@@ -47,8 +47,8 @@ test('serve() uses an already listening server as it is, and rejects a conflicti
   await expect(stage.serve('there', server, { port: 1 })).rejects.toThrow(
     errorWith('INVALID_ARGUMENT', '127.0.0.1'),
   );
-  const served = await stage.serve('there', server);
-  expect(await (await fetch(served.url)).text()).toBe('hello');
+  const running = await stage.serve('there', server);
+  expect(await (await fetch(running.url)).text()).toBe('hello');
   const app = Fastify();
   await app.listen({ port: 0, host: '127.0.0.1' });
   expect((await stage.serve('there-too', app)).url).toBe(app.listeningOrigin);

@@ -19,27 +19,27 @@ describe('the health check loop', () => {
   afterEach(() => void vi.useRealTimers());
 
   function setUp(check: HealthCheckOptions['check']) {
-    const verdicts: boolean[] = [];
-    const troubles: string[] = [];
+    const results: boolean[] = [];
+    const errors: string[] = [];
     const health = new HealthCheck({
       check,
       intervalMs: INTERVAL_MS,
       failures: 2,
-      onStatusChange: (isUp) => void verdicts.push(isUp),
-      onFailure: (error) => void troubles.push((error as Error).message),
+      onStatusChange: (isUp) => void results.push(isUp),
+      onFailure: (error) => void errors.push((error as Error).message),
     });
-    return { health, verdicts, troubles };
+    return { health, results, errors };
   }
 
   test('two consecutive failed health checks mark a server down, and one success marks it up again', async () => {
-    const answers = [true, false, true, false, false, false, true, true];
-    const { health, verdicts } = setUp(() => answers.shift() ?? true);
+    const checkResults = [true, false, true, false, false, false, true, true];
+    const { health, results } = setUp(() => checkResults.shift() ?? true);
     await health.start();
-    expect(verdicts).toEqual([true]);
+    expect(results).toEqual([true]);
     await vi.advanceTimersByTimeAsync(INTERVAL_MS * 4);
-    expect(verdicts).toEqual([true, false]);
+    expect(results).toEqual([true, false]);
     await vi.advanceTimersByTimeAsync(INTERVAL_MS * 3);
-    expect(verdicts).toEqual([true, false, true]);
+    expect(results).toEqual([true, false, true]);
     health.stop();
   });
 
@@ -51,65 +51,65 @@ describe('the health check loop', () => {
       () => Promise.reject(new Error('rejected')),
       () => 'yes' as unknown as boolean,
     ];
-    const { health, verdicts, troubles } = setUp(() => checks.shift()?.() ?? true);
+    const { health, results, errors } = setUp(() => checks.shift()?.() ?? true);
     await health.start();
     await vi.advanceTimersByTimeAsync(INTERVAL_MS * 2);
-    expect(troubles).toEqual(['thrown', 'rejected', expect.any(String)]);
-    expect(troubles[2]).toMatchInlineSnapshot(`"the health check did not return true"`);
-    expect(verdicts).toEqual([false]);
+    expect(errors).toEqual(['thrown', 'rejected', expect.any(String)]);
+    expect(errors[2]).toMatchInlineSnapshot(`"the health check did not return true"`);
+    expect(results).toEqual([false]);
     health.stop();
   });
 
   test('a hanging health check is aborted after one interval, and a later check can succeed', async () => {
-    const under: AbortSignal[] = [];
-    const openMost: number[] = [];
-    const { health, verdicts, troubles } = setUp(({ signal }) => {
-      under.push(signal);
-      openMost.push(under.filter(({ aborted }) => !aborted).length);
-      return under.length > 3 || new Promise<boolean>(() => undefined);
+    const signals: AbortSignal[] = [];
+    const concurrentCounts: number[] = [];
+    const { health, results, errors } = setUp(({ signal }) => {
+      signals.push(signal);
+      concurrentCounts.push(signals.filter(({ aborted }) => !aborted).length);
+      return signals.length > 3 || new Promise<boolean>(() => undefined);
     });
     const first = health.start();
     await vi.advanceTimersByTimeAsync(INTERVAL_MS);
     await first;
-    expect(verdicts).toEqual([]);
+    expect(results).toEqual([]);
     await vi.advanceTimersByTimeAsync(INTERVAL_MS);
-    expect(verdicts).toEqual([false]);
+    expect(results).toEqual([false]);
     await vi.advanceTimersByTimeAsync(INTERVAL_MS * 2);
-    expect(verdicts).toEqual([false, true]);
-    expect(troubles).toEqual(Array(3).fill(mentioning(String(INTERVAL_MS))));
-    expect(openMost.slice(0, 4)).toEqual([1, 1, 1, 1]);
+    expect(results).toEqual([false, true]);
+    expect(errors).toEqual(Array(3).fill(mentioning(String(INTERVAL_MS))));
+    expect(concurrentCounts.slice(0, 4)).toEqual([1, 1, 1, 1]);
     health.stop();
   });
 
   test('a late result from a health check that already timed out is ignored', async () => {
-    const answers: ((isFit: boolean) => void)[] = [];
-    const { health, verdicts } = setUp(() => new Promise((resolve) => void answers.push(resolve)));
+    const resolvers: ((isHealthy: boolean) => void)[] = [];
+    const { health, results } = setUp(() => new Promise((resolve) => void resolvers.push(resolve)));
     void health.start();
     await vi.advanceTimersByTimeAsync(INTERVAL_MS * 2);
-    answers[0]!(true);
+    resolvers[0]!(true);
     await vi.advanceTimersByTimeAsync(0);
-    expect(verdicts).toEqual([false]);
-    answers[2]!(true);
+    expect(results).toEqual([false]);
+    resolvers[2]!(true);
     await vi.advanceTimersByTimeAsync(0);
-    expect(verdicts).toEqual([false, true]);
+    expect(results).toEqual([false, true]);
     health.stop();
   });
 
   test('a stopped health check loop runs no more checks and reports no more results', async () => {
-    let begun = 0;
-    let answer: (isFit: boolean) => void = () => undefined;
-    const { health, verdicts } = setUp(() => {
-      begun++;
+    let checkCount = 0;
+    let resolveCheck: (isHealthy: boolean) => void = () => undefined;
+    const { health, results } = setUp(() => {
+      checkCount++;
       return new Promise((resolve) => {
-        answer = resolve;
+        resolveCheck = resolve;
       });
     });
     const first = health.start();
     health.stop();
     await first;
-    answer(true);
+    resolveCheck(true);
     await vi.advanceTimersByTimeAsync(INTERVAL_MS * 5);
-    expect([begun, verdicts, vi.getTimerCount()]).toEqual([1, [], 0]);
+    expect([checkCount, results, vi.getTimerCount()]).toEqual([1, [], 0]);
   });
 });
 
@@ -117,27 +117,27 @@ describe('health check results in the catalog', () => {
   const stage = useServeFixture();
   const server = () => createServer((_, response) => response.end());
   const state = async (service: string) => (await stage.find(service))?.state;
-  const untilState = (service: string, wanted: string) =>
-    until(async () => (await state(service)) === wanted, wanted);
+  const waitForState = (service: string, expectedState: string) =>
+    until(async () => (await state(service)) === expectedState, expectedState);
 
   test('an instance goes UP, DOWN and UP again as its health check result changes', async () => {
-    let isFit = true;
-    const options = { health: () => isFit, healthIntervalMs: 20 };
+    let isHealthy = true;
+    const options = { health: () => isHealthy, healthIntervalMs: 20 };
     await stage.serve('checked', server(), options);
     expect(await state('checked')).toBe('UP');
-    isFit = false;
-    await untilState('checked', 'DOWN');
-    isFit = true;
-    await untilState('checked', 'UP');
+    isHealthy = false;
+    await waitForState('checked', 'DOWN');
+    isHealthy = true;
+    await waitForState('checked', 'UP');
   });
 
   test('a server whose health check has never passed registers as STARTING', async () => {
-    let isFit = false;
-    const options = { health: async () => isFit, healthIntervalMs: 60, healthFailures: 1_000 };
+    let isHealthy = false;
+    const options = { health: async () => isHealthy, healthIntervalMs: 60, healthFailures: 1_000 };
     await stage.serve('starting', server(), options);
     expect(await state('starting')).toBe('STARTING');
-    isFit = true;
-    await untilState('starting', 'UP');
+    isHealthy = true;
+    await waitForState('starting', 'UP');
   });
 
   test('a throwing health check and a throwing logger mark the instance DOWN without breaking the server', async () => {
@@ -146,16 +146,16 @@ describe('health check results in the catalog', () => {
     };
     const logger = { debug: fail, info: fail, warn: fail, error: async () => fail() };
     const options = { health: fail, healthIntervalMs: 20, logger };
-    const served = await stage.serve('throwing', server(), options);
-    await untilState('throwing', 'DOWN');
-    await served.stop();
-    expect(served.registration?.state).toBe('CLOSED');
+    const running = await stage.serve('throwing', server(), options);
+    await waitForState('throwing', 'DOWN');
+    await running.stop();
+    expect(running.registration?.state).toBe('CLOSED');
   });
 
   test('without a health check, an instance has the state that the application sets', async () => {
-    const served = await stage.serve('said', server(), { state: 'STARTING' });
+    const running = await stage.serve('said', server(), { state: 'STARTING' });
     expect(await state('said')).toBe('STARTING');
-    await served.registration!.setState('UP');
+    await running.registration!.setState('UP');
     expect(await state('said')).toBe('UP');
   });
 });

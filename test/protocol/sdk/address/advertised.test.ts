@@ -33,8 +33,8 @@ test('an invalid advertise value is rejected with a message that shows the expec
   const client = await setUp();
   const invalid = ['web', 'web:0', 70_000, '2001:db8::1:80', 'http://web:80', ':80', '0.0.0.0:80'];
   for (const advertise of invalid) {
-    const refused = client.register('s', { port: 8080 }, { advertise });
-    await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
-    await expect(refused).rejects.toThrowErrorMatchingSnapshot(String(advertise));
+    const attempt = client.register('s', { port: 8080 }, { advertise });
+    await expect(attempt).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    await expect(attempt).rejects.toThrowErrorMatchingSnapshot(String(advertise));
   }
 });

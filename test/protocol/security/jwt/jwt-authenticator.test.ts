@@ -18,9 +18,9 @@ const START_MS = Date.UTC(2026, 0);
 
 let issuer: TestIssuer;
 let issuers: Map<string, IssuerRule>;
-let bearers: JwtAuthenticator;
+let authenticator: JwtAuthenticator;
 /** Simulated elapsed time, added to both the monotonic and the wall clock. */
-let passedMs: number;
+let elapsedMs: number;
 let events: unknown[];
 /** Deadline of the latest JWKS request. It expires only when a test aborts it. */
 let fetchDeadline: AbortController;
@@ -40,40 +40,43 @@ beforeEach(() => {
 beforeEach(async () => {
   issuer = await TestIssuer.start();
   issuers = new Map([['corp', ruleWith()]]);
-  passedMs = 0;
+  elapsedMs = 0;
   events = [];
-  const say = (fields: object) => void events.push('event' in fields && fields.event);
-  bearers = new JwtAuthenticator({
+  const recordEvent = (fields: object) => void events.push('event' in fields && fields.event);
+  authenticator = new JwtAuthenticator({
     access: {
       get issuers() {
         return issuers;
       },
     },
-    logger: { debug: say, info: say, warn: say, error: say },
-    nowMs: () => START_MS + passedMs,
-    wallMs: () => START_MS + passedMs,
+    logger: { debug: recordEvent, info: recordEvent, warn: recordEvent, error: recordEvent },
+    nowMs: () => START_MS + elapsedMs,
+    wallMs: () => START_MS + elapsedMs,
   });
 });
 
 afterEach(() => issuer.stop().catch(() => {}));
 
-function ruleWith(some: Partial<IssuerRule> = {}): IssuerRule {
-  return { kind: 'issuer', issuer: issuer.url, audience: AUDIENCE, keys: '', ...some };
+function ruleWith(overrides: Partial<IssuerRule> = {}): IssuerRule {
+  return { kind: 'issuer', issuer: issuer.url, audience: AUDIENCE, keys: '', ...overrides };
 }
 
 const secondsFromNow = (seconds: number) => START_MS / SECOND + seconds;
 
 describe('a valid JWT', () => {
-  test.each(['RS256', 'PS256', 'ES256', 'EdDSA'])('a JWT signed with %s authenticates its subject', async (alg) => {
-    await issuer.rotate('key', alg);
-    const sub = 'system:serviceaccount:prod:web';
-    const exp = secondsFromNow(60);
-    const token = await issuer.sign({ sub, exp, aud: ['other', AUDIENCE] });
-    expect(await bearers.identify(token)).toEqual({
-      identity: `jwt:corp:${sub}`,
-      expiresAt: exp * SECOND + 30 * SECOND,
-    });
-  });
+  test.each(['RS256', 'PS256', 'ES256', 'EdDSA'])(
+    'a JWT signed with %s authenticates its subject',
+    async (alg) => {
+      await issuer.rotate('key', alg);
+      const sub = 'system:serviceaccount:prod:web';
+      const exp = secondsFromNow(60);
+      const token = await issuer.sign({ sub, exp, aud: ['other', AUDIENCE] });
+      expect(await authenticator.identify(token)).toEqual({
+        identity: `jwt:corp:${sub}`,
+        expiresAt: exp * SECOND + 30 * SECOND,
+      });
+    },
+  );
 
   test.each([
     ['inline in the issuer rule', () => JSON.stringify(issuer.keys)],
@@ -82,21 +85,24 @@ describe('a valid JWT', () => {
     const token = await issuer.sign();
     issuers = new Map([['corp', ruleWith({ keys: keys() })]]);
     delete issuer.responsesByPath['/.well-known/openid-configuration'];
-    expect(await bearers.identify(token)).toMatchObject({ identity: 'jwt:corp:web' });
+    expect(await authenticator.identify(token)).toMatchObject({ identity: 'jwt:corp:web' });
   });
 
   test('a verified JWT is served from the cache until it expires or its issuer is no longer trusted', async () => {
     const token = await issuer.sign({ exp: secondsFromNow(60) });
-    const together = await Promise.all([bearers.identify(token), bearers.identify(token)]);
-    expect(together[0]).toBe(together[1]);
-    expect(bearers.identify(token)).toBe(together[0]);
+    const concurrentResults = await Promise.all([
+      authenticator.identify(token),
+      authenticator.identify(token),
+    ]);
+    expect(concurrentResults[0]).toBe(concurrentResults[1]);
+    expect(authenticator.identify(token)).toBe(concurrentResults[0]);
     expect(issuer.requestCount).toBe(2);
-    passedMs = 2 * MINUTE;
-    expect(await bearers.identify(token)).toMatchObject({ code: 'UNAUTHENTICATED' });
-    passedMs = 0;
-    await bearers.identify(token);
+    elapsedMs = 2 * MINUTE;
+    expect(await authenticator.identify(token)).toMatchObject({ code: 'UNAUTHENTICATED' });
+    elapsedMs = 0;
+    await authenticator.identify(token);
     issuers = new Map();
-    expect(await bearers.identify(token)).toMatchObject({ code: 'UNAUTHENTICATED' });
+    expect(await authenticator.identify(token)).toMatchObject({ code: 'UNAUTHENTICATED' });
   });
 });
 
@@ -104,7 +110,7 @@ describe('a valid JWT', () => {
  * Returns the detailed reason, which is meant for the log. A client sees it only if its token has a
  * valid signature.
  */
-const reasonOf = (failure: unknown) => String((failure as Error).cause ?? failure);
+const failureReason = (failure: unknown) => String((failure as Error).cause ?? failure);
 
 describe('an invalid JWT', () => {
   const claims: [string, Claims, string][] = [
@@ -116,33 +122,46 @@ describe('an invalid JWT', () => {
     ['without a subject', { sub: undefined }, 'missing required "sub" claim'],
     ['whose subject injects a second identity', { sub: 'web\ncert:ann' }, '(sub)'],
   ];
-  test.each(claims)('rejects a JWT %s with UNAUTHENTICATED', async (_, some, why) => {
-    const failure = await bearers.identify(await issuer.sign(some));
-    expect(failure).toMatchObject({ code: 'UNAUTHENTICATED' });
-    expect(reasonOf(failure)).toContain(why);
-  });
+  test.each(claims)(
+    'rejects a JWT %s with UNAUTHENTICATED',
+    async (_, overrides, expectedReason) => {
+      const failure = await authenticator.identify(await issuer.sign(overrides));
+      expect(failure).toMatchObject({ code: 'UNAUTHENTICATED' });
+      expect(failureReason(failure)).toContain(expectedReason);
+    },
+  );
 
-  const named = () => ({ iss: issuer.url, aud: AUDIENCE, sub: 'web', exp: secondsFromNow(60) });
-  const forged: [string, () => Promise<string>, string?][] = [
-    ['without a signature', async () => new UnsecuredJWT(named()).encode(), '"alg" (Algorithm)'],
-    ['that uses the public key as an HMAC secret', signedWithPublicKey, '"alg" (Algorithm)'],
+  const validClaims = () => ({
+    iss: issuer.url,
+    aud: AUDIENCE,
+    sub: 'web',
+    exp: secondsFromNow(60),
+  });
+  const forgedTokens: [string, () => Promise<string>, string?][] = [
+    [
+      'without a signature',
+      async () => new UnsecuredJWT(validClaims()).encode(),
+      '"alg" (Algorithm)',
+    ],
+    ['that uses the public key as an HMAC secret', signWithPublicKey, '"alg" (Algorithm)'],
     ['with an unknown key', () => issuer.sign({}, { kid: 'other' })],
-    ['with a key of another issuer', signedElsewhere, 'signature verification failed'],
+    ['with a key of another issuer', signWithForeignKey, 'signature verification failed'],
     ['that is malformed', async () => 'eyJhbGciOi'],
     ['that is a truncated Rollcall token', async () => 'rct_web.x'],
   ];
   test('the error for a forged JWT echoes only its own claims and does not reveal the trusted issuers', async () => {
-    const made = [
-      ...forged.slice(0, 2).map(([, make]) => make),
-      signedElsewhere,
+    const tokenFactories = [
+      ...forgedTokens.slice(0, 2).map(([, createToken]) => createToken),
+      signWithForeignKey,
       () => issuer.sign({ aud: 'billing' }),
     ];
-    const told: string[] = [];
-    for (const make of made) told.push(String(await bearers.identify(await make())));
-    expect(told.at(-1)).toEqual(mentioning(issuer.url, '"billing"'));
-    const besides = told.map((text) => text.replace('"billing"', `"${AUDIENCE}"`));
+    const messages: string[] = [];
+    for (const createToken of tokenFactories)
+      messages.push(String(await authenticator.identify(await createToken())));
+    expect(messages.at(-1)).toEqual(mentioning(issuer.url, '"billing"'));
+    const normalizedMessages = messages.map((text) => text.replace('"billing"', `"${AUDIENCE}"`));
     expect(
-      [...new Set(besides)].map((text) => redact(text, { issuer: issuer.url })),
+      [...new Set(normalizedMessages)].map((text) => redact(text, { issuer: issuer.url })),
     ).toMatchInlineSnapshot(`
       [
         "RollcallError: UNAUTHENTICATED: this JWT was not signed for this cluster by a trusted issuer: its issuer is "<issuer>" and its audience is "rollcall"; see the member's log for details",
@@ -150,76 +169,79 @@ describe('an invalid JWT', () => {
     `);
   });
 
-  test.each(forged)('rejects a forged JWT %s with UNAUTHENTICATED', async (_, make, why) => {
-    const failure = await bearers.identify(await make());
-    expect(failure).toMatchObject({ code: 'UNAUTHENTICATED' });
-    // The reasons in the table come from the JWT library. Rollcall's own reasons are checked by
-    // snapshot.
-    if (why === undefined)
-      expect(redact(reasonOf(failure), { issuer: issuer.url })).toMatchSnapshot();
-    else expect(reasonOf(failure)).toContain(why);
-  });
+  test.each(forgedTokens)(
+    'rejects a forged JWT %s with UNAUTHENTICATED',
+    async (_, createToken, expectedReason) => {
+      const failure = await authenticator.identify(await createToken());
+      expect(failure).toMatchObject({ code: 'UNAUTHENTICATED' });
+      // The reasons in the table come from the JWT library. Rollcall's own reasons are checked by
+      // snapshot.
+      if (expectedReason === undefined)
+        expect(redact(failureReason(failure), { issuer: issuer.url })).toMatchSnapshot();
+      else expect(failureReason(failure)).toContain(expectedReason);
+    },
+  );
 
   /**
    * Algorithm confusion attack: a verifier that takes the algorithm from the token would use the
    * public key as an HMAC secret.
    */
-  function signedWithPublicKey(): Promise<string> {
+  function signWithPublicKey(): Promise<string> {
     const key = createPublicKey({ key: issuer.keys.keys[0] as never, format: 'jwk' });
     const pem = key.export({ type: 'spki', format: 'pem' }) as string;
     const header = { alg: 'HS256', kid: 'first' };
-    return new SignJWT(named()).setProtectedHeader(header).sign(Buffer.from(pem));
+    return new SignJWT(validClaims()).setProtectedHeader(header).sign(Buffer.from(pem));
   }
 
-  async function signedElsewhere(): Promise<string> {
-    const other = await TestIssuer.start();
-    await other.stop();
-    return other.sign({ iss: issuer.url });
+  async function signWithForeignKey(): Promise<string> {
+    const otherIssuer = await TestIssuer.start();
+    await otherIssuer.stop();
+    return otherIssuer.sign({ iss: issuer.url });
   }
 });
 
 test('after the issuer rotates its key, the new key is accepted and the withdrawn key is rejected', async () => {
-  const old = await issuer.sign();
-  await bearers.identify(old);
+  const oldToken = await issuer.sign();
+  await authenticator.identify(oldToken);
   await issuer.rotate('second');
-  const next = await issuer.sign();
-  expect(await bearers.identify(next)).toMatchObject({ code: 'UNAVAILABLE' });
-  passedMs += 3 * SECOND;
-  expect(await bearers.identify(next)).toMatchObject({ identity: 'jwt:corp:web' });
-  expect(await bearers.identify(old)).toMatchObject({ code: 'UNAVAILABLE' });
-  passedMs += 3 * SECOND;
-  expect(await bearers.identify(old)).toMatchObject({ code: 'UNAUTHENTICATED' });
+  const newToken = await issuer.sign();
+  expect(await authenticator.identify(newToken)).toMatchObject({ code: 'UNAVAILABLE' });
+  elapsedMs += 3 * SECOND;
+  expect(await authenticator.identify(newToken)).toMatchObject({ identity: 'jwt:corp:web' });
+  expect(await authenticator.identify(oldToken)).toMatchObject({ code: 'UNAVAILABLE' });
+  elapsedMs += 3 * SECOND;
+  expect(await authenticator.identify(oldToken)).toMatchObject({ code: 'UNAUTHENTICATED' });
 });
 
 /** `kid` is optional, and some issuers leave it out. */
-const NAMELESS = { kid: undefined };
+const WITHOUT_KID = { kid: undefined };
 
 test('a JWT without a kid is accepted if any key of its issuer signed it', async () => {
-  const former = issuer.keys.keys;
+  const previousKeys = issuer.keys.keys;
   await issuer.rotate('second');
   const [second] = issuer.keys.keys;
   await issuer.rotate('third');
-  issuer.responsesByPath['/keys'] = { keys: [...former, second, ...issuer.keys.keys] };
-  expect(await bearers.identify(await issuer.sign({}, NAMELESS))).toMatchObject({
+  issuer.responsesByPath['/keys'] = { keys: [...previousKeys, second, ...issuer.keys.keys] };
+  expect(await authenticator.identify(await issuer.sign({}, WITHOUT_KID))).toMatchObject({
     identity: 'jwt:corp:web',
   });
-  const ended = await issuer.sign({ exp: secondsFromNow(-60) }, NAMELESS);
-  expect(await bearers.identify(ended)).toMatchObject({
+  const expiredToken = await issuer.sign({ exp: secondsFromNow(-60) }, WITHOUT_KID);
+  expect(await authenticator.identify(expiredToken)).toMatchObject({
     message: expect.stringContaining('"exp"'),
   });
   // A JWT without a `kid` that none of the issuer's published keys signed is rejected.
   await issuer.rotate('fourth');
-  issuer.responsesByPath['/keys'] = { keys: [...former, second] };
-  passedMs += 3 * SECOND;
-  const strange = await issuer.sign({}, NAMELESS);
-  expect(await bearers.identify(strange)).toMatchObject({ code: 'UNAUTHENTICATED' });
+  issuer.responsesByPath['/keys'] = { keys: [...previousKeys, second] };
+  elapsedMs += 3 * SECOND;
+  const unknownKeyToken = await issuer.sign({}, WITHOUT_KID);
+  expect(await authenticator.identify(unknownKeyToken)).toMatchObject({ code: 'UNAUTHENTICATED' });
 });
 
 test('a JWT without a kid is accepted after the issuer rotates its key', async () => {
-  await bearers.identify(await issuer.sign({}, NAMELESS));
+  await authenticator.identify(await issuer.sign({}, WITHOUT_KID));
   await issuer.rotate('second');
-  passedMs += 3 * SECOND;
-  expect(await bearers.identify(await issuer.sign({}, NAMELESS))).toMatchObject({
+  elapsedMs += 3 * SECOND;
+  expect(await authenticator.identify(await issuer.sign({}, WITHOUT_KID))).toMatchObject({
     identity: 'jwt:corp:web',
   });
 });
@@ -229,7 +251,7 @@ test.each([
   ['that contains credentials', () => issuer.url.replace('//', '//ann:secret@')],
 ])('the error for an unverified JWT does not reveal a JWKS URL %s', async (_, keys) => {
   issuers = new Map([['corp', ruleWith({ keys: keys() })]]);
-  const failure = await bearers.identify(await issuer.sign());
+  const failure = await authenticator.identify(await issuer.sign());
   expect(failure).toMatchObject({ code: 'UNAVAILABLE' });
   expect(redact(String(failure), { issuer: issuer.url })).toMatchSnapshot();
   expect(String(failure)).not.toContain('secret');
@@ -237,23 +259,25 @@ test.each([
 
 test('stale issuer keys are refreshed in the background without blocking authentication', async () => {
   const token = await issuer.sign();
-  const bearer = await bearers.identify(token);
+  const cachedResult = await authenticator.identify(token);
   await issuer.rotate('second');
-  passedMs += 6 * MINUTE;
-  expect(bearers.identify(token)).toBe(bearer);
-  await expect.poll(() => bearers.identify(token)).not.toBe(bearer);
+  elapsedMs += 6 * MINUTE;
+  expect(authenticator.identify(token)).toBe(cachedResult);
+  await expect.poll(() => authenticator.identify(token)).not.toBe(cachedResult);
 });
 
 test('while the issuer is unreachable, cached keys stay valid and unknown keys get a retryable UNAVAILABLE', async () => {
-  await bearers.identify(await issuer.sign());
+  await authenticator.identify(await issuer.sign());
   await issuer.stop();
-  passedMs += 6 * MINUTE;
+  elapsedMs += 6 * MINUTE;
   const sign = () => issuer.sign({ sub: 'another', exp: secondsFromNow(3_600) });
-  expect(await bearers.identify(await sign())).toMatchObject({ identity: 'jwt:corp:another' });
+  expect(await authenticator.identify(await sign())).toMatchObject({
+    identity: 'jwt:corp:another',
+  });
   await expect.poll(() => events).toEqual(['access.issuer_keys_failed']);
   await issuer.rotate('second');
-  passedMs += 3 * SECOND;
-  expect(await bearers.identify(await sign())).toMatchObject({
+  elapsedMs += 3 * SECOND;
+  expect(await authenticator.identify(await sign())).toMatchObject({
     code: 'UNAVAILABLE',
     message: expect.stringContaining('ECONNREFUSED'),
     retryAfterMs: expect.any(Number),
@@ -263,27 +287,40 @@ test('while the issuer is unreachable, cached keys stay valid and unknown keys g
 test('fetching keys from an unresponsive issuer times out with UNAVAILABLE', async () => {
   issuer.responsesByPath['/keys'] = null;
   const token = await issuer.sign();
-  const identified = bearers.identify(token);
+  const pendingResult = authenticator.identify(token);
   await expect.poll(() => issuer.requestCount).toBe(2);
   expect(AbortSignal.timeout).toHaveBeenLastCalledWith(JWKS_FETCH_MS_MAX);
   fetchDeadline.abort(new DOMException('deadline exceeded', 'TimeoutError'));
-  expect(await identified).toMatchObject({
+  expect(await pendingResult).toMatchObject({
     code: 'UNAVAILABLE',
     message: mentioning('3000'),
   });
 });
 
 test.each([
-  ['names a different issuer', { issuer: 'https://elsewhere.example' }, 'https://elsewhere.example'],
+  [
+    'names a different issuer',
+    { issuer: 'https://elsewhere.example' },
+    'https://elsewhere.example',
+  ],
   [
     'points to a plaintext JWKS URL',
     { jwks_uri: 'http://192.0.2.1/keys' },
     'http://192.0.2.1/keys',
   ],
   ['is too large', { padding: 'x'.repeat(70_000) }, `${JWKS_BYTES_MAX}`],
-])("authentication fails with UNAVAILABLE if the issuer's discovery document %s", async (_, some, why) => {
-  const page = '/.well-known/openid-configuration';
-  issuer.responsesByPath[page] = { ...(issuer.responsesByPath[page] as object), ...some };
-  const failure = await bearers.identify(await issuer.sign());
-  expect(failure).toMatchObject({ code: 'UNAVAILABLE', message: expect.stringContaining(why) });
-});
+])(
+  "authentication fails with UNAVAILABLE if the issuer's discovery document %s",
+  async (_, overrides, expectedReason) => {
+    const discoveryPath = '/.well-known/openid-configuration';
+    issuer.responsesByPath[discoveryPath] = {
+      ...(issuer.responsesByPath[discoveryPath] as object),
+      ...overrides,
+    };
+    const failure = await authenticator.identify(await issuer.sign());
+    expect(failure).toMatchObject({
+      code: 'UNAVAILABLE',
+      message: expect.stringContaining(expectedReason),
+    });
+  },
+);

@@ -5,7 +5,7 @@
  * every leader must have it (I3).
  */
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { Problem } from '../../parts.js';
+import type { ReportViolation } from '../../parts.js';
 import type { Entry, EntryRegistry } from './entries.js';
 import type { MemberLog } from './member-log.js';
 
@@ -23,16 +23,16 @@ interface CommitWitness {
   readonly commitTerm: number;
 }
 
-type ReplicaLog = Pick<MemberLog, 'hasHad'>;
+type ReplicaLog = Pick<MemberLog, 'wasDurable'>;
 
 export class CommittedLog {
-  readonly #reportViolation: Problem;
+  readonly #reportViolation: ReportViolation;
   readonly #entries: EntryRegistry;
   readonly #log: Entry[] = [];
   /** For each entry, the term in which it was committed. */
   readonly #commitTerms: number[] = [];
 
-  constructor(entries: EntryRegistry, reportViolation: Problem) {
+  constructor(entries: EntryRegistry, reportViolation: ReportViolation) {
     this.#entries = entries;
     this.#reportViolation = reportViolation;
   }
@@ -107,7 +107,7 @@ export class CommittedLog {
         `I4: ${name} commits ${index}, but the last committed index is ${this.last}`,
       );
     const countReplicas = (logs: readonly ReplicaLog[]) =>
-      logs.filter((log) => log.hasHad(index, term)).length;
+      logs.filter((log) => log.wasDurable(index, term)).length;
     if (voterSets.every((logs) => countReplicas(logs) * 2 <= logs.length)) {
       const replicaCounts = voterSets
         .map((logs) => `${countReplicas(logs)} of ${logs.length}`)

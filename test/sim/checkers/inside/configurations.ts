@@ -10,7 +10,7 @@ import type { MemberId } from '../../../../src/model/ids.js';
 import { quorumSize } from '../../../../src/model/membership.js';
 import type { Configuration, ConfiguredMember } from '../../../../src/model/raft-log.js';
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { Problem } from '../../parts.js';
+import type { ReportViolation } from '../../parts.js';
 import type { CommittedLog } from './committed.js';
 import type { Entry, EntryRegistry, RecordedConfiguration } from './entries.js';
 
@@ -22,7 +22,7 @@ export interface ConfigurationCheckerDeps {
   readonly lagBytesMax: number;
   /** Returns the last index that is durable on a member's disk. */
   getDurableIndex(id: MemberId): number;
-  readonly problem: Problem;
+  readonly problem: ReportViolation;
   /** Called for each committed membership change. */
   onChangeCommitted(): void;
 }
@@ -159,7 +159,7 @@ export class ConfigurationChecker {
     if (new Set(names).size < names.length) report(`R16: two voters bear one name: ${names}`);
   }
 
-  #checkMembers(before: Configuration, next: Configuration, report: Problem): void {
+  #checkMembers(before: Configuration, next: Configuration, report: ReportViolation): void {
     const forgottenIds = (before.removed ?? []).filter((id) => next.removed?.includes(id) !== true);
     if (forgottenIds.length > 0) report(`R15: it is forgotten that ${forgottenIds} was removed`);
     for (const { id, name } of listMembers(next))

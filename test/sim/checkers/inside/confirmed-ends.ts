@@ -12,8 +12,8 @@ import type { SessionReport, SessionReportReply } from '../../../../src/model/pe
 import type { LogBatch } from '../../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { Problem } from '../../parts.js';
-import { SeenRounds } from './rounds.js';
+import type { ReportViolation } from '../../parts.js';
+import { HeartbeatRoundTracker } from './rounds.js';
 
 export interface ObservedMember {
   readonly id: string;
@@ -26,15 +26,15 @@ export interface ObservedMember {
 
 export class SessionExpiryChecker {
   readonly #member: ObservedMember;
-  readonly #reportViolation: Problem;
+  readonly #reportViolation: ReportViolation;
   #currentRaft: Raft | undefined;
-  #rounds = new SeenRounds();
+  #rounds = new HeartbeatRoundTracker();
   /** The touches received, keyed by session and attach epoch, oldest first. */
   readonly #touches = new Map<string, Touch[]>();
   /** The session reports received, keyed by member and report number. */
   readonly #reports = new Map<string, Report>();
 
-  constructor(member: ObservedMember, reportViolation: Problem) {
+  constructor(member: ObservedMember, reportViolation: ReportViolation) {
     this.#member = member;
     this.#reportViolation = reportViolation;
   }
@@ -42,11 +42,11 @@ export class SessionExpiryChecker {
   onSend(message: RaftMessage): void {
     if (message.type !== 'append' && message.type !== 'heartbeat') return;
     this.#trackLeadership(message.term);
-    this.#rounds.begun(message.round, this.#member.elapsedMs());
+    this.#rounds.recordRoundSent(message.round, this.#member.elapsedMs());
   }
 
   onReceive(message: RaftMessage): void {
-    this.#rounds.answered(message);
+    this.#rounds.recordResponse(message);
     const raft = this.#member.raft();
     if (raft !== undefined) this.#confirmedMs(raft);
   }
@@ -106,9 +106,9 @@ export class SessionExpiryChecker {
 
   #trackLeadership(term: number): void {
     const raft = this.#member.raft();
-    if (raft !== this.#currentRaft) this.#rounds = new SeenRounds();
+    if (raft !== this.#currentRaft) this.#rounds = new HeartbeatRoundTracker();
     this.#currentRaft = raft;
-    if (!this.#rounds.leads(term, this.#member.elapsedMs())) return;
+    if (!this.#rounds.recordLeadership(term, this.#member.elapsedMs())) return;
     this.#touches.clear();
     this.#reports.clear();
   }
@@ -132,7 +132,7 @@ export class SessionExpiryChecker {
       const timing = `${earlyMs.toFixed(1)} ms after the last round that a quorum acknowledged`;
       return `S5: ${name} expires session ${session}, whose ${timeoutMs} ms timeout only elapses ${timing}`;
     };
-    const leadershipViolation = findViolationFrom(this.#rounds.ledFromMs);
+    const leadershipViolation = findViolationFrom(this.#rounds.leaderSinceMs);
     if (leadershipViolation !== undefined) return this.#reportViolation(leadershipViolation);
     for (const touch of this.#touches.get(`${session} ${epoch}`) ?? [])
       this.#checkTouch(touch, findViolationFrom(touch.atMs));

@@ -7,7 +7,7 @@
 import type { SessionInfo } from '../../../../src/model/session.js';
 import type { Tree } from '../../../../src/state/state-machine.js';
 import { RATE_ERROR } from '../../clock.js';
-import type { Problem } from '../../parts.js';
+import type { ReportViolation } from '../../parts.js';
 import type { SessionRecord } from '../history.js';
 
 /**
@@ -25,9 +25,9 @@ export interface FinalState {
 }
 
 export class DeadSessionChecker {
-  readonly #reportViolation: Problem;
+  readonly #reportViolation: ReportViolation;
 
-  constructor(reportViolation: Problem) {
+  constructor(reportViolation: ReportViolation) {
     this.#reportViolation = reportViolation;
   }
 

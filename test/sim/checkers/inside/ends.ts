@@ -3,15 +3,15 @@
  * and all have the same state. During the run, any member that stops, fences itself or detects
  * divergence is a violation, because only tests that damage disks give it a reason to.
  */
-import type { Problem, SimCluster } from '../../parts.js';
+import type { ReportViolation, SimCluster } from '../../parts.js';
 import type { SimMember } from '../../sim-member.js';
 
 type MemberFailureState = Pick<SimMember, 'name' | 'failure' | 'fencings' | 'member'>;
 
 export class ConvergenceChecker {
-  readonly #reportViolation: Problem;
+  readonly #reportViolation: ReportViolation;
 
-  constructor(reportViolation: Problem) {
+  constructor(reportViolation: ReportViolation) {
     this.#reportViolation = reportViolation;
   }
 
@@ -28,18 +28,20 @@ export class ConvergenceChecker {
       this.#reportViolation(`I8: ${name} sees a split although no member's state is wrong`);
   }
 
-  checkFinalState({ standing }: Pick<SimCluster, 'standing'>, committed: number): void {
-    for (const { name, member, isServing, told } of standing) {
+  checkFinalState({ activeMembers }: Pick<SimCluster, 'activeMembers'>, committed: number): void {
+    for (const { name, member, isServing, lastJoinResponse } of activeMembers) {
       if (isServing === false)
-        this.#reportViolation(`I21: ${name} is not serving clients: ${told?.text}`);
+        this.#reportViolation(`I21: ${name} is not serving clients: ${lastJoinResponse?.text}`);
       if (member === undefined) this.#reportViolation(`I21: ${name} is down`);
       else if (member.core.parts.quarantine.isOn)
         this.#reportViolation(`I21: ${name} is in quarantine`);
       else this.#checkCaughtUp(name, member.core.tree.revision, committed);
     }
-    const leaders = standing.filter(({ member }) => member?.core.raft.isReady);
+    const leaders = activeMembers.filter(({ member }) => member?.core.raft.isReady);
     if (leaders.length === 1) return;
-    const states = standing.map(({ name, member }) => `${name} ${member?.core.raft.describe()}`);
+    const states = activeMembers.map(
+      ({ name, member }) => `${name} ${member?.core.raft.describe()}`,
+    );
     this.#reportViolation(`I21: ${leaders.length} members lead: ${states.join('; ')}`);
   }
 

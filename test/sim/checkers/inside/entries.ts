@@ -5,7 +5,7 @@
  */
 import { decodeConfiguration } from '../../../../src/codec/log-batch.js';
 import type { Configuration, LogBatch, LogBatchKind } from '../../../../src/model/raft-log.js';
-import type { Problem } from '../../parts.js';
+import type { ReportViolation } from '../../parts.js';
 
 export interface Entry {
   readonly index: number;
@@ -28,12 +28,12 @@ export interface RecordedConfiguration {
 const TERMS_MAX = 2 ** 20;
 
 export class EntryRegistry {
-  readonly #reportViolation: Problem;
+  readonly #reportViolation: ReportViolation;
   readonly #byKey = new Map<number, Entry>();
   /** The configuration entries, in the order in which they first appeared in a log. */
   readonly configurations: RecordedConfiguration[] = [];
 
-  constructor(reportViolation: Problem) {
+  constructor(reportViolation: ReportViolation) {
     this.#reportViolation = reportViolation;
   }
 

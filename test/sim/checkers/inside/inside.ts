@@ -17,104 +17,106 @@ import { ConfigurationChecker } from './configurations.js';
 import { DeadSessionChecker } from './dead-sessions.js';
 import { ConvergenceChecker } from './ends.js';
 import { EntryRegistry } from './entries.js';
-import { Leaders } from './leaders.js';
+import { ElectionChecker } from './leaders.js';
 import { MemberLog } from './member-log.js';
-import { Monotony } from './monotony.js';
-import { PowerProbe } from './power-probe.js';
-import { Promises } from './promises.js';
-import { States } from './states.js';
-import { Suspects } from './suspects.js';
-import { tapped } from './tap.js';
+import { MonotonicityChecker } from './monotony.js';
+import { PowerLossProbe } from './power-probe.js';
+import { PersistBeforeSendChecker } from './promises.js';
+import { StateChecker } from './states.js';
+import { SuspectChecker } from './suspects.js';
+import { createTapDecorator } from './tap.js';
 
 /** A simulated member and the checker state that is kept for it across restarts. */
-interface Watched {
+interface ObservedMember {
   readonly sim: SimMember;
   readonly log: MemberLog;
   /** The boot that was running after the last simulation event, if any. */
-  life: Life | undefined;
+  boot: MemberBoot | undefined;
 }
 
-interface Life {
+interface MemberBoot {
   readonly member: Member;
   readonly seen: MemberLogCursor;
-  readonly monotony: Monotony;
+  readonly monotonicity: MonotonicityChecker;
 }
 
-export class Inside implements StepCheck {
+export class WhiteBoxChecker implements StepCheck {
   readonly truth: TruthLog;
   readonly committed: CommittedLog;
   readonly #cluster: SimCluster;
-  readonly #watched: Watched[];
-  readonly #leaders: Leaders;
+  readonly #observedMembers: ObservedMember[];
+  readonly #leaders: ElectionChecker;
   readonly #configurations: ConfigurationChecker;
   readonly #commitConfigurations = new CommitConfigurations();
-  readonly #states: States;
+  readonly #states: StateChecker;
   readonly #ends: ConvergenceChecker;
-  readonly #power: PowerProbe;
-  readonly #suspects: Suspects;
-  #applied = 0;
+  readonly #powerLossProbe: PowerLossProbe;
+  readonly #suspects: SuspectChecker;
+  #highestApplied = 0;
   /**
    * The current leader, once it has committed an entry of its own term, and the time since when it
    * has led.
    */
-  #leading: SimMember | undefined;
-  #leadsSinceMs = 0;
+  #currentLeader: SimMember | undefined;
+  #leaderSinceMs = 0;
 
   /** Create the checker before any member starts. */
   constructor(cluster: SimCluster) {
-    const { problem, world, members, founders } = cluster;
-    const entries = new EntryRegistry(problem);
+    const { problem: reportViolation, world, members, initialMembers } = cluster;
+    const entries = new EntryRegistry(reportViolation);
     this.#cluster = cluster;
-    this.truth = new TruthLog(problem);
-    this.committed = new CommittedLog(entries, problem);
-    const elected = () => world.count('elections');
-    this.#leaders = new Leaders(this.committed, problem, elected);
+    this.truth = new TruthLog(reportViolation);
+    this.committed = new CommittedLog(entries, reportViolation);
+    const onElected = () => world.count('elections');
+    this.#leaders = new ElectionChecker(this.committed, reportViolation, onElected);
     this.#configurations = new ConfigurationChecker({
-      initialConfiguration: founders,
+      initialConfiguration: initialMembers,
       entries,
       committed: this.committed,
-      problem,
+      problem: reportViolation,
       onChangeCommitted: () => world.count('members: changed'),
       lagBytesMax: members[0]!.raftLimits.inflightBytesMax,
       getDurableIndex: (id) =>
-        this.#watched.find(({ sim }) => sim.id === id)?.log.durable.last ?? 0,
+        this.#observedMembers.find(({ sim }) => sim.id === id)?.log.durable.last ?? 0,
     });
     cluster.roster = this.#configurations;
-    this.#states = new States(this.truth, problem);
-    this.#ends = new ConvergenceChecker(problem);
-    this.#suspects = new Suspects(this.truth.tree, problem, (what) => world.count(what));
-    this.#power = new PowerProbe(cluster);
-    this.#watched = members.map((sim) => this.#watch(sim, entries));
-    cluster.onAdded((sim) => void this.#watched.push(this.#watch(sim, entries)));
+    this.#states = new StateChecker(this.truth, reportViolation);
+    this.#ends = new ConvergenceChecker(reportViolation);
+    this.#suspects = new SuspectChecker(this.truth.tree, reportViolation, (counterName) =>
+      world.count(counterName),
+    );
+    this.#powerLossProbe = new PowerLossProbe(cluster);
+    this.#observedMembers = members.map((sim) => this.#observe(sim, entries));
+    cluster.onAdded((sim) => void this.#observedMembers.push(this.#observe(sim, entries)));
   }
 
   step(): void {
-    const lives: Life[] = [];
-    for (const watched of this.#watched) {
-      this.#ends.checkMember(watched.sim);
-      for (const life of this.#livesOf(watched)) {
-        this.#follow(watched, life);
-        lives.push(life);
+    const boots: MemberBoot[] = [];
+    for (const observed of this.#observedMembers) {
+      this.#ends.checkMember(observed.sim);
+      for (const boot of this.#getActiveBoots(observed)) {
+        this.#checkBoot(observed, boot);
+        boots.push(boot);
       }
     }
     this.#configurations.step();
-    for (const { seen, member } of lives)
+    for (const { seen, member } of boots)
       this.#configurations.checkMember(seen.name, member.core.raft);
-    this.#replay(lives);
-    this.#power.step();
-    for (const { seen, member } of lives) this.#states.look(seen.name, member.core.tree);
+    this.#replay(boots);
+    this.#powerLossProbe.step();
+    for (const { seen, member } of boots) this.#states.check(seen.name, member.core.tree);
   }
 
   final(healedAtMs: number): void {
-    const { world, problem, recorder, history } = this.#cluster;
+    const { world, problem: reportViolation, recorder, history } = this.#cluster;
     this.#ends.checkFinalState(this.#cluster, this.committed.last);
-    for (const { name, member } of this.#cluster.standing)
-      if (member !== undefined) this.#states.walk(name, member.core.tree);
-    this.#states.walk('the log', this.truth.tree);
+    for (const { name, member } of this.#cluster.activeMembers)
+      if (member !== undefined) this.#states.validateTree(name, member.core.tree);
+    this.#states.validateTree('the log', this.truth.tree);
     const nowMs = world.nowMs();
-    const leaderAvailableFromMs = Math.max(healedAtMs, this.#leadsSinceMs);
+    const leaderAvailableFromMs = Math.max(healedAtMs, this.#leaderSinceMs);
     const sessions = recorder.sessions.filter((session) => session.history === history);
-    new DeadSessionChecker(problem).checkFinalState(this.truth.tree, {
+    new DeadSessionChecker(reportViolation).checkFinalState(this.truth.tree, {
       nowMs,
       leaderAvailableFromMs,
       sessions,
@@ -127,29 +129,31 @@ export class Inside implements StepCheck {
    * Returns the ground truth up to the newest state that any member has. If no member is running,
    * it covers the whole committed log.
    */
-  tell(): GroundTruth {
-    const trees = this.#watched.flatMap(({ sim }) => (sim.member ? [sim.member.core.tree] : []));
-    const [newest] = trees.sort((one, other) => other.revision - one.revision);
+  getGroundTruth(): GroundTruth {
+    const trees = this.#observedMembers.flatMap(({ sim }) =>
+      sim.member ? [sim.member.core.tree] : [],
+    );
+    const [newest] = trees.sort((tree, other) => other.revision - tree.revision);
     return this.truth.upTo(newest ?? this.truth.tree);
   }
 
-  #watch(sim: SimMember, entries: EntryRegistry): Watched {
-    const { problem } = this.#cluster;
+  #observe(sim: SimMember, entries: EntryRegistry): ObservedMember {
+    const { problem: reportViolation } = this.#cluster;
     const { name } = sim;
     const committedTerm = (index: number) => this.committed.at(index)?.term;
-    const log = new MemberLog({ name, entries, problem, committedTerm });
-    const promises = new Promises(name, log, problem);
+    const log = new MemberLog({ name, entries, reportViolation, committedTerm });
+    const outgoingCheck = new PersistBeforeSendChecker(name, log, reportViolation);
     sim.decorate(
-      tapped({
+      createTapDecorator({
         opened: (recovered) => log.opened(recovered),
         writing: (write) => log.writing(write),
         resetting: (base) => log.resetting(base),
         sending: (_, messages) => {
-          if (promises.sending(messages)) this.#power.promised({ sim, log });
+          if (outgoingCheck.sending(messages)) this.#powerLossProbe.onAcknowledged({ sim, log });
         },
       }),
     );
-    return { sim, log, life: undefined };
+    return { sim, log, boot: undefined };
   }
 
   /**
@@ -157,69 +161,73 @@ export class Inside implements StepCheck {
    * event is included one last time, because it may have applied and acknowledged entries before
    * its disk failed, which no other member has applied yet.
    */
-  #livesOf(watched: Watched): readonly Life[] {
-    const { sim, life } = watched;
-    if (sim.member === life?.member) return life === undefined ? [] : [life];
-    watched.life = sim.member === undefined ? undefined : this.#lifeOf(watched, sim.member);
-    return [life, watched.life].filter((one) => one !== undefined);
+  #getActiveBoots(observed: ObservedMember): readonly MemberBoot[] {
+    const { sim, boot } = observed;
+    if (sim.member === boot?.member) return boot === undefined ? [] : [boot];
+    observed.boot = sim.member === undefined ? undefined : this.#createBoot(observed, sim.member);
+    return [boot, observed.boot].filter((candidate) => candidate !== undefined);
   }
 
-  #lifeOf({ sim: { name }, log }: Watched, member: Member): Life {
-    const monotony = new Monotony(name, this.#cluster.problem);
-    return { member, seen: { name, log, comparedIndex: 0 }, monotony };
+  #createBoot({ sim: { name }, log }: ObservedMember, member: Member): MemberBoot {
+    const monotonicity = new MonotonicityChecker(name, this.#cluster.problem);
+    return { member, seen: { name, log, comparedIndex: 0 }, monotonicity };
   }
 
-  #follow(watched: Watched, life: Life): void {
-    const { member, seen, monotony } = life;
-    const { sim, log } = watched;
+  #checkBoot(observed: ObservedMember, boot: MemberBoot): void {
+    const { member, seen, monotonicity } = boot;
+    const { sim, log } = observed;
     const { raft, tree } = member.core;
     this.#commitConfigurations.observe(raft);
     if (raft.commitIndex > seen.comparedIndex) {
-      const electorates = this.#commitConfigurations
+      const voterLogSets = this.#commitConfigurations
         .of(raft)
-        .map((each) => this.#electorateOf(each));
-      this.committed.checkCommitted(seen, raft, electorates);
+        .map((configuration) => this.#getVoterLogs(configuration));
+      this.committed.checkCommitted(seen, raft, voterLogSets);
     }
-    const electorate = () => this.#electorateOf(raft.configuration);
-    this.#leaders.look({ id: sim.id, name: sim.name, log, electorate }, raft);
-    if (raft.isReady && this.#leading !== sim) {
-      this.#leading = sim;
-      this.#leadsSinceMs = this.#cluster.world.nowMs();
+    const getVoterLogs = () => this.#getVoterLogs(raft.configuration);
+    this.#leaders.check({ id: sim.id, name: sim.name, log, getVoterLogs }, raft);
+    if (raft.isReady && this.#currentLeader !== sim) {
+      this.#currentLeader = sim;
+      this.#leaderSinceMs = this.#cluster.world.nowMs();
     }
-    this.#checkDisk(watched, raft, tree.revision);
-    monotony.look(raft, tree);
+    this.#checkDisk(observed, raft, tree.revision);
+    monotonicity.check(raft, tree);
   }
 
-  #electorateOf({ voters }: Configuration): readonly MemberLog[] {
-    return voters.map(({ id }) => this.#watched.find(({ sim }) => sim.id === id)!.log);
+  #getVoterLogs({ voters }: Configuration): readonly MemberLog[] {
+    return voters.map(({ id }) => this.#observedMembers.find(({ sim }) => sim.id === id)!.log);
   }
 
   /**
    * Checks that the index that Raft considers durable really is, and that the applied state is
    * never ahead of it, because a crash would roll that back.
    */
-  #checkDisk({ sim, log }: Watched, raft: Raft, revision: number): void {
+  #checkDisk({ sim, log }: ObservedMember, raft: Raft, revision: number): void {
     const { durableIndex } = raft;
     const term = raft.termAt(durableIndex);
     // A snapshot may replace the log on disk shortly before the Raft core is notified.
     const isReplaced = raft.trimmedIndex < log.durable.base;
-    if (term !== undefined && !isReplaced && !log.hasHad(durableIndex, term))
-      this.#cluster.problem(`I6: ${sim.name} considers index ${durableIndex} durable, but it is not`);
+    if (term !== undefined && !isReplaced && !log.wasDurable(durableIndex, term))
+      this.#cluster.problem(
+        `I6: ${sim.name} considers index ${durableIndex} durable, but it is not`,
+      );
     if (revision > durableIndex)
-      this.#cluster.problem(`I6: ${sim.name} has applied index ${revision}, but its durable index is ${durableIndex}`);
+      this.#cluster.problem(
+        `I6: ${sim.name} has applied index ${revision}, but its durable index is ${durableIndex}`,
+      );
   }
 
-  #replay(lives: readonly Life[]): void {
+  #replay(boots: readonly MemberBoot[]): void {
     const { truth, committed } = this;
     while (truth.tree.revision < committed.last) {
       const entry = committed.at(truth.tree.revision + 1)!;
       this.#suspects.observe({ ...truth.add(entry), atMs: this.#cluster.world.nowMs() });
     }
-    for (const { member } of lives) {
+    for (const { member } of boots) {
       const { revision } = member.core.tree;
-      if (revision <= this.#applied) continue;
-      this.#applied = revision;
-      truth.applied(revision, this.#cluster.world.nowMs());
+      if (revision <= this.#highestApplied) continue;
+      this.#highestApplied = revision;
+      truth.recordApplied(revision, this.#cluster.world.nowMs());
       this.#cluster.world.note(`${revision}:${truth.digestAt(revision)}`);
     }
   }

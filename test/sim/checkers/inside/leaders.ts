@@ -4,7 +4,7 @@
  * every committed entry (I3).
  */
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { Problem } from '../../parts.js';
+import type { ReportViolation } from '../../parts.js';
 import type { CommittedLog } from './committed.js';
 import type { MemberLog } from './member-log.js';
 
@@ -13,40 +13,42 @@ export interface Candidate {
   readonly name: string;
   readonly log: Pick<MemberLog, 'votes'>;
   /** Returns the logs of the voters in the candidate's configuration. */
-  readonly electorate: () => readonly Pick<MemberLog, 'votes'>[];
+  readonly getVoterLogs: () => readonly Pick<MemberLog, 'votes'>[];
 }
 
-export class Leaders {
+export class ElectionChecker {
   readonly #committed: Pick<CommittedLog, 'checkNewLeader'>;
-  readonly #problem: Problem;
-  readonly #elected: () => void;
-  readonly #terms = new Map<number, string>();
+  readonly #reportViolation: ReportViolation;
+  readonly #onElected: () => void;
+  readonly #leaderByTerm = new Map<number, string>();
 
   constructor(
     committed: Pick<CommittedLog, 'checkNewLeader'>,
-    problem: Problem,
-    elected: () => void,
+    reportViolation: ReportViolation,
+    onElected: () => void,
   ) {
     this.#committed = committed;
-    this.#problem = problem;
-    this.#elected = elected;
+    this.#reportViolation = reportViolation;
+    this.#onElected = onElected;
   }
 
-  look({ id, name, log, electorate }: Candidate, raft: Raft): void {
+  check({ id, name, log, getVoterLogs }: Candidate, raft: Raft): void {
     if (raft.role !== 'leader') return;
     const { term } = raft;
-    const known = this.#terms.get(term);
-    if (known === id) return;
-    if (known !== undefined)
-      return this.#problem(`I1: term ${term} has two leaders, ${known} and ${id}`);
-    this.#terms.set(term, id);
-    this.#elected();
+    const knownLeader = this.#leaderByTerm.get(term);
+    if (knownLeader === id) return;
+    if (knownLeader !== undefined)
+      return this.#reportViolation(`I1: term ${term} has two leaders, ${knownLeader} and ${id}`);
+    this.#leaderByTerm.set(term, id);
+    this.#onElected();
     if (log.votes.get(term) !== id)
-      this.#problem(`I6: ${name} leads in term ${term}, and its own vote is not durable`);
-    const voters = electorate();
+      this.#reportViolation(`I6: ${name} leads in term ${term}, and its own vote is not durable`);
+    const voters = getVoterLogs();
     const votes = voters.filter((voter) => voter.votes.get(term) === id).length;
     if (votes * 2 <= voters.length)
-      this.#problem(`I1: ${name} leads in term ${term} by ${votes} votes of ${voters.length}`);
+      this.#reportViolation(
+        `I1: ${name} leads in term ${term} by ${votes} votes of ${voters.length}`,
+      );
     this.#committed.checkNewLeader(name, raft);
   }
 }

@@ -11,9 +11,9 @@ import type {
   VoteResponse,
 } from '../../../../src/model/raft-messages.js';
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { Problem } from '../../parts.js';
+import type { ReportViolation } from '../../parts.js';
 
-export interface LoyalMember {
+export interface StickinessTarget {
   readonly name: string;
   /** Returns the member's Raft instance, or undefined while the member is down. */
   raft(): Raft | undefined;
@@ -23,114 +23,125 @@ export interface LoyalMember {
    * Minimum time without contact from the leader before the member may vote for another candidate
    * or campaign.
    */
-  readonly loyalMs: number;
+  readonly stickyMs: number;
 }
 
-const TURN_MS = 1;
+const SAME_ITERATION_MS = 1;
 
-interface Heard {
+interface LeaderContact {
   readonly leader: string;
   readonly term: number;
   readonly atMs: number;
 }
 
-const OF_A_LEADER: ReadonlySet<RaftMessage['type']> = new Set<RaftMessage['type']>([
+const LEADER_MESSAGE_TYPES: ReadonlySet<RaftMessage['type']> = new Set<RaftMessage['type']>([
   'append',
   'heartbeat',
   'installSnapshot',
 ]);
 
-export class Loyalty {
-  readonly #member: LoyalMember;
-  readonly #problem: Problem;
-  #life: Raft | undefined;
-  #heard: Heard | undefined;
+export class LeaderStickinessChecker {
+  readonly #member: StickinessTarget;
+  readonly #reportViolation: ReportViolation;
+  #currentRaft: Raft | undefined;
+  #lastContact: LeaderContact | undefined;
   /**
    * Vote requests that arrived while the member was in contact with its leader (must be rejected),
    * and at other times (may be granted). They are recorded because the response may be sent later.
    */
-  readonly #refused = new Set<string>();
-  readonly #allowed = new Set<string>();
+  readonly #mustReject = new Set<string>();
+  readonly #mayGrant = new Set<string>();
 
-  constructor(member: LoyalMember, problem: Problem) {
+  constructor(member: StickinessTarget, reportViolation: ReportViolation) {
     this.#member = member;
-    this.#problem = problem;
+    this.#reportViolation = reportViolation;
   }
 
   receiving(message: RaftMessage): void {
-    const raft = this.#current();
+    const raft = this.#getRaft();
     if (raft === undefined) return;
-    if (message.type === 'voteRequest') this.#asked(raft, message);
-    if (!OF_A_LEADER.has(message.type) || message.term < raft.term) return;
+    if (message.type === 'voteRequest') this.#recordVoteRequest(raft, message);
+    if (!LEADER_MESSAGE_TYPES.has(message.type) || message.term < raft.term) return;
     // Ignore a leader that has committed its own removal, because members no longer follow it.
     if (raft.committedConfiguration.removed?.includes(message.from)) return;
-    this.#heard = { leader: message.from, term: message.term, atMs: this.#member.nowMs() };
+    this.#lastContact = { leader: message.from, term: message.term, atMs: this.#member.nowMs() };
   }
 
   peerDown(peer: string): void {
-    if (peer !== this.#current()?.leader) return;
-    this.#heard = undefined;
-    for (const key of this.#refused) this.#allowed.add(key);
+    if (peer !== this.#getRaft()?.leader) return;
+    this.#lastContact = undefined;
+    for (const key of this.#mustReject) this.#mayGrant.add(key);
   }
 
   sending(message: RaftMessage): void {
-    if (message.type === 'voteRequest') this.#campaigns(message);
+    if (message.type === 'voteRequest') this.#checkCampaign(message);
     if (message.type !== 'voteResponse' || !message.granted) return;
-    this.#current();
-    const key = keyOf(message, message.to);
-    if (!this.#refused.has(key) || this.#allowed.has(key)) return;
+    this.#getRaft();
+    const key = getVoteKey(message, message.to);
+    if (!this.#mustReject.has(key) || this.#mayGrant.has(key)) return;
     const { from, to, term, pre } = message;
-    const what = pre ? 'would vote' : 'votes';
-    this.#problem(`R10: ${from} ${what} for ${to} in term ${term}, and hears its leader`);
+    const verb = pre ? 'would vote' : 'votes';
+    this.#reportViolation(`R10: ${from} ${verb} for ${to} in term ${term}, and hears its leader`);
   }
 
   /**
    * Checks a vote request that the member sends. A leader message from the same event-loop
    * iteration does not count, because it arrived after the decision to campaign.
    */
-  #campaigns({ from, term, transfer }: VoteRequest): void {
-    const raft = this.#current();
-    const heard = this.#heard;
-    if (raft === undefined || heard === undefined || heard.term !== raft.term || transfer) return;
+  #checkCampaign({ from, term, transfer }: VoteRequest): void {
+    const raft = this.#getRaft();
+    const lastContact = this.#lastContact;
+    if (
+      raft === undefined ||
+      lastContact === undefined ||
+      lastContact.term !== raft.term ||
+      transfer
+    )
+      return;
     // The member campaigned for this same term and lost while its own vote was being persisted.
     // That late request disrupts no leader.
-    if (term <= heard.term) return;
-    const silentMs = this.#member.nowMs() - heard.atMs;
-    if (silentMs <= TURN_MS || silentMs >= this.#member.loyalMs) return;
-    this.#problem(`R10: ${from} campaigns for term ${term}, and hears its leader`);
+    if (term <= lastContact.term) return;
+    const sinceContactMs = this.#member.nowMs() - lastContact.atMs;
+    if (sinceContactMs <= SAME_ITERATION_MS || sinceContactMs >= this.#member.stickyMs) return;
+    this.#reportViolation(`R10: ${from} campaigns for term ${term}, and hears its leader`);
   }
 
   /**
    * Returns the member's current Raft instance, and resets the recorded state if the member has
    * restarted.
    */
-  #current(): Raft | undefined {
+  #getRaft(): Raft | undefined {
     const raft = this.#member.raft();
-    if (raft !== this.#life) {
-      this.#heard = undefined;
-      this.#refused.clear();
-      this.#allowed.clear();
+    if (raft !== this.#currentRaft) {
+      this.#lastContact = undefined;
+      this.#mustReject.clear();
+      this.#mayGrant.clear();
     }
-    this.#life = raft;
+    this.#currentRaft = raft;
     return raft;
   }
 
-  #asked(raft: Raft, request: VoteRequest): void {
-    const key = keyOf(request, request.from);
-    const isForbidden = request.term > raft.term && !request.transfer && this.#isLoyal(raft);
-    if (isForbidden) this.#refused.add(key);
-    else this.#allowed.add(key);
+  #recordVoteRequest(raft: Raft, request: VoteRequest): void {
+    const key = getVoteKey(request, request.from);
+    const isForbidden =
+      request.term > raft.term && !request.transfer && this.#hasRecentLeaderContact(raft);
+    if (isForbidden) this.#mustReject.add(key);
+    else this.#mayGrant.add(key);
   }
 
-  #isLoyal(raft: Raft): boolean {
+  #hasRecentLeaderContact(raft: Raft): boolean {
     if (raft.role === 'leader') return true;
-    const heard = this.#heard;
-    if (heard === undefined || raft.leader !== heard.leader || raft.term !== heard.term)
+    const lastContact = this.#lastContact;
+    if (
+      lastContact === undefined ||
+      raft.leader !== lastContact.leader ||
+      raft.term !== lastContact.term
+    )
       return false;
-    return this.#member.nowMs() - heard.atMs < this.#member.loyalMs;
+    return this.#member.nowMs() - lastContact.atMs < this.#member.stickyMs;
   }
 }
 
-function keyOf({ term, pre }: VoteRequest | VoteResponse, other: string): string {
-  return `${other} ${term} ${pre}`;
+function getVoteKey({ term, pre }: VoteRequest | VoteResponse, candidate: string): string {
+  return `${candidate} ${term} ${pre}`;
 }

@@ -4,43 +4,52 @@
  */
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { Tree } from '../../../../src/state/state-machine.js';
-import type { Problem } from '../../parts.js';
+import type { ReportViolation } from '../../parts.js';
 
-type RaftMarks = Pick<Raft, 'term' | 'commitIndex' | 'trimmedIndex'>;
-type TreeMarks = Pick<Tree, 'revision' | 'compactRevision'>;
+type RaftIndexes = Pick<Raft, 'term' | 'commitIndex' | 'trimmedIndex'>;
+type TreeRevisions = Pick<Tree, 'revision' | 'compactRevision'>;
 
 /** Checks that a member's indexes never decrease. Each boot of a member needs its own instance. */
-export class Monotony {
+export class MonotonicityChecker {
   readonly #name: string;
-  readonly #problem: Problem;
+  readonly #reportViolation: ReportViolation;
   #term = 0;
-  #commit = 0;
-  #trimmed = 0;
+  #commitIndex = 0;
+  #trimmedIndex = 0;
   #revision = 0;
-  #floor = 0;
+  #compactRevision = 0;
 
-  constructor(name: string, problem: Problem) {
+  constructor(name: string, reportViolation: ReportViolation) {
     this.#name = name;
-    this.#problem = problem;
+    this.#reportViolation = reportViolation;
   }
 
-  look({ term, commitIndex, trimmedIndex }: RaftMarks, tree: TreeMarks): void {
+  check({ term, commitIndex, trimmedIndex }: RaftIndexes, tree: TreeRevisions): void {
     const { revision, compactRevision } = tree;
-    if (term !== this.#term) this.#term = this.#next('term', this.#term, term);
-    if (commitIndex !== this.#commit)
-      this.#commit = this.#next('commit', this.#commit, commitIndex);
-    if (trimmedIndex !== this.#trimmed)
-      this.#trimmed = this.#next('trim point', this.#trimmed, trimmedIndex);
-    if (revision !== this.#revision) this.#revision = this.#next('state', this.#revision, revision);
-    if (compactRevision !== this.#floor)
-      this.#floor = this.#next('compact revision', this.#floor, compactRevision);
+    if (term !== this.#term) this.#term = this.#checkNotDecreased('term', this.#term, term);
+    if (commitIndex !== this.#commitIndex)
+      this.#commitIndex = this.#checkNotDecreased('commit', this.#commitIndex, commitIndex);
+    if (trimmedIndex !== this.#trimmedIndex)
+      this.#trimmedIndex = this.#checkNotDecreased('trim point', this.#trimmedIndex, trimmedIndex);
+    if (revision !== this.#revision)
+      this.#revision = this.#checkNotDecreased('state', this.#revision, revision);
+    if (compactRevision !== this.#compactRevision)
+      this.#compactRevision = this.#checkNotDecreased(
+        'compact revision',
+        this.#compactRevision,
+        compactRevision,
+      );
     if (revision > commitIndex)
-      this.#problem(`I5: ${this.#name} has applied ${revision}, and committed is ${commitIndex}`);
+      this.#reportViolation(
+        `I5: ${this.#name} has applied ${revision}, and committed is ${commitIndex}`,
+      );
   }
 
-  #next(what: string, before: number, now: number): number {
-    if (now < before)
-      this.#problem(`I5: ${this.#name} went back with its ${what}, ${before} → ${now}`);
-    return now;
+  #checkNotDecreased(valueName: string, previous: number, current: number): number {
+    if (current < previous)
+      this.#reportViolation(
+        `I5: ${this.#name} went back with its ${valueName}, ${previous} → ${current}`,
+      );
+    return current;
   }
 }

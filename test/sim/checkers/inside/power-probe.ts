@@ -5,68 +5,69 @@
  * mistake a clean power loss for corruption.
  */
 import { openWal } from '../../../../src/storage/wal.js';
-import type { Problem, SimCluster } from '../../parts.js';
+import type { ReportViolation, SimCluster } from '../../parts.js';
 import type { SimMember } from '../../sim-member.js';
 import type { SeededRandom } from '../../world.js';
 import type { MemberLog } from './member-log.js';
 
-const EVERY_MS = 250;
+const MEAN_INTERVAL_MS = 250;
 
-export interface Probed {
+export interface ProbeTarget {
   readonly sim: SimMember;
   readonly log: MemberLog;
 }
 
-export class PowerProbe {
+export class PowerLossProbe {
   readonly #cluster: SimCluster;
   readonly #random: SeededRandom;
   #dueMs = 0;
   /** The member that acknowledged something as durable during the current simulation event. */
-  #promising: Probed | undefined;
+  #pendingTarget: ProbeTarget | undefined;
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster;
     this.#random = cluster.world.stream('power probe');
   }
 
-  promised(probed: Probed): void {
-    this.#promising = probed;
+  onAcknowledged(target: ProbeTarget): void {
+    this.#pendingTarget = target;
   }
 
   step(): void {
-    const probed = this.#promising;
-    if (probed === undefined) return;
-    this.#promising = undefined;
+    const target = this.#pendingTarget;
+    if (target === undefined) return;
+    this.#pendingTarget = undefined;
     const { world } = this.#cluster;
-    if (world.nowMs() < this.#dueMs || !probed.sim.isUp) return;
-    this.#dueMs = world.nowMs() + this.#random.below(2 * EVERY_MS);
-    this.#probe(probed);
+    if (world.nowMs() < this.#dueMs || !target.sim.isUp) return;
+    this.#dueMs = world.nowMs() + this.#random.below(2 * MEAN_INTERVAL_MS);
+    this.#probe(target);
   }
 
-  #probe({ sim, log }: Probed): void {
-    const { world, problem } = this.#cluster;
-    const promised = log.promised();
+  #probe({ sim, log }: ProbeTarget): void {
+    const { world, problem: reportViolation } = this.#cluster;
+    const guarantee = log.getDurabilityGuarantee();
     const atMs = world.nowMs();
-    const say: Problem = (text) => problem(`${sim.name}, after a simulated power loss at ${atMs}: ${text}`);
+    const reportWithContext: ReportViolation = (text) =>
+      reportViolation(`${sim.name}, after a simulated power loss at ${atMs}: ${text}`);
     const disk = sim.machine.disk.afterPowerLoss(this.#random);
-    const options = { clusterId: sim.clusterId, memberId: sim.id, founders: NOBODY };
+    const options = { clusterId: sim.clusterId, memberId: sim.id, founders: EMPTY_CONFIGURATION };
     world.count('power probes');
     openWal(disk, { ...options, random: this.#random }).then(
       ({ recovered }) => {
-        for (const text of promised.broken(recovered)) say(text);
-        const isDamaged = recovered.damage !== undefined && !hasSickDisk(world.counts);
-        if (isDamaged) say(`C20: taken for damage: ${recovered.damage}`);
+        for (const text of guarantee.findViolations(recovered)) reportWithContext(text);
+        const isDamaged = recovered.damage !== undefined && !hasInjectedDiskFaults(world.counts);
+        if (isDamaged) reportWithContext(`C20: taken for damage: ${recovered.damage}`);
       },
-      (error) => say(`C20: its log cannot be opened: ${error}`),
+      (error) => reportWithContext(`C20: its log cannot be opened: ${error}`),
     );
   }
 }
 
-const NOBODY = { voters: [], learners: [] };
+const EMPTY_CONFIGURATION = { voters: [], learners: [] };
 
 /**
  * Returns whether disk faults were injected, in which case recovery may legitimately report damage.
  */
-function hasSickDisk(counts: ReadonlyMap<string, number>): boolean {
-  return [...counts.keys()].some((what) => what.startsWith('disk: '));
+function hasInjectedDiskFaults(counts: ReadonlyMap<string, number>): boolean {
+  return [...counts.keys()].some((counterName) => counterName.startsWith('disk: '));
 }

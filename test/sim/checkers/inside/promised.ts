@@ -4,22 +4,22 @@
  * damage, only the term and vote are checked, provided that they are intact.
  */
 import type { RecoveredLog } from '../../../../src/storage/wal.js';
-import type { Terms } from './terms.js';
-import { termsOf } from './terms.js';
+import type { LogTerms } from './terms.js';
+import { toLogTerms } from './terms.js';
 
-export interface PromisedState {
-  readonly durable: Terms;
+export interface DurableState {
+  readonly durable: LogTerms;
   /** Entries from this index on may be gone, because a pending write truncates them. */
-  readonly cutsFrom: number;
+  readonly truncatesFrom: number;
   readonly term: number;
   /** The candidate that the member voted for in `term`. */
   readonly vote: string | undefined;
 }
 
-export class Promised {
-  readonly #state: PromisedState;
+export class DurabilityGuarantee {
+  readonly #state: DurableState;
 
-  constructor(state: PromisedState) {
+  constructor(state: DurableState) {
     this.#state = state;
   }
 
@@ -27,25 +27,26 @@ export class Promised {
    * Returns a message for each guarantee that the recovered log violates, or an empty list if there
    * is none.
    */
-  broken(found: RecoveredLog): string[] {
-    const broken = found.hardStateIntact ? this.#brokenState(found.hardState) : [];
-    if (found.damage === undefined) broken.push(...this.#missing(termsOf(found)));
-    return broken;
+  findViolations(recovered: RecoveredLog): string[] {
+    const violations = recovered.hardStateIntact ? this.#checkHardState(recovered.hardState) : [];
+    if (recovered.damage === undefined)
+      violations.push(...this.#findMissingEntries(toLogTerms(recovered)));
+    return violations;
   }
 
-  #brokenState({ term, votedFor }: RecoveredLog['hardState']): string[] {
-    const { term: promised, vote } = this.#state;
-    if (term < promised) return [`I5: its term went from ${promised} back to ${term}`];
-    const isLost = term === promised && vote !== undefined && vote !== votedFor;
+  #checkHardState({ term, votedFor }: RecoveredLog['hardState']): string[] {
+    const { term: durableTerm, vote } = this.#state;
+    if (term < durableTerm) return [`I5: its term went from ${durableTerm} back to ${term}`];
+    const isLost = term === durableTerm && vote !== undefined && vote !== votedFor;
     return isLost ? [`I6: its vote in ${term} is lost`] : [];
   }
 
-  #missing(found: Terms): string[] {
-    const { durable, cutsFrom } = this.#state;
-    const to = Math.min(durable.last, cutsFrom - 1);
-    for (let index = Math.max(durable.base, found.base) + 1; index <= to; index++)
-      if (found.at(index) !== durable.at(index))
+  #findMissingEntries(recoveredTerms: LogTerms): string[] {
+    const { durable, truncatesFrom } = this.#state;
+    const lastIndex = Math.min(durable.last, truncatesFrom - 1);
+    for (let index = Math.max(durable.base, recoveredTerms.base) + 1; index <= lastIndex; index++)
+      if (recoveredTerms.at(index) !== durable.at(index))
         return [`I6: ${index} was durable, and its next life does not have it`];
-    return found.last < durable.base ? ['I6: its next life ends before its state'] : [];
+    return recoveredTerms.last < durable.base ? ['I6: its next life ends before its state'] : [];
   }
 }

@@ -9,53 +9,61 @@ import type {
   RaftMessage,
   VoteResponse,
 } from '../../../../src/model/raft-messages.js';
-import type { Problem } from '../../parts.js';
+import type { ReportViolation } from '../../parts.js';
 import type { MemberLog } from './member-log.js';
 
-export class Promises {
+export class PersistBeforeSendChecker {
   readonly #name: string;
   readonly #log: Pick<MemberLog, 'durable' | 'votes' | 'term'>;
-  readonly #problem: Problem;
+  readonly #reportViolation: ReportViolation;
   /** The candidate that the member voted for in each term, across all restarts. */
-  readonly #given = new Map<number, string>();
+  readonly #grantedVotes = new Map<number, string>();
 
-  constructor(name: string, log: Pick<MemberLog, 'durable' | 'votes' | 'term'>, problem: Problem) {
+  constructor(
+    name: string,
+    log: Pick<MemberLog, 'durable' | 'votes' | 'term'>,
+    reportViolation: ReportViolation,
+  ) {
     this.#name = name;
     this.#log = log;
-    this.#problem = problem;
+    this.#reportViolation = reportViolation;
   }
 
   /**
    * Checks outgoing messages. Returns true if any of them grants a vote or acknowledges entries.
    */
   sending(messages: readonly PeerMessage[]): boolean {
-    let isPromise = false;
+    let requiresDurability = false;
     for (const message of messages)
-      if (message.type === 'raft') isPromise = this.#send(message.message) || isPromise;
-    return isPromise;
+      if (message.type === 'raft')
+        requiresDurability = this.#checkMessage(message.message) || requiresDurability;
+    return requiresDurability;
   }
 
-  #send(message: RaftMessage): boolean {
-    if (message.type === 'voteResponse') return this.#vote(message);
-    return message.type === 'appendResponse' && this.#answer(message);
+  #checkMessage(message: RaftMessage): boolean {
+    if (message.type === 'voteResponse') return this.#checkVote(message);
+    return message.type === 'appendResponse' && this.#checkAppendResponse(message);
   }
 
-  #vote({ pre, granted, term, to }: VoteResponse): boolean {
+  #checkVote({ pre, granted, term, to }: VoteResponse): boolean {
     if (pre || !granted) return false;
-    const before = this.#given.get(term) ?? to;
-    this.#given.set(term, before);
-    if (before !== to) this.#problem(`I6: ${this.#name} voted twice in term ${term}`);
+    const firstCandidate = this.#grantedVotes.get(term) ?? to;
+    this.#grantedVotes.set(term, firstCandidate);
+    if (firstCandidate !== to)
+      this.#reportViolation(`I6: ${this.#name} voted twice in term ${term}`);
     // A durable later term is sufficient too, because the member can then never vote in this term
     // again.
     if (this.#log.votes.get(term) !== to && this.#log.term <= term)
-      this.#problem(`I6: ${this.#name} gave its vote in term ${term}, and it is not durable`);
+      this.#reportViolation(
+        `I6: ${this.#name} gave its vote in term ${term}, and it is not durable`,
+      );
     return true;
   }
 
-  #answer({ accepted, index }: AppendResponse): boolean {
+  #checkAppendResponse({ accepted, index }: AppendResponse): boolean {
     const { last } = this.#log.durable;
     if (accepted && index > last)
-      this.#problem(`I6: ${this.#name} said that it has ${index}, and durable is ${last}`);
+      this.#reportViolation(`I6: ${this.#name} said that it has ${index}, and durable is ${last}`);
     return accepted;
   }
 }

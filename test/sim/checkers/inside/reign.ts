@@ -4,54 +4,54 @@
  * peer since that peer last responded.
  */
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import type { Problem } from '../../parts.js';
+import type { ReportViolation } from '../../parts.js';
 
-export interface ReignLimits {
+export interface LeaderLimits {
   /** Returns the other voters in the leader's current configuration. */
-  others(): readonly string[];
+  otherVoters(): readonly string[];
   /**
    * Maximum number of unanswered heartbeat rounds: those in two quorum check intervals, plus those
    * that reads add.
    */
-  readonly beatsMax: number;
+  readonly heartbeatsMax: number;
   readonly appendsMax: number;
 }
 
-interface Unanswered {
-  beats: number;
+interface UnacknowledgedCounts {
+  heartbeats: number;
   appends: number;
 }
 
-export class Reign {
+export class CheckQuorumChecker {
   readonly #name: string;
-  readonly #limits: ReignLimits;
-  readonly #problem: Problem;
+  readonly #limits: LeaderLimits;
+  readonly #reportViolation: ReportViolation;
   #term = 0;
-  #others = '';
-  readonly #peers = new Map<string, Unanswered>();
+  #lastVoterKey = '';
+  readonly #peers = new Map<string, UnacknowledgedCounts>();
 
-  constructor(name: string, limits: ReignLimits, problem: Problem) {
+  constructor(name: string, limits: LeaderLimits, reportViolation: ReportViolation) {
     this.#name = name;
     this.#limits = limits;
-    this.#problem = problem;
+    this.#reportViolation = reportViolation;
   }
 
   sending(message: RaftMessage): void {
-    const isBeat = message.type === 'heartbeat' && message.round > 0;
+    const isHeartbeat = message.type === 'heartbeat' && message.round > 0;
     const isAppend = message.type === 'append';
-    if (!isBeat && !isAppend) return;
+    if (!isHeartbeat && !isAppend) return;
     const { to, term } = message;
     if (term !== this.#term) this.#peers.clear();
     this.#term = term;
-    const peer = this.#peers.get(to) ?? { beats: 0, appends: 0 };
+    const peer = this.#peers.get(to) ?? { heartbeats: 0, appends: 0 };
     this.#peers.set(to, peer);
-    if (isBeat) this.#beat(peer);
-    else if (isAppend && message.runs.length > 0) this.#append(peer, to);
+    if (isHeartbeat) this.#recordHeartbeat(peer);
+    else if (isAppend && message.runs.length > 0) this.#recordAppend(peer, to);
   }
 
   receiving(message: RaftMessage): void {
     if (message.type === 'appendResponse' || message.type === 'heartbeatResponse')
-      this.#answered(message.from);
+      this.#recordResponse(message.from);
   }
 
   /**
@@ -59,37 +59,43 @@ export class Reign {
    * are sent again.
    */
   peerDown(peer: string): void {
-    const unanswered = this.#peers.get(peer);
-    if (unanswered !== undefined) unanswered.appends = 0;
+    const counts = this.#peers.get(peer);
+    if (counts !== undefined) counts.appends = 0;
   }
 
-  #answered(from: string): void {
+  #recordResponse(from: string): void {
     const peer = this.#peers.get(from);
     if (peer === undefined) return;
-    peer.beats = 0;
+    peer.heartbeats = 0;
     peer.appends = 0;
   }
 
-  #beat(peer: Unanswered): void {
-    peer.beats++;
-    const others = this.#limits.others();
+  #recordHeartbeat(peer: UnacknowledgedCounts): void {
+    peer.heartbeats++;
+    const otherVoters = this.#limits.otherVoters();
     // The voters have changed. Reset the counts, because the leader uses the previous voters until
     // its next quorum check.
-    if (others.join() !== this.#others) for (const one of this.#peers.values()) one.beats = 0;
-    this.#others = others.join();
-    const beats = others.map((id) => this.#peers.get(id)?.beats ?? 0).sort((a, b) => a - b);
+    if (otherVoters.join() !== this.#lastVoterKey)
+      for (const peerCounts of this.#peers.values()) peerCounts.heartbeats = 0;
+    this.#lastVoterKey = otherVoters.join();
+    const heartbeats = otherVoters
+      .map((id) => this.#peers.get(id)?.heartbeats ?? 0)
+      .sort((a, b) => a - b);
     // Number of peers that form a quorum together with the leader.
-    const needed = Math.ceil(others.length / 2);
-    if (needed === 0 || beats[needed - 1]! <= this.#limits.beatsMax) return;
-    this.#problem(`P1: ${this.#name} leads in term ${this.#term}, and no quorum answers it`);
+    const peersForQuorum = Math.ceil(otherVoters.length / 2);
+    if (peersForQuorum === 0 || heartbeats[peersForQuorum - 1]! <= this.#limits.heartbeatsMax)
+      return;
+    this.#reportViolation(
+      `P1: ${this.#name} leads in term ${this.#term}, and no quorum answers it`,
+    );
     this.#peers.clear();
   }
 
-  #append(peer: Unanswered, to: string): void {
+  #recordAppend(peer: UnacknowledgedCounts, to: string): void {
     peer.appends++;
     if (peer.appends <= this.#limits.appendsMax) return;
     const count = `${peer.appends} appends, ${this.#limits.appendsMax} at most`;
-    this.#problem(`R23: ${this.#name} has sent ${to} without an answer: ${count}`);
+    this.#reportViolation(`R23: ${this.#name} has sent ${to} without an answer: ${count}`);
     peer.appends = 0;
   }
 }

@@ -6,34 +6,34 @@
 import { quorumSize } from '../../../../src/model/membership.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 
-export class SeenRounds {
+export class HeartbeatRoundTracker {
   term = 0;
   /** When the member was first observed as leader in this term. */
-  ledFromMs = 0;
-  readonly #begunAtMs = new Map<number, number>();
-  readonly #answered = new Map<string, number>();
+  leaderSinceMs = 0;
+  readonly #sentAtMsByRound = new Map<number, number>();
+  readonly #ackedRoundByPeer = new Map<string, number>();
   #confirmedMs = Number.NEGATIVE_INFINITY;
 
   /** Records that the member is leader in `term`. Returns true if that term is new. */
-  leads(term: number, nowMs: number): boolean {
+  recordLeadership(term: number, nowMs: number): boolean {
     if (term === this.term) return false;
     this.term = term;
-    this.ledFromMs = nowMs;
-    this.#begunAtMs.clear();
-    this.#answered.clear();
+    this.leaderSinceMs = nowMs;
+    this.#sentAtMsByRound.clear();
+    this.#ackedRoundByPeer.clear();
     this.#confirmedMs = Number.NEGATIVE_INFINITY;
     return true;
   }
 
-  begun(round: number, nowMs: number): void {
-    if (!this.#begunAtMs.has(round)) this.#begunAtMs.set(round, nowMs);
+  recordRoundSent(round: number, nowMs: number): void {
+    if (!this.#sentAtMsByRound.has(round)) this.#sentAtMsByRound.set(round, nowMs);
   }
 
-  answered(message: RaftMessage): void {
-    const isAnswer = message.type === 'appendResponse' || message.type === 'heartbeatResponse';
-    if (!isAnswer || message.term !== this.term) return;
-    const before = this.#answered.get(message.from) ?? 0;
-    this.#answered.set(message.from, Math.max(before, message.round));
+  recordResponse(message: RaftMessage): void {
+    const isResponse = message.type === 'appendResponse' || message.type === 'heartbeatResponse';
+    if (!isResponse || message.term !== this.term) return;
+    const previousRound = this.#ackedRoundByPeer.get(message.from) ?? 0;
+    this.#ackedRoundByPeer.set(message.from, Math.max(previousRound, message.round));
   }
 
   /**
@@ -43,10 +43,11 @@ export class SeenRounds {
    */
   confirmedMs(voters: readonly string[], self: string, nowMs: number): number {
     const others = voters.filter((id) => id !== self);
-    const rounds = others.map((id) => this.#answered.get(id) ?? 0).sort((a, b) => b - a);
-    const needed = quorumSize(voters.length) - (voters.length - others.length);
-    const begunMs = needed === 0 ? nowMs : this.#begunAtMs.get(rounds[needed - 1] ?? 0);
-    this.#confirmedMs = Math.max(this.#confirmedMs, begunMs ?? Number.NEGATIVE_INFINITY);
+    const rounds = others.map((id) => this.#ackedRoundByPeer.get(id) ?? 0).sort((a, b) => b - a);
+    const peersForQuorum = quorumSize(voters.length) - (voters.length - others.length);
+    const sentAtMs =
+      peersForQuorum === 0 ? nowMs : this.#sentAtMsByRound.get(rounds[peersForQuorum - 1] ?? 0);
+    this.#confirmedMs = Math.max(this.#confirmedMs, sentAtMs ?? Number.NEGATIVE_INFINITY);
     return this.#confirmedMs;
   }
 }

@@ -4,42 +4,44 @@
  * links, owners, quotas and recomputed digest.
  */
 import type { Tree } from '../../../../src/state/state-machine.js';
-import type { Problem } from '../../parts.js';
+import type { ReportViolation } from '../../parts.js';
 
-type Digests = { digestAt(revision: number): string | undefined };
-type State = Pick<Tree, 'revision' | 'digest' | 'checkTree'>;
+type DigestSource = { digestAt(revision: number): string | undefined };
+type CheckedTree = Pick<Tree, 'revision' | 'digest' | 'checkTree'>;
 
 /** Number of state changes, across all members, between two full validations of a tree. */
-const WALK_CHANGES = 400;
+const FULL_CHECK_INTERVAL = 400;
 
-export class States {
-  readonly #truth: Digests;
-  readonly #problem: Problem;
-  readonly #seen = new WeakMap<object, number>();
-  #changes = 0;
+export class StateChecker {
+  readonly #truth: DigestSource;
+  readonly #reportViolation: ReportViolation;
+  readonly #checkedRevisions = new WeakMap<object, number>();
+  #changeCount = 0;
 
-  constructor(truth: Digests, problem: Problem) {
+  constructor(truth: DigestSource, reportViolation: ReportViolation) {
     this.#truth = truth;
-    this.#problem = problem;
+    this.#reportViolation = reportViolation;
   }
 
-  look(name: string, tree: State): void {
+  check(name: string, tree: CheckedTree): void {
     const { revision } = tree;
-    if (this.#seen.get(tree) === revision) return;
-    this.#seen.set(tree, revision);
+    if (this.#checkedRevisions.get(tree) === revision) return;
+    this.#checkedRevisions.set(tree, revision);
     const expected = this.#truth.digestAt(revision);
     if (expected === undefined)
-      this.#problem(`I4: ${name} has applied index ${revision}, which is not committed`);
+      this.#reportViolation(`I4: ${name} has applied index ${revision}, which is not committed`);
     else if (tree.digest() !== expected)
-      this.#problem(`I8: the state of ${name} at revision ${revision} differs from the replayed log`);
-    if (++this.#changes % WALK_CHANGES === 0) this.walk(name, tree);
+      this.#reportViolation(
+        `I8: the state of ${name} at revision ${revision} differs from the replayed log`,
+      );
+    if (++this.#changeCount % FULL_CHECK_INTERVAL === 0) this.validateTree(name, tree);
   }
 
-  walk(name: string, tree: State): void {
+  validateTree(name: string, tree: CheckedTree): void {
     try {
       tree.checkTree();
     } catch (error) {
-      this.#problem(`I12: the state of ${name} is broken: ${error}`);
+      this.#reportViolation(`I12: the state of ${name} is broken: ${error}`);
     }
   }
 }

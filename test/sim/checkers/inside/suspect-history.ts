@@ -20,7 +20,7 @@ export interface Commit extends EntryContext {
   readonly atMs: number;
 }
 
-interface Member {
+interface InstanceRef {
   readonly path: string;
   /**
    * The side of the traffic split that the instance is on, or undefined if the service has no
@@ -29,9 +29,9 @@ interface Member {
   readonly side: string | undefined;
 }
 
-export interface SeenSuspect extends Member {
+export interface ObservedSuspect extends InstanceRef {
   /** The log entry that recorded the instance's timeout. */
-  readonly began: Commit;
+  readonly timeoutCommit: Commit;
   readonly source: 'session' | 'probe';
   readonly timeoutMs: number;
   readonly data: Uint8Array;
@@ -43,8 +43,8 @@ export interface SeenSuspect extends Member {
 export interface Snapshot {
   /** The entry that led to this state. */
   readonly commit: Commit;
-  readonly healthy: readonly Member[];
-  readonly suspects: readonly SeenSuspect[];
+  readonly healthy: readonly InstanceRef[];
+  readonly suspects: readonly ObservedSuspect[];
   readonly minimumHealthy: number;
   readonly suspectTimeoutMs: number;
 }
@@ -56,7 +56,7 @@ export class SuspectHistory {
    */
   readonly services = new Map<string, Snapshot[]>();
   readonly #tree: Tree;
-  readonly #timeouts = new Map<number, Commit>();
+  readonly #timeoutCommits = new Map<number, Commit>();
 
   constructor(tree: Tree) {
     this.#tree = tree;
@@ -91,18 +91,20 @@ export class SuspectHistory {
     const node = this.#tree.get(service);
     const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;
     const split = parseSplit(settings);
-    const memberOf = (one: Pick<Instance, 'tags'> & { readonly path: string }): Member => ({
-      path: one.path,
-      side: split && getSide(one, split),
+    const toInstanceRef = (
+      instance: Pick<Instance, 'tags'> & { readonly path: string },
+    ): InstanceRef => ({
+      path: instance.path,
+      side: split && getSide(instance, split),
     });
     const suspects = this.#tree.members.suspects(service).map((suspect) => {
       const { revision, source, timeoutMs, data } = suspect.row;
-      if (revision === commit.revision) this.#timeouts.set(revision, commit);
-      const began = this.#timeouts.get(revision)!;
+      if (revision === commit.revision) this.#timeoutCommits.set(revision, commit);
+      const timeoutCommit = this.#timeoutCommits.get(revision)!;
       const { isListed, state } = suspect;
       return {
-        ...memberOf(suspect),
-        began,
+        ...toInstanceRef(suspect),
+        timeoutCommit,
         source,
         timeoutMs,
         data,
@@ -112,7 +114,7 @@ export class SuspectHistory {
     });
     return {
       commit,
-      healthy: [...this.#tree.members.instances(service)].filter(isHealthy).map(memberOf),
+      healthy: [...this.#tree.members.instances(service)].filter(isHealthy).map(toInstanceRef),
       suspects,
       minimumHealthy: settings.minimumHealthy,
       suspectTimeoutMs: getSuspectTimeoutMs(settings.fields),

@@ -7,8 +7,13 @@
 import { decodeHostPort, isInstancePath } from '../../../../src/codec/instance.js';
 import type { Tree } from '../../../../src/state/state-machine.js';
 import { RATE_ERROR } from '../../clock.js';
-import type { Problem } from '../../parts.js';
-import { type Commit, type SeenSuspect, type Snapshot, SuspectHistory } from './suspect-history.js';
+import type { ReportViolation } from '../../parts.js';
+import {
+  type Commit,
+  type ObservedSuspect,
+  type Snapshot,
+  SuspectHistory,
+} from './suspect-history.js';
 
 const BURST_MIN = 3;
 const BURST_WINDOW_MS = 60_000;
@@ -32,28 +37,28 @@ export interface StablePeriod {
 }
 
 /** A condition that may hold for a suspect only for a limited time. */
-interface Limit {
+interface TimeLimit {
   readonly rule: string;
   readonly text: string;
-  holds(suspect: SeenSuspect, snapshot: Snapshot): boolean;
-  allowedMs(suspect: SeenSuspect, snapshot: Snapshot): number;
+  holds(suspect: ObservedSuspect, snapshot: Snapshot): boolean;
+  allowedMs(suspect: ObservedSuspect, snapshot: Snapshot): number;
 }
 
-export class Suspects {
+export class SuspectChecker {
   readonly #tree: Tree;
-  readonly #problem: Problem;
-  readonly #count: (what: string) => void;
+  readonly #reportViolation: ReportViolation;
+  readonly #count: (counterName: string) => void;
   readonly #history: SuspectHistory;
   /** All instance paths that have ever been registered at each address and port. */
-  readonly #pathsAt = new Map<string | undefined, Set<string>>();
+  readonly #pathsByAddress = new Map<string | undefined, Set<string>>();
   /** For each placeholder session that owns no node, the time since when it has been empty. */
   #emptySinceMs = new Map<number, number>();
   #termStart: Commit | undefined;
 
   /** `count` receives the situations that occurred, for the simulator's summary. */
-  constructor(tree: Tree, problem: Problem, count: (what: string) => void) {
+  constructor(tree: Tree, reportViolation: ReportViolation, count: (counterName: string) => void) {
     this.#tree = tree;
-    this.#problem = problem;
+    this.#reportViolation = reportViolation;
     this.#count = count;
     this.#history = new SuspectHistory(tree);
   }
@@ -62,10 +67,11 @@ export class Suspects {
   observe(commit: Commit): void {
     if (commit.term !== this.#termStart?.term) this.#termStart = commit;
     for (const { suspects } of this.#history.record(commit))
-      for (const suspect of suspects) if (suspect.began === commit) this.#checkCause(suspect);
+      for (const suspect of suspects)
+        if (suspect.timeoutCommit === commit) this.#checkCause(suspect);
     for (const { type, path, cause, data } of commit.events)
       if ((type === 'created' || type === 'changed') && cause !== 'loss' && isInstancePath(path))
-        this.#checkRegistration(path, addressOf(data), commit);
+        this.#checkRegistration(path, decodeAddress(data), commit);
     const empty = [...this.#tree.placeholderSessions()].filter(({ paths }) => paths.length === 0);
     this.#emptySinceMs = new Map(
       empty.map(({ session }) => [session, this.#emptySinceMs.get(session) ?? commit.atMs]),
@@ -76,38 +82,45 @@ export class Suspects {
    * Runs the final checks. `faultFreePeriod` lasts from the end of the faults to the end of the
    * run.
    */
-  final(calm: StablePeriod): void {
-    const stable = { ...calm, fromMs: Math.max(calm.fromMs, this.#termStart?.atMs ?? 0) };
+  final(faultFreePeriod: StablePeriod): void {
+    const stable = {
+      ...faultFreePeriod,
+      fromMs: Math.max(faultFreePeriod.fromMs, this.#termStart?.atMs ?? 0),
+    };
     for (const snapshots of this.#history.services.values()) {
       for (const limit of [BESIDE_HEALTHY, LAST_RESORT, BELOW_THRESHOLD, TOO_FEW, this.#lifetime])
         this.#checkLimit(limit, snapshots, stable);
       for (let i = 1; i < snapshots.length; i++) {
         this.#checkEarlyEnd(snapshots[i - 1]!, snapshots[i]!);
-        this.#checkCut(snapshots, i, stable);
+        this.#checkWholeServiceOutage(snapshots, i, stable);
         this.#checkRecovery(snapshots, i, stable);
       }
     }
     for (const [session, sinceMs] of this.#emptySinceMs)
       if (stable.untilMs - Math.max(sinceMs, stable.fromMs) > SLOW_SLACK_MS)
-        this.#problem(`M5: placeholder session ${session} has no suspect, and has not ended`);
+        this.#reportViolation(
+          `M5: placeholder session ${session} has no suspect, and has not ended`,
+        );
   }
 
-  #checkCause({ path, source, began: { body, revision } }: SeenSuspect): void {
+  #checkCause({ path, source, timeoutCommit: { body, revision } }: ObservedSuspect): void {
     this.#count(`suspects: ${source} timeout`);
     const cause = body?.kind === 'expireSession' ? body.cause : body?.kind;
     if (cause !== 'expiry' && cause !== 'reportTimeout')
-      this.#problem(`M1: ${path} became a suspect at ${revision} by ${cause}, not by a timeout`);
+      this.#reportViolation(
+        `M1: ${path} became a suspect at ${revision} by ${cause}, not by a timeout`,
+      );
   }
 
   #checkRegistration(path: string, address: string | undefined, { revision }: Commit): void {
     const node = this.#tree.get(path);
     if (address === undefined || (node && this.#tree.session(node.stat.owner)?.isPlaceholder))
       return;
-    this.#pathsAt.set(address, (this.#pathsAt.get(address) ?? new Set()).add(path));
+    this.#pathsByAddress.set(address, (this.#pathsByAddress.get(address) ?? new Set()).add(path));
     for (const snapshots of this.#history.services.values())
       for (const suspect of snapshots.at(-1)!.suspects)
-        if (addressOf(suspect.data) === address)
-          this.#problem(
+        if (decodeAddress(suspect.data) === address)
+          this.#reportViolation(
             `M1: ${suspect.path} is still a suspect after ${path} registered at ${address} at ${revision}`,
           );
   }
@@ -116,30 +129,30 @@ export class Suspects {
    * Limit on a suspect's lifetime. A new leader resumes the suspect timeout, based on the
    * timestamps of the log entries.
    */
-  readonly #lifetime: Limit = {
+  readonly #lifetime: TimeLimit = {
     rule: 'M5',
     text: 'outlived its suspect timeout',
     holds: () => true,
-    allowedMs: ({ began }, { suspectTimeoutMs }) => {
-      const ageMs = Math.max(0, this.#termStart!.time - began.time);
-      return slowest(Math.max(0, suspectTimeoutMs - ageMs)) + SLACK_MS;
+    allowedMs: ({ timeoutCommit }, { suspectTimeoutMs }) => {
+      const ageMs = Math.max(0, this.#termStart!.time - timeoutCommit.time);
+      return withClockDrift(Math.max(0, suspectTimeoutMs - ageMs)) + SLACK_MS;
     },
   };
 
-  #checkLimit(limit: Limit, snapshots: readonly Snapshot[], stable: StablePeriod): void {
-    let since = new Map<string, number>();
+  #checkLimit(limit: TimeLimit, snapshots: readonly Snapshot[], stable: StablePeriod): void {
+    let sinceMsByKey = new Map<string, number>();
     for (const [i, snapshot] of snapshots.entries()) {
       const fromMs = Math.max(snapshot.commit.atMs, stable.fromMs);
       const untilMs = snapshots[i + 1]?.commit.atMs ?? stable.untilMs;
-      const isRetimed = snapshot.suspectTimeoutMs !== snapshots[i - 1]?.suspectTimeoutMs;
-      const before = isRetimed ? undefined : since;
-      since = new Map();
-      for (const suspect of snapshot.suspects.filter((one) => limit.holds(one, snapshot))) {
-        const sinceMs = before?.get(keyOf(suspect)) ?? fromMs;
-        since.set(keyOf(suspect), sinceMs);
+      const hasTimeoutChanged = snapshot.suspectTimeoutMs !== snapshots[i - 1]?.suspectTimeoutMs;
+      const before = hasTimeoutChanged ? undefined : sinceMsByKey;
+      sinceMsByKey = new Map();
+      for (const suspect of snapshot.suspects.filter((entry) => limit.holds(entry, snapshot))) {
+        const sinceMs = before?.get(describeSuspect(suspect)) ?? fromMs;
+        sinceMsByKey.set(describeSuspect(suspect), sinceMs);
         if (untilMs - sinceMs <= limit.allowedMs(suspect, snapshot)) continue;
         const time = `${Math.round(untilMs - sinceMs)} ms under a stable leader`;
-        this.#problem(`${limit.rule}: ${keyOf(suspect)} ${limit.text}: ${time}`);
+        this.#reportViolation(`${limit.rule}: ${describeSuspect(suspect)} ${limit.text}: ${time}`);
         return;
       }
     }
@@ -153,12 +166,18 @@ export class Suspects {
     const { body, term, atMs } = commit;
     if (body?.kind !== 'updateSuspect' || body.action !== 'end') return;
     const suspect = suspects.find(({ path }) => path === body.path);
-    if (suspect === undefined || find(after, suspect) !== undefined) return;
+    if (suspect === undefined || findSuspect(after, suspect) !== undefined) return;
     this.#count('suspects: ended by the leader');
-    if (suspect.began.term !== term || this.#pathsAt.get(addressOf(suspect.data))!.size > 1) return;
-    const livedMs = atMs - suspect.began.atMs;
-    if (slowest(livedMs) < suspectTimeoutMs)
-      this.#problem(`M5: ${keyOf(suspect)} ended after ${Math.round(livedMs)} ms, too early`);
+    if (
+      suspect.timeoutCommit.term !== term ||
+      this.#pathsByAddress.get(decodeAddress(suspect.data))!.size > 1
+    )
+      return;
+    const livedMs = atMs - suspect.timeoutCommit.atMs;
+    if (withClockDrift(livedMs) < suspectTimeoutMs)
+      this.#reportViolation(
+        `M5: ${describeSuspect(suspect)} ended after ${Math.round(livedMs)} ms, too early`,
+      );
   }
 
   /**
@@ -166,22 +185,35 @@ export class Suspects {
    * expire within half a timeout of each other had all stopped sending heartbeats when the first
    * one expired.
    */
-  #checkCut(snapshots: readonly Snapshot[], index: number, stable: StablePeriod): void {
+  #checkWholeServiceOutage(
+    snapshots: readonly Snapshot[],
+    index: number,
+    stable: StablePeriod,
+  ): void {
     const { commit, healthy, suspects } = snapshots[index]!;
-    if (healthy.length > 0 || !suspects.some(({ began }) => began === commit)) return;
-    const group = suspects.filter(({ source, side, isUp, began, timeoutMs }) => {
+    if (healthy.length > 0 || !suspects.some(({ timeoutCommit }) => timeoutCommit === commit))
+      return;
+    const group = suspects.filter(({ source, side, isUp, timeoutCommit, timeoutMs }) => {
       const fromMs = Math.max(commit.atMs - timeoutMs / 2, stable.fromMs) + COMMIT_MS;
-      return source === 'session' && side === undefined && isUp && began.atMs >= fromMs;
+      return source === 'session' && side === undefined && isUp && timeoutCommit.atMs >= fromMs;
     });
     if (group.length < BURST_MIN) return;
-    const first = Math.min(...group.map(({ began }) => began.revision));
-    const during = snapshots.slice(0, index + 1).filter((one) => one.commit.revision >= first);
-    const isWhole = during[0]!.healthy.every(({ path }) => group.some((one) => one.path === path));
-    if (!isWhole) return;
+    const first = Math.min(...group.map(({ timeoutCommit }) => timeoutCommit.revision));
+    const snapshotsInOutage = snapshots
+      .slice(0, index + 1)
+      .filter((entry) => entry.commit.revision >= first);
+    const isWholeService = snapshotsInOutage[0]!.healthy.every(({ path }) =>
+      group.some((entry) => entry.path === path),
+    );
+    if (!isWholeService) return;
     this.#count('suspects: whole service cut off');
-    const missing = group.find((one) => during.some((at) => find(at, one)?.isListed === false));
+    const missing = group.find((entry) =>
+      snapshotsInOutage.some((snapshot) => findSuspect(snapshot, entry)?.isListed === false),
+    );
     if (missing !== undefined)
-      this.#problem(`M4: ${keyOf(missing)} left the list while its whole service timed out`);
+      this.#reportViolation(
+        `M4: ${describeSuspect(missing)} left the list while its whole service timed out`,
+      );
   }
 
   /**
@@ -191,72 +223,80 @@ export class Suspects {
   #checkRecovery(snapshots: readonly Snapshot[], index: number, stable: StablePeriod): void {
     const [before, { commit, healthy }] = [snapshots[index - 1]!, snapshots[index]!];
     if (commit.atMs - Math.max(before.commit.atMs, stable.fromMs) < NOTICE_MS) return;
-    const served = before.suspects.filter((one) => one.isListed && isLastResort(one, before));
-    const returned = served.find(({ path }) => healthy.some((one) => one.path === path));
+    const served = before.suspects.filter((entry) => entry.isListed && isLastResort(entry, before));
+    const recovered = served.find(({ path }) => healthy.some((entry) => entry.path === path));
     // The leader cannot tell a recovery from the end of the suspect timeout, if they coincide.
-    if (returned === undefined || this.#mayHaveExpired(returned, snapshots[index]!)) return;
+    if (recovered === undefined || this.#mayHaveExpired(recovered, snapshots[index]!)) return;
     this.#count('suspects: recovery');
     for (const later of snapshots.slice(index)) {
       const afterMs = later.commit.atMs - commit.atMs;
-      const early = served.find(
-        (one) => find(later, one)?.isListed === false && slowest(afterMs) < one.timeoutMs,
+      const unlistedEarly = served.find(
+        (entry) =>
+          findSuspect(later, entry)?.isListed === false &&
+          withClockDrift(afterMs) < entry.timeoutMs,
       );
-      if (early === undefined) continue;
-      const time = `${Math.round(afterMs)} ms after ${returned.path} registered again`;
-      this.#problem(`M4: ${keyOf(early)} left the list ${time}`);
+      if (unlistedEarly === undefined) continue;
+      const time = `${Math.round(afterMs)} ms after ${recovered.path} registered again`;
+      this.#reportViolation(`M4: ${describeSuspect(unlistedEarly)} left the list ${time}`);
       return;
     }
   }
 
-  #mayHaveExpired({ began }: SeenSuspect, { commit, suspectTimeoutMs }: Snapshot): boolean {
-    const ageMs = Math.max(commit.time - began.time, slowest(commit.atMs - began.atMs));
+  #mayHaveExpired(
+    { timeoutCommit }: ObservedSuspect,
+    { commit, suspectTimeoutMs }: Snapshot,
+  ): boolean {
+    const ageMs = Math.max(
+      commit.time - timeoutCommit.time,
+      withClockDrift(commit.atMs - timeoutCommit.atMs),
+    );
     return ageMs + SLACK_MS >= suspectTimeoutMs;
   }
 }
 
-const holdMs = ({ timeoutMs }: SeenSuspect): number => slowest(timeoutMs) + SLACK_MS;
+const maxHoldMs = ({ timeoutMs }: ObservedSuspect): number => withClockDrift(timeoutMs) + SLACK_MS;
 
-const listingMs = (_: SeenSuspect, { commit: { body } }: Snapshot): number =>
+const maxListingDelayMs = (_: ObservedSuspect, { commit: { body } }: Snapshot): number =>
   body?.kind === 'setOverride' || body?.kind === 'expireOverride' ? SLOW_SLACK_MS : SLACK_MS;
 
 /** Under a split, only the healthy instances of the suspect's own side count against it. */
-const BESIDE_HEALTHY: Limit = {
+const BESIDE_HEALTHY: TimeLimit = {
   rule: 'M2',
   text: 'was listed beside a healthy instance',
   holds: (suspect, snapshot) => {
-    const own = onSide(snapshot, suspect.side);
-    const isProtected = isBelowThreshold(snapshot) || isBelowThreshold(own);
-    return suspect.isListed && own.healthy.length > 0 && !isProtected;
+    const ownSide = filterBySide(snapshot, suspect.side);
+    const isProtected = isBelowThreshold(snapshot) || isBelowThreshold(ownSide);
+    return suspect.isListed && ownSide.healthy.length > 0 && !isProtected;
   },
-  allowedMs: holdMs,
+  allowedMs: maxHoldMs,
 };
 
-const LAST_RESORT: Limit = {
+const LAST_RESORT: TimeLimit = {
   rule: 'M3',
   text: 'was not listed as a last resort',
   holds: (suspect, snapshot) => !suspect.isListed && isLastResort(suspect, snapshot),
-  allowedMs: listingMs,
+  allowedMs: maxListingDelayMs,
 };
 
-const BELOW_THRESHOLD: Limit = {
+const BELOW_THRESHOLD: TimeLimit = {
   rule: 'M3',
   text: 'was not listed below the protection threshold',
   holds: ({ isListed, isUp, side }, snapshot) =>
     !isListed && isUp && side === undefined && isBelowThreshold(snapshot),
-  allowedMs: listingMs,
+  allowedMs: maxListingDelayMs,
 };
 
-const TOO_FEW: Limit = {
+const TOO_FEW: TimeLimit = {
   rule: 'M3',
   text: `was listed after fewer than ${BURST_MIN} timeouts`,
   holds: (suspect, snapshot) => {
     const isUnprotected = snapshot.healthy.length === 0 && snapshot.minimumHealthy === 0;
     return suspect.isListed && isUnprotected && !isInBurst(suspect, snapshot);
   },
-  allowedMs: holdMs,
+  allowedMs: maxHoldMs,
 };
 
-function isLastResort(suspect: SeenSuspect, snapshot: Snapshot): boolean {
+function isLastResort(suspect: ObservedSuspect, snapshot: Snapshot): boolean {
   const isCandidate = suspect.isUp && suspect.side === undefined;
   return isCandidate && snapshot.healthy.length === 0 && isInBurst(suspect, snapshot);
 }
@@ -265,11 +305,11 @@ function isLastResort(suspect: SeenSuspect, snapshot: Snapshot): boolean {
  * Returns whether the suspect timed out in a burst: some window, by the leaders' timestamps,
  * contains its timeout and enough others.
  */
-function isInBurst({ began }: SeenSuspect, { suspects }: Snapshot): boolean {
-  const times = suspects.map((suspect) => suspect.began.time);
+function isInBurst({ timeoutCommit }: ObservedSuspect, { suspects }: Snapshot): boolean {
+  const times = suspects.map((suspect) => suspect.timeoutCommit.time);
   return times.some((from) => {
     const within = times.filter((time) => time >= from && time <= from + BURST_WINDOW_MS);
-    return within.length >= BURST_MIN && within.includes(began.time);
+    return within.length >= BURST_MIN && within.includes(timeoutCommit.time);
   });
 }
 
@@ -278,25 +318,29 @@ function isBelowThreshold({ healthy, suspects, minimumHealthy }: Snapshot): bool
   return 100 * healthy.length < minimumHealthy * total;
 }
 
-function onSide(snapshot: Snapshot, side: string | undefined): Snapshot {
-  const healthy = snapshot.healthy.filter((one) => one.side === side);
-  return { ...snapshot, healthy, suspects: snapshot.suspects.filter((one) => one.side === side) };
+function filterBySide(snapshot: Snapshot, side: string | undefined): Snapshot {
+  const healthy = snapshot.healthy.filter((entry) => entry.side === side);
+  return {
+    ...snapshot,
+    healthy,
+    suspects: snapshot.suspects.filter((entry) => entry.side === side),
+  };
 }
 
-function find({ suspects }: Pick<Snapshot, 'suspects'>, suspect: SeenSuspect) {
-  return suspects.find((one) => keyOf(one) === keyOf(suspect));
+function findSuspect({ suspects }: Pick<Snapshot, 'suspects'>, suspect: ObservedSuspect) {
+  return suspects.find((entry) => describeSuspect(entry) === describeSuspect(suspect));
 }
 
-function keyOf({ path, began }: SeenSuspect): string {
-  return `${path} (timed out at ${began.revision})`;
+function describeSuspect({ path, timeoutCommit }: ObservedSuspect): string {
+  return `${path} (timed out at ${timeoutCommit.revision})`;
 }
 
-function addressOf(data: Uint8Array): string | undefined {
-  const place = decodeHostPort(data);
-  return place && `${place.address}:${place.port}`;
+function decodeAddress(data: Uint8Array): string | undefined {
+  const decoded = decodeHostPort(data);
+  return decoded && `${decoded.address}:${decoded.port}`;
 }
 
 /** Returns the longest that a duration can be when measured on another, drifting clock. */
-function slowest(ms: number): number {
+function withClockDrift(ms: number): number {
   return ms * (1 + RATE_ERROR);
 }

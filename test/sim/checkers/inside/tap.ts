@@ -28,16 +28,17 @@ export interface MemberTap {
 }
 
 /** Observes a member's inbound messages and peer events, just before the member handles them. */
-export interface MemberEars {
+export interface InboundTap {
   receiving(from: MemberId, messages: readonly PeerMessage[]): void;
   peerDown(peer: MemberId): void;
 }
 
-export function tapped(tap: MemberTap, ears?: MemberEars): Decorator {
+export function createTapDecorator(tap: MemberTap, inboundTap?: InboundTap): Decorator {
   return {
     transport: (transport) => ({
       address: transport.address,
-      start: (handler) => transport.start(ears === undefined ? handler : heard(handler, ears)),
+      start: (handler) =>
+        transport.start(inboundTap === undefined ? handler : tapHandler(handler, inboundTap)),
       setPeers: (peers) => transport.setPeers(peers),
       disconnectMember: (member) => transport.disconnectMember(member),
       send: (to, messages) => {
@@ -45,8 +46,8 @@ export function tapped(tap: MemberTap, ears?: MemberEars): Decorator {
         transport.send(to, messages);
       },
       fetchCheckpoint: (from, request) => transport.fetchCheckpoint(from, request),
-      forwardRequest: (member, question, timeoutMs) =>
-        transport.forwardRequest(member, question, timeoutMs),
+      forwardRequest: (member, request, timeoutMs) =>
+        transport.forwardRequest(member, request, timeoutMs),
       close: () => transport.close(),
     }),
     log: (opened) => {
@@ -56,23 +57,23 @@ export function tapped(tap: MemberTap, ears?: MemberEars): Decorator {
   };
 }
 
-function heard(handler: TransportHandler, ears: MemberEars): TransportHandler {
+function tapHandler(handler: TransportHandler, inboundTap: InboundTap): TransportHandler {
   return {
     receive: (from, messages) => {
-      ears.receiving(from, messages);
+      inboundTap.receiving(from, messages);
       handler.receive(from, messages);
     },
     connected: (peer) => handler.connected(peer),
     peerDown: (peer) => {
-      ears.peerDown(peer);
+      inboundTap.peerDown(peer);
       handler.peerDown(peer);
     },
     onSuperseded: (by) => handler.onSuperseded(by),
     getPeerRecord: (peer) => handler.getPeerRecord(peer),
-    onPeerRecord: (of) => handler.onPeerRecord(of),
-    changeMembers: (request, timeoutMs, answer) =>
-      handler.changeMembers(request, timeoutMs, answer),
-    handleForwarded: (question) => handler.handleForwarded(question),
+    onPeerRecord: (reminder) => handler.onPeerRecord(reminder),
+    changeMembers: (request, timeoutMs, respond) =>
+      handler.changeMembers(request, timeoutMs, respond),
+    handleForwarded: (request) => handler.handleForwarded(request),
     serveCheckpoint: (request) => handler.serveCheckpoint(request),
   };
 }
@@ -80,13 +81,13 @@ function heard(handler: TransportHandler, ears: MemberEars): TransportHandler {
 function tapLog(log: LogStore, tap: MemberTap): LogStore {
   return {
     append: (write) => {
-      const durable = tap.writing(write);
-      return log.append(write).then(durable);
+      const onDurable = tap.writing(write);
+      return log.append(write).then(onDurable);
     },
     trim: (base) => log.trim(base),
     reset: (base, checkpoint) => {
-      const durable = tap.resetting(base);
-      return log.reset(base, checkpoint).then(durable);
+      const onDurable = tap.resetting(base);
+      return log.reset(base, checkpoint).then(onDurable);
     },
     quarantine: (reason, options) => log.quarantine(reason, options),
     finishStartOver: () => log.finishStartOver(),

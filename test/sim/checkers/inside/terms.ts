@@ -6,14 +6,14 @@ import type { LogBatch, LogWrite } from '../../../../src/model/raft-log.js';
 import type { RecoveredLog } from '../../../../src/storage/wal.js';
 
 /** The term of each log entry after a base index. */
-export class Terms {
+export class LogTerms {
   base = 0;
   baseTerm = 0;
   last = 0;
   #terms: number[] = [];
 
-  copy(): Terms {
-    const copy = new Terms();
+  copy(): LogTerms {
+    const copy = new LogTerms();
     Object.assign(copy, { base: this.base, baseTerm: this.baseTerm, last: this.last });
     copy.#terms = this.#terms.slice();
     return copy;
@@ -31,7 +31,7 @@ export class Terms {
   }
 
   apply({ truncateFrom, runs }: Pick<LogWrite, 'truncateFrom' | 'runs'>): void {
-    if (truncateFrom !== undefined) this.cut(truncateFrom);
+    if (truncateFrom !== undefined) this.truncateFromIndex(truncateFrom);
     for (const run of runs) this.#append(run);
   }
 
@@ -47,7 +47,7 @@ export class Terms {
     this.last = index + this.#terms.length;
   }
 
-  cut(from: number): void {
+  truncateFromIndex(from: number): void {
     if (from > this.last) return;
     this.last = Math.max(this.base, from - 1);
     this.#terms.length = this.last - this.base;
@@ -59,8 +59,8 @@ export class Terms {
   }
 }
 
-export function termsOf({ base, runs }: Pick<RecoveredLog, 'base' | 'runs'>): Terms {
-  const terms = new Terms();
+export function toLogTerms({ base, runs }: Pick<RecoveredLog, 'base' | 'runs'>): LogTerms {
+  const terms = new LogTerms();
   terms.reset(base);
   terms.apply({ runs });
   return terms;

@@ -17,9 +17,15 @@ import * as nodes from './operations.js';
 import * as sessions from './sessions.js';
 import * as suspects from './suspects.js';
 import { Versions } from './versions.js';
-import { type ModelState, own, refused, Work, type WorkAt } from './work.js';
+import {
+  type EntryInfo,
+  indexEphemeral,
+  ModelApplyContext,
+  type ModelState,
+  rejection,
+} from './work.js';
 
-export interface Decided {
+export interface ModelResult {
   readonly outcome: Outcome;
   readonly events: readonly TreeEvent[];
   /**
@@ -31,11 +37,15 @@ export interface Decided {
   commit(): void;
 }
 
-const NOTHING = { events: [], isDecided: false, commit: () => {} } as const;
+const NO_EFFECT = { events: [], isDecided: false, commit: () => {} } as const;
 /**
  * Commands that can fail with TOO_LARGE because of a size or count that the model does not track.
  */
-const TOO_MUCH: ReadonlySet<string> = new Set(['deleteTree', 'setQuota', 'setOverride']);
+const SIZE_LIMITED_COMMANDS: ReadonlySet<string> = new Set([
+  'deleteTree',
+  'setQuota',
+  'setOverride',
+]);
 
 export class Model {
   readonly state: ModelState;
@@ -55,69 +65,72 @@ export class Model {
       suspects: new Map(),
       isClosed: false,
     };
-    for (const node of base.length === 0 ? [root()] : base) this.#load(node, from);
+    for (const node of base.length === 0 ? [createRootNode()] : base) this.#load(node, from);
   }
 
   #load(node: TreeNode, from: number): void {
     this.state.versions.put(node.path, from, node);
-    own(this.state.ephemerals, node);
+    indexEphemeral(this.state.ephemerals, node);
     if (node.override !== undefined) this.state.overrides.set(node.path, node.override);
     if (node.stat.aclVersion > 0) this.state.isClosed = true;
   }
 
   /** Applies the next log entry. Only valid if the model tracks sessions. */
-  apply(entry: AppliedEntry, time: number): Decided {
-    const known = this.state.sessions!;
-    const body = entry.seq === 0 ? '' : keyOf(entry.body);
-    const answer = sessions.turnedAway(entry, body, known);
-    if (answer !== undefined) return { outcome: answer, ...NOTHING };
-    const session = known.get(entry.session);
-    const decided = this.decide(entry.body, { ...entry, time }, entry.outcome);
+  apply(entry: AppliedEntry, time: number): ModelResult {
+    const knownSessions = this.state.sessions!;
+    const body = entry.seq === 0 ? '' : commandKey(entry.body);
+    const earlyOutcome = sessions.checkSessionSequence(entry, body, knownSessions);
+    if (earlyOutcome !== undefined) return { outcome: earlyOutcome, ...NO_EFFECT };
+    const session = knownSessions.get(entry.session);
+    const modelResult = this.decide(entry.body, { ...entry, time }, entry.outcome);
     if (session !== undefined && entry.seq > 0) {
       session.lastSeq = entry.seq;
-      session.results.set(entry.seq, { outcome: decided.outcome, body });
+      session.results.set(entry.seq, { outcome: modelResult.outcome, body });
     }
-    return decided;
+    return modelResult;
   }
 
   /**
    * Evaluates a command against the current state. Falls back to `observedOutcome` where the model
    * cannot know the outcome. Changes to sessions take effect immediately, without `commit()`.
    */
-  decide(body: CommandBody, at: WorkAt, believed?: Outcome): Decided {
-    const work = new Work(this.state, at);
-    const decided = this.#isBelieved(body, believed) ? believed! : this.#body(body, work, believed);
-    const result = 'work' in decided ? decided : { outcome: decided, work };
-    if (body.kind !== 'updateSuspect') suspects.endObsolete(result.work);
-    return done(result.outcome, result.work);
+  decide(body: CommandBody, at: EntryInfo, observedOutcome?: Outcome): ModelResult {
+    const context = new ModelApplyContext(this.state, at);
+    const modelResult = this.#isTrustedRejection(body, observedOutcome)
+      ? observedOutcome!
+      : this.#applyBody(body, context, observedOutcome);
+    const result = 'context' in modelResult ? modelResult : { outcome: modelResult, context };
+    if (body.kind !== 'updateSuspect') suspects.endObsolete(result.context);
+    return toModelResult(result.outcome, result.context);
   }
 
-  #isBelieved(body: CommandBody, believed: Outcome | undefined): boolean {
-    if (believed?.type !== 'refused') return false;
-    if (believed.code === 'DENIED' && (this.state.isClosed || closes(body))) return true;
-    return believed.code === 'TOO_LARGE' && TOO_MUCH.has(body.kind);
+  #isTrustedRejection(body: CommandBody, observedOutcome: Outcome | undefined): boolean {
+    if (observedOutcome?.type !== 'refused') return false;
+    if (observedOutcome.code === 'DENIED' && (this.state.isClosed || setsRestrictiveAcl(body)))
+      return true;
+    return observedOutcome.code === 'TOO_LARGE' && SIZE_LIMITED_COMMANDS.has(body.kind);
   }
 
-  #body(
+  #applyBody(
     body: CommandBody,
-    work: Work,
-    believed: Outcome | undefined,
-  ): Outcome | { readonly outcome: Outcome; readonly work: Work } {
+    context: ModelApplyContext,
+    observedOutcome: Outcome | undefined,
+  ): Outcome | { readonly outcome: Outcome; readonly context: ModelApplyContext } {
     switch (body.kind) {
       case 'create':
       case 'set':
       case 'delete':
-        return nodes.operate(body, work);
+        return nodes.applyOperation(body, context);
       case 'transact':
-        return nodes.transact(body, work);
+        return nodes.transact(body, context);
       case 'deleteTree':
-        return nodes.deleteTree(body, work);
+        return nodes.deleteTree(body, context);
       case 'setAcl':
-        return nodes.setAcl(body, work);
+        return nodes.setAcl(body, context);
       case 'setQuota':
-        return nodes.setQuota(body, work);
+        return nodes.setQuota(body, context);
       case 'reap':
-        return nodes.reap(body, work);
+        return nodes.reap(body, context);
       case 'skip':
       case 'markDigest':
       case 'raiseVersion':
@@ -133,55 +146,63 @@ export class Model {
       case 'refuse':
         return body.refusal;
       default:
-        return this.#other(body, work, believed);
+        return this.#applyCatalogCommand(body, context, observedOutcome);
     }
   }
 
-  #other(body: OtherBody, work: Work, believed: Outcome | undefined): Outcome {
+  #applyCatalogCommand(
+    body: CatalogOrSessionBody,
+    context: ModelApplyContext,
+    observedOutcome: Outcome | undefined,
+  ): Outcome {
     switch (body.kind) {
       case 'register':
-        return catalog.register(body, work, believed);
+        return catalog.register(body, context, observedOutcome);
       case 'updateInstance':
-        return catalog.updateInstance(body, work);
+        return catalog.updateInstance(body, context);
       case 'deregister':
-        return catalog.deregister(body, work);
+        return catalog.deregister(body, context);
       case 'setSettings':
-        return catalog.setSettings(body, work);
+        return catalog.setSettings(body, context);
       case 'setOverride':
-        return catalog.setOverride(body, work);
+        return catalog.setOverride(body, context);
       case 'expireOverride':
-        return catalog.expireOverride(body, work);
+        return catalog.expireOverride(body, context);
       default:
-        return this.#session(body, work, believed);
+        return this.#applySessionCommand(body, context, observedOutcome);
     }
   }
 
-  #session(body: SessionBody, work: Work, believed: Outcome | undefined): Outcome {
+  #applySessionCommand(
+    body: SessionBody,
+    context: ModelApplyContext,
+    observedOutcome: Outcome | undefined,
+  ): Outcome {
     if (body.kind === 'closeSession') {
-      if (work.at.session === 0) return refused('NO_SESSION');
-      sessions.end(work.at.session, 'close', work);
+      if (context.at.session === 0) return rejection('NO_SESSION');
+      sessions.end(context.at.session, 'close', context);
       return { type: 'done' };
     }
-    const known = this.state.sessions;
-    if (known === undefined) return believed ?? { type: 'done' };
+    const knownSessions = this.state.sessions;
+    if (knownSessions === undefined) return observedOutcome ?? { type: 'done' };
     switch (body.kind) {
       case 'openSession':
-        return sessions.open(body, work, known);
+        return sessions.open(body, context, knownSessions);
       case 'attachSession':
-        return sessions.attach(body, work, known);
+        return sessions.attach(body, context, knownSessions);
       case 'detachSession':
-        return sessions.detach(body, work, known);
+        return sessions.detach(body, context, knownSessions);
       case 'expireSession':
-        return sessions.expire(body, work, known);
+        return sessions.expire(body, context, knownSessions);
       case 'updateSuspect':
-        return suspects.update(body, work);
+        return suspects.update(body, context);
       case 'reportTimeout':
-        return suspects.reportTimeout(body, work);
+        return suspects.reportTimeout(body, context);
       case 'dropSuspects':
-        return suspects.drop(body, work);
+        return suspects.drop(body, context);
       case 'revokeSession':
-        if (!known.has(body.session)) return refused('SESSION_EXPIRED');
-        return { type: 'removed', nodes: sessions.end(body.session, 'revoke', work) };
+        if (!knownSessions.has(body.session)) return rejection('SESSION_EXPIRED');
+        return { type: 'removed', nodes: sessions.end(body.session, 'revoke', context) };
     }
   }
 
@@ -190,47 +211,51 @@ export class Model {
    * the changes to a node; the changes to its parent are derived from them. Returns an error
    * message if an event is impossible in the previous state.
    */
-  absorb({ revision, events }: EventBatch): string | undefined {
-    let problem: string | undefined;
-    for (const event of events) problem ??= this.#absorbOne(event, revision);
-    return problem;
+  applyEvents({ revision, events }: EventBatch): string | undefined {
+    let error: string | undefined;
+    for (const event of events) error ??= this.#applyEvent(event, revision);
+    return error;
   }
 
-  #absorbOne(event: TreeEvent, revision: number): string | undefined {
+  #applyEvent(event: TreeEvent, revision: number): string | undefined {
     const { versions, ephemerals, overrides } = this.state;
     const { path, type, cause, data, stat, override } = event;
-    const known = versions.get(path);
+    const previous = versions.get(path);
     const parent = parentPath(path);
-    if ((known === undefined) !== (type === 'created'))
-      return `${path} was ${type} at revision ${revision}, but it ${known === undefined ? 'did not exist' : 'already existed'}`;
+    if ((previous === undefined) !== (type === 'created'))
+      return `${path} was ${type} at revision ${revision}, but it ${previous === undefined ? 'did not exist' : 'already existed'}`;
     if (override !== undefined) overrides.set(path, override);
     else overrides.delete(path);
-    if (known !== undefined) ephemerals.get(known.stat.owner)?.delete(path);
+    if (previous !== undefined) ephemerals.get(previous.stat.owner)?.delete(path);
     const node: TreeNode = { path, data, stat, ...(override !== undefined && { override }) };
     versions.put(path, revision, type === 'deleted' ? undefined : node);
-    if (type !== 'deleted') own(ephemerals, node);
-    if (type === 'created' || type === 'deleted') this.#family(parent!, type, revision);
-    else if (known!.stat.owner !== stat.owner && (cause === 'loss' || cause === 'reclaim'))
-      this.#family(parent!, cause, revision);
-    suspects.absorb(event, this.state);
-    return differenceOf(event, known);
+    if (type !== 'deleted') indexEphemeral(ephemerals, node);
+    if (type === 'created' || type === 'deleted') this.#updateParentStat(parent!, type, revision);
+    else if (previous!.stat.owner !== stat.owner && (cause === 'loss' || cause === 'reclaim'))
+      this.#updateParentStat(parent!, cause, revision);
+    suspects.applyEvent(event, this.state);
+    return findEventMismatch(event, previous);
   }
 
-  #family(path: string, type: 'created' | 'deleted' | 'loss' | 'reclaim', revision: number): void {
+  #updateParentStat(
+    path: string,
+    type: 'created' | 'deleted' | 'loss' | 'reclaim',
+    revision: number,
+  ): void {
     const parent = this.state.versions.get(path);
     if (parent === undefined) return;
-    const isMore = type === 'created' || type === 'reclaim';
+    const isChildAdded = type === 'created' || type === 'reclaim';
     const stat = {
       ...parent.stat,
       childrenRevision: asRevision(revision),
-      createCount: parent.stat.createCount + (isMore ? 1 : 0),
+      createCount: parent.stat.createCount + (isChildAdded ? 1 : 0),
       childCount: parent.stat.childCount + { created: 1, deleted: -1, loss: 0, reclaim: 0 }[type],
     };
     this.state.versions.put(path, revision, { ...parent, stat });
   }
 }
 
-type OtherBody = Exclude<
+type CatalogOrSessionBody = Exclude<
   CommandBody,
   {
     kind:
@@ -241,67 +266,74 @@ type OtherBody = Exclude<
   }
 >;
 type SessionBody = Exclude<
-  OtherBody,
+  CatalogOrSessionBody,
   | { kind: 'register' | 'updateInstance' | 'deregister' }
   | { kind: 'setSettings' | 'setOverride' | 'expireOverride' }
 >;
 
-function done(outcome: Outcome, work: Work): Decided {
-  return { outcome, events: work.events, isDecided: true, commit: () => work.commit() };
+function toModelResult(outcome: Outcome, context: ModelApplyContext): ModelResult {
+  return { outcome, events: context.events, isDecided: true, commit: () => context.commit() };
 }
 
 /**
  * Returns true if a transaction creates a node with an ACL. Such a transaction may be denied access
  * to the node it just created, and the rollback then leaves no trace of that ACL.
  */
-function closes(body: CommandBody): boolean {
+function setsRestrictiveAcl(body: CommandBody): boolean {
   if (body.kind !== 'transact') return false;
-  return body.operations.some((one) => one.kind === 'create' && one.acl.length > 0);
+  return body.operations.some(
+    (operation) => operation.kind === 'create' && operation.acl.length > 0,
+  );
 }
 
 /**
  * Checks an event against the node's previous state: a delete must carry the last version, a change
  * the next version, and a create a fresh stat. Returns the mismatch, if any.
  */
-function differenceOf(event: TreeEvent, known: TreeNode | undefined): string | undefined {
+function findEventMismatch(event: TreeEvent, previous: TreeNode | undefined): string | undefined {
   const { path, type, revision, stat, data } = event;
-  if (known === undefined) {
+  if (previous === undefined) {
     const isNew = stat.createRevision === revision && stat.version === 0 && stat.childCount === 0;
-    return isNew ? undefined : `${path} was created at revision ${revision}, but its stat is not that of a new node`;
+    return isNew
+      ? undefined
+      : `${path} was created at revision ${revision}, but its stat is not that of a new node`;
   }
   // ACL changes produce no events, so take the ACL version from the event as is.
   const { aclVersion } = stat;
   if (type !== 'changed')
-    return nodeDifference(bare(event), bare({ ...known, stat: { ...known.stat, aclVersion } }));
+    return nodeDifference(
+      withoutOverride(event),
+      withoutOverride({ ...previous, stat: { ...previous.stat, aclVersion } }),
+    );
   const { owner, kind, incarnation, modifyTime } = stat;
-  const isPassed = ['takeover', 'reclaim', 'loss'].includes(event.cause);
-  const claim = isPassed ? { owner, kind, incarnation } : {};
-  const version = known.stat.version + 1;
+  const isOwnerChanged = ['takeover', 'reclaim', 'loss'].includes(event.cause);
+  const claim = isOwnerChanged ? { owner, kind, incarnation } : {};
+  const version = previous.stat.version + 1;
   const next = { version, modifyRevision: revision, modifyTime, dataLength: data.length };
-  const expected = { path, data, stat: { ...known.stat, ...next, ...claim, aclVersion } };
-  return nodeDifference(bare(event), expected);
+  const expected = { path, data, stat: { ...previous.stat, ...next, ...claim, aclVersion } };
+  return nodeDifference(withoutOverride(event), expected);
 }
 
 /**
  * Strips the override before comparing nodes. The latest override applies regardless of what
  * happened to the node in the meantime.
  */
-function bare({ path, data, stat }: TreeNode): TreeNode {
+function withoutOverride({ path, data, stat }: TreeNode): TreeNode {
   return { path, data, stat };
 }
 
-const keys = new WeakMap<CommandBody, string>();
+const commandKeys = new WeakMap<CommandBody, string>();
 
 /** Returns a string that is equal for commands with identical encoded bodies. */
-export function keyOf(body: CommandBody): string {
-  const before = keys.get(body);
-  if (before !== undefined) return before;
+export function commandKey(body: CommandBody): string {
+  const cached = commandKeys.get(body);
+  if (cached !== undefined) return cached;
   const key = `${body.kind}:${Buffer.from(encodeBody(body)).toString('latin1')}`;
-  keys.set(body, key);
+  commandKeys.set(body, key);
   return key;
 }
 
-function root(): TreeNode {
+function createRootNode(): TreeNode {
   const zero = asRevision(0);
   const stat = {
     createRevision: zero,

@@ -28,137 +28,163 @@ import type {
   TransactResult,
 } from '../../../../src/model/outcome.js';
 import { comparePaths, parentPath } from '../../../../src/model/path.js';
-import { sameBytes } from './equal.js';
-import { refused, Work } from './work.js';
+import { areBytesEqual } from './equal.js';
+import { ModelApplyContext, rejection } from './work.js';
 
-export function operate(body: TransactOperation, work: Work): TransactResult | RejectedOutcome {
-  if (body.kind === 'create') return create(body, work);
-  if (body.kind === 'check') return check(body, work);
-  if (body.kind === 'raise') return raise(body, work);
-  return body.kind === 'set' ? set(body, work) : remove(body, work);
+export function applyOperation(
+  body: TransactOperation,
+  context: ModelApplyContext,
+): TransactResult | RejectedOutcome {
+  if (body.kind === 'create') return create(body, context);
+  if (body.kind === 'check') return check(body, context);
+  if (body.kind === 'raise') return raise(body, context);
+  return body.kind === 'set' ? set(body, context) : remove(body, context);
 }
 
-function create(body: Create, work: Work): CreatedOutcome | RejectedOutcome {
-  const parent = work.get(parentPath(body.path) ?? '/');
-  if (parent === undefined) return refused('NO_PARENT');
-  const number = `${parent.stat.createCount}`.padStart(10, '0');
-  const path = body.sequential ? `${body.path}${number}` : body.path;
-  const held = work.get(path);
-  const isClaim = held !== undefined && replacesSuspect(body, held, work);
-  if (held !== undefined && !isClaim) return refused('NODE_EXISTS');
-  if (parent.stat.kind === 'ephemeral') return refused('NO_CHILDREN_FOR_EPHEMERALS');
+function create(body: Create, context: ModelApplyContext): CreatedOutcome | RejectedOutcome {
+  const parent = context.get(parentPath(body.path) ?? '/');
+  if (parent === undefined) return rejection('NO_PARENT');
+  const suffix = `${parent.stat.createCount}`.padStart(10, '0');
+  const path = body.sequential ? `${body.path}${suffix}` : body.path;
+  const existing = context.get(path);
+  const isReplacingSuspect = existing !== undefined && replacesSuspect(body, existing, context);
+  if (existing !== undefined && !isReplacingSuspect) return rejection('NODE_EXISTS');
+  if (parent.stat.kind === 'ephemeral') return rejection('NO_CHILDREN_FOR_EPHEMERALS');
   const isEphemeral = body.nodeKind === 'ephemeral';
-  if (isEphemeral && work.at.session === 0) return refused('NO_SESSION');
-  const more = body.data.length - (held?.data.length ?? 0);
-  const problem = work.overQuota([path], more, held === undefined);
-  if (problem !== undefined) return problem;
-  if (held !== undefined) work.delete(held, 'takeover');
-  if (body.acl.length > 0) work.state.isClosed = true;
-  const owner = isEphemeral ? work.at.session : 0;
-  const stat = work.create(path, body.data, { kind: body.nodeKind, owner, ttlMs: body.ttlMs });
+  if (isEphemeral && context.at.session === 0) return rejection('NO_SESSION');
+  const addedBytes = body.data.length - (existing?.data.length ?? 0);
+  const quotaError = context.checkQuota([path], addedBytes, existing === undefined);
+  if (quotaError !== undefined) return quotaError;
+  if (existing !== undefined) context.delete(existing, 'takeover');
+  if (body.acl.length > 0) context.state.isClosed = true;
+  const owner = isEphemeral ? context.at.session : 0;
+  const stat = context.create(path, body.data, { kind: body.nodeKind, owner, ttlMs: body.ttlMs });
   return { type: 'created', path, stat };
 }
 
 /** Any create replaces a suspect whose session timed out. A restored one needs an ephemeral node. */
-function replacesSuspect({ nodeKind }: Create, held: TreeNode, work: Work): boolean {
+function replacesSuspect(
+  { nodeKind }: Create,
+  existing: TreeNode,
+  context: ModelApplyContext,
+): boolean {
   // An earlier operation of the same transaction has replaced it already.
-  if (held.stat.createRevision === work.at.revision) return false;
-  if (work.suspects.get(held.path)?.source === 'session') return true;
-  const isRestored = decodeInstance(held)?.restored === true;
-  return isRestored && nodeKind === 'ephemeral' && work.at.session !== 0;
+  if (existing.stat.createRevision === context.at.revision) return false;
+  if (context.suspects.get(existing.path)?.source === 'session') return true;
+  const isRestored = decodeInstance(existing)?.restored === true;
+  return isRestored && nodeKind === 'ephemeral' && context.at.session !== 0;
 }
 
-function set({ path, data, version }: SetData, work: Work): SetDataOutcome | RejectedOutcome {
-  const node = work.get(path);
-  if (node === undefined) return refused('NO_NODE');
-  if (version !== -1 && version !== node.stat.version) return refused('BAD_VERSION');
-  if (work.state.sessions?.get(node.stat.owner)?.isKeeper) return refused('DENIED');
-  const problem = work.overQuota([path], data.length - node.data.length, false);
-  return problem ?? { type: 'set', stat: work.set(node, data) };
+function set(
+  { path, data, version }: SetData,
+  context: ModelApplyContext,
+): SetDataOutcome | RejectedOutcome {
+  const node = context.get(path);
+  if (node === undefined) return rejection('NO_NODE');
+  if (version !== -1 && version !== node.stat.version) return rejection('BAD_VERSION');
+  if (context.state.sessions?.get(node.stat.owner)?.isPlaceholder) return rejection('DENIED');
+  const quotaError = context.checkQuota([path], data.length - node.data.length, false);
+  return quotaError ?? { type: 'set', stat: context.set(node, data) };
 }
 
-function remove({ path, version }: Delete, work: Work): DeletedOutcome | RejectedOutcome {
-  const node = work.get(path);
-  if (node === undefined) return refused('NO_NODE');
-  if (path === '/') return refused('INVALID_ARGUMENT');
-  if (version !== -1 && version !== node.stat.version) return refused('BAD_VERSION');
-  if (node.stat.childCount > 0) return refused('NOT_EMPTY');
-  work.delete(node, 'client');
+function remove(
+  { path, version }: Delete,
+  context: ModelApplyContext,
+): DeletedOutcome | RejectedOutcome {
+  const node = context.get(path);
+  if (node === undefined) return rejection('NO_NODE');
+  if (path === '/') return rejection('INVALID_ARGUMENT');
+  if (version !== -1 && version !== node.stat.version) return rejection('BAD_VERSION');
+  if (node.stat.childCount > 0) return rejection('NOT_EMPTY');
+  context.delete(node, 'client');
   return { type: 'deleted' };
 }
 
-function check({ path, version }: Check, work: Work): CheckedOutcome | RejectedOutcome {
-  const node = work.get(path);
-  if (node === undefined) return refused('NO_NODE');
-  if (version !== -1 && version !== node.stat.version) return refused('BAD_VERSION');
+function check(
+  { path, version }: Check,
+  context: ModelApplyContext,
+): CheckedOutcome | RejectedOutcome {
+  const node = context.get(path);
+  if (node === undefined) return rejection('NO_NODE');
+  if (version !== -1 && version !== node.stat.version) return rejection('BAD_VERSION');
   return { type: 'checked' };
 }
 
 function raise(
   { path, ...numbers }: AdvanceCounters,
-  work: Work,
+  context: ModelApplyContext,
 ): SetDataOutcome | RejectedOutcome {
-  const node = work.get(path);
-  return node === undefined ? refused('NO_NODE') : { type: 'set', stat: work.raise(node, numbers) };
+  const node = context.get(path);
+  return node === undefined
+    ? rejection('NO_NODE')
+    : { type: 'set', stat: context.raise(node, numbers) };
 }
 
 /**
  * Applies a transaction atomically. The operations run in a scratch context, which is discarded if
  * one is rejected.
  */
-export function transact(body: Transact, work: Work): { outcome: Outcome; work: Work } {
+export function transact(
+  body: Transact,
+  context: ModelApplyContext,
+): { outcome: Outcome; context: ModelApplyContext } {
   for (const [i, guard] of body.guards.entries())
-    if (!holds(guard, work.get(guard.path)))
-      return { outcome: refused('GUARD_FAILED', -1 - i), work };
-  const tried = new Work(work.state, work.at);
+    if (!isGuardSatisfied(guard, context.get(guard.path)))
+      return { outcome: rejection('GUARD_FAILED', -1 - i), context };
+  const scratch = new ModelApplyContext(context.state, context.at);
   const results: TransactResult[] = [];
   for (const operation of body.operations) {
-    const result = operate(operation, tried);
-    if (result.type === 'refused') return { outcome: refused(result.code, results.length), work };
+    const result = applyOperation(operation, scratch);
+    if (result.type === 'refused')
+      return { outcome: rejection(result.code, results.length), context };
     results.push(result);
   }
-  return { outcome: { type: 'transacted', results }, work: tried };
+  return { outcome: { type: 'transacted', results }, context: scratch };
 }
 
-function holds(guard: Guard, node: TreeNode | undefined): boolean {
-  const { path: _, exists, data, ...wanted } = guard;
+function isGuardSatisfied(guard: Guard, node: TreeNode | undefined): boolean {
+  const { path: _, exists, data, ...expectedStat } = guard;
   if (exists !== undefined && exists !== (node !== undefined)) return false;
-  if (data !== undefined && (node === undefined || !sameBytes(data, node.data))) return false;
-  return Object.entries(wanted).every(
-    ([field, value]) => value === undefined || node?.stat[field as keyof typeof wanted] === value,
+  if (data !== undefined && (node === undefined || !areBytesEqual(data, node.data))) return false;
+  return Object.entries(expectedStat).every(
+    ([field, value]) =>
+      value === undefined || node?.stat[field as keyof typeof expectedStat] === value,
   );
 }
 
-export function deleteTree({ path }: DeleteTree, work: Work): Outcome {
-  if (work.get(path) === undefined) return refused('NO_NODE');
-  if (path === '/') return refused('INVALID_ARGUMENT');
-  const nodes = work.within(path).sort((a, b) => comparePaths(b.path, a.path));
-  for (const node of nodes) work.delete(work.get(node.path)!, 'client');
+export function deleteTree({ path }: DeleteTree, context: ModelApplyContext): Outcome {
+  if (context.get(path) === undefined) return rejection('NO_NODE');
+  if (path === '/') return rejection('INVALID_ARGUMENT');
+  const nodes = context.listSubtree(path).sort((a, b) => comparePaths(b.path, a.path));
+  for (const node of nodes) context.delete(context.get(node.path)!, 'client');
   return { type: 'removed', nodes: nodes.length };
 }
 
-export function setAcl({ path, version }: SetAcl, work: Work): SetDataOutcome | RejectedOutcome {
-  const node = work.get(path);
-  if (node === undefined) return refused('NO_NODE');
-  if (version !== -1 && version !== node.stat.aclVersion) return refused('BAD_VERSION');
-  work.state.isClosed = true;
-  return { type: 'set', stat: work.setAcl(node) };
+export function setAcl(
+  { path, version }: SetAcl,
+  context: ModelApplyContext,
+): SetDataOutcome | RejectedOutcome {
+  const node = context.get(path);
+  if (node === undefined) return rejection('NO_NODE');
+  if (version !== -1 && version !== node.stat.aclVersion) return rejection('BAD_VERSION');
+  context.state.isClosed = true;
+  return { type: 'set', stat: context.setAcl(node) };
 }
 
-export function setQuota({ path, limits }: SetQuota, work: Work): Outcome {
-  if (limits.nodes === 0 && limits.bytes === 0) work.state.quotas.delete(path);
-  else work.state.quotas.set(path, limits);
+export function setQuota({ path, limits }: SetQuota, context: ModelApplyContext): Outcome {
+  if (limits.nodes === 0 && limits.bytes === 0) context.state.quotas.delete(path);
+  else context.state.quotas.set(path, limits);
   return { type: 'done' };
 }
 
-export function reap(body: Reap, work: Work): Outcome {
-  const node = work.get(body.path);
-  if (node === undefined || !isUntouched(body, node) || !isReapable(node)) return { type: 'done' };
-  work.delete(node, 'reap');
+export function reap(body: Reap, context: ModelApplyContext): Outcome {
+  const node = context.get(body.path);
+  if (node === undefined || !isUnchanged(body, node) || !isReapable(node)) return { type: 'done' };
+  context.delete(node, 'reap');
   return { type: 'deleted' };
 }
 
-function isUntouched(body: Reap, { stat }: TreeNode): boolean {
+function isUnchanged(body: Reap, { stat }: TreeNode): boolean {
   return (
     stat.createRevision === body.createRevision &&
     stat.modifyRevision === body.modifyRevision &&

@@ -10,8 +10,8 @@ import type { TreeNode } from '../../../../src/model/node.js';
 import type { Outcome } from '../../../../src/model/outcome.js';
 import { comparePaths } from '../../../../src/model/path.js';
 import type { AppliedEntry, History, OperationRecord, Violation } from '../history.js';
-import { batchDifference, eventsAt, listDifference, outcomeDifference } from './equal.js';
-import { type Decided, Model } from './model.js';
+import { batchDifference, getEvents, listDifference, outcomeDifference } from './equal.js';
+import { Model, type ModelResult } from './model.js';
 import { isCode } from './sessions.js';
 import type { Versions } from './versions.js';
 
@@ -46,7 +46,7 @@ export interface SessionEnd {
 }
 
 /** A request that was applied at a revision. */
-interface Request {
+interface AppliedRequest {
   readonly revision: number;
   readonly term: number;
   readonly session: number;
@@ -55,15 +55,15 @@ interface Request {
   readonly entry: AppliedEntry | undefined;
 }
 
-const known = new WeakMap<History, Replay>();
+const replayCache = new WeakMap<History, Replay>();
 const RULE = 'C2 state machine';
 
-export function replayOf(history: History): Replay {
-  const before = known.get(history);
-  if (before !== undefined) return before;
-  const made = new Replayer(history).run();
-  known.set(history, made);
-  return made;
+export function getReplay(history: History): Replay {
+  const previous = replayCache.get(history);
+  if (previous !== undefined) return previous;
+  const replay = new Replayer(history).run();
+  replayCache.set(history, replay);
+  return replay;
 }
 
 class Replayer {
@@ -75,7 +75,7 @@ class Replayer {
   readonly #decided = new Set<number>();
   readonly #violations: Violation[] = [];
   readonly #ended = new Map<number, SessionEnd>();
-  #isFollowing = false;
+  #hasDiverged = false;
   #time = 0;
 
   constructor(history: History) {
@@ -86,8 +86,8 @@ class Replayer {
   }
 
   run(): Replay {
-    this.#index();
-    const requests = new Map(this.#requests().map((request) => [request.revision, request]));
+    this.#indexGroundTruth();
+    const requests = new Map(this.#collectRequests().map((request) => [request.revision, request]));
     const revisions = new Set([...this.#batchAt.keys(), ...requests.keys()]);
     for (const revision of [...revisions].sort((a, b) => a - b))
       this.#step(revision, requests.get(revision));
@@ -98,33 +98,36 @@ class Replayer {
       entryAt: this.#entryAt,
       decided: this.#decided,
       ended: this.#ended,
-      alive: this.#alive(),
+      alive: this.#liveSessions(),
       isClosed: this.#model.state.isClosed,
       violations: this.#violations,
     };
   }
 
-  #index(): void {
+  #indexGroundTruth(): void {
     const { batches, entries, from, to } = this.#history.truth;
     let last = from;
     for (const batch of batches) {
       if (batch.revision <= last || batch.revision > to)
-        this.#problem(`event batch at revision ${batch.revision} is out of order or out of range`);
+        this.#reportViolation(
+          `event batch at revision ${batch.revision} is out of order or out of range`,
+        );
       last = batch.revision;
       this.#batchAt.set(batch.revision, batch);
     }
     for (const entry of entries ?? []) {
-      if (this.#entryAt.has(entry.revision)) this.#problem(`two entries at ${entry.revision}`);
+      if (this.#entryAt.has(entry.revision))
+        this.#reportViolation(`two entries at ${entry.revision}`);
       this.#entryAt.set(entry.revision, entry);
     }
   }
 
-  #requests(): readonly Request[] {
+  #collectRequests(): readonly AppliedRequest[] {
     const { entries, from } = this.#history.truth;
     if (entries !== undefined) return entries.map((entry) => ({ ...entry, entry }));
     return this.#history.operations.flatMap((operation) => {
       const { request: asked, result, session } = operation;
-      const revision = revisionOf(operation);
+      const revision = getOperationRevision(operation);
       if (asked.type !== 'change' || result?.type !== 'outcome' || revision <= from) return [];
       const { outcome } = result;
       const owner = session === 0 && 'stat' in outcome ? outcome.stat.owner : session;
@@ -133,47 +136,51 @@ class Replayer {
     });
   }
 
-  #step(revision: number, request: Request | undefined): void {
+  #step(revision: number, request: AppliedRequest | undefined): void {
     const batch = this.#batchAt.get(revision);
-    this.#stamp(batch?.events ?? [], revision);
-    if (batch !== undefined && !this.#hasSessions) this.#noteEnds(batch);
+    this.#checkTimestamp(batch?.events ?? [], revision);
+    if (batch !== undefined && !this.#hasSessions) this.#recordSessionEnds(batch);
     if (request === undefined) {
-      if (this.#hasSessions) this.#problem(`revision ${revision} has events but no log entry`);
-      return this.#follow(batch);
+      if (this.#hasSessions)
+        this.#reportViolation(`revision ${revision} has events but no log entry`);
+      return this.#applyObservedEvents(batch);
     }
-    const decided = this.#decide(request);
-    if (decided.isDecided) this.#decided.add(revision);
-    if (this.#isFollowing) return this.#follow(batch);
-    const problem =
-      outcomeDifference(request.outcome, decided.outcome) ??
-      batchDifference(eventsAt(batch), decided.events);
-    if (problem === undefined) return decided.commit();
-    this.#isFollowing = this.#hasSessions;
-    this.#problem(`${request.body.kind} at ${revision}: ${problem}`);
-    this.#follow(batch);
+    const modelResult = this.#decide(request);
+    if (modelResult.isDecided) this.#decided.add(revision);
+    if (this.#hasDiverged) return this.#applyObservedEvents(batch);
+    const mismatch =
+      outcomeDifference(request.outcome, modelResult.outcome) ??
+      batchDifference(getEvents(batch), modelResult.events);
+    if (mismatch === undefined) return modelResult.commit();
+    this.#hasDiverged = this.#hasSessions;
+    this.#reportViolation(`${request.body.kind} at ${revision}: ${mismatch}`);
+    this.#applyObservedEvents(batch);
   }
 
-  #decide(request: Request): Decided {
+  #decide(request: AppliedRequest): ModelResult {
     const { body, outcome, entry } = request;
     if (entry !== undefined && this.#hasSessions) return this.#apply(entry);
-    const decided = this.#model.decide(body, { ...request, time: this.#time }, outcome);
-    if (outcome.type !== 'refused' || !TURNED_AWAY.some((code) => isCode(outcome, code)))
-      return decided;
+    const modelResult = this.#model.decide(body, { ...request, time: this.#time }, outcome);
+    if (
+      outcome.type !== 'refused' ||
+      !SESSION_REJECTION_CODES.some((code) => isCode(outcome, code))
+    )
+      return modelResult;
     return { outcome, events: [], isDecided: false, commit: () => {} };
   }
 
-  #apply(entry: AppliedEntry): Decided {
+  #apply(entry: AppliedEntry): ModelResult {
     const sessions = this.#model.state.sessions!;
-    const [session, cause] = endOf(entry);
-    const before = sessions.get(session);
-    const decided = this.#model.apply(entry, this.#time);
+    const [session, cause] = getSessionEndTarget(entry);
+    const previous = sessions.get(session);
+    const modelResult = this.#model.apply(entry, this.#time);
     const { revision, appliedMs } = entry;
-    if (before !== undefined && !sessions.has(session))
-      this.#ended.set(session, { revision, cause, epoch: before.epoch, appliedMs });
-    return decided;
+    if (previous !== undefined && !sessions.has(session))
+      this.#ended.set(session, { revision, cause, epoch: previous.epoch, appliedMs });
+    return modelResult;
   }
 
-  #alive(): ReadonlySet<number> {
+  #liveSessions(): ReadonlySet<number> {
     const { sessions } = this.#model.state;
     if (sessions !== undefined) return new Set(sessions.keys());
     return new Set(this.#history.truth.final.map(({ stat }) => stat.owner));
@@ -182,7 +189,7 @@ class Replayer {
   /**
    * In black-box runs, infers which sessions ended from the delete events of their ephemeral nodes.
    */
-  #noteEnds({ events, revision }: EventBatch): void {
+  #recordSessionEnds({ events, revision }: EventBatch): void {
     for (const { type, cause, stat } of events) {
       const isEnd = cause === 'expiry' || cause === 'grace' || cause === 'revoke';
       if (type === 'deleted' && isEnd)
@@ -190,50 +197,59 @@ class Replayer {
     }
   }
 
-  #follow(batch: EventBatch | undefined): void {
-    const problem = batch && this.#model.absorb(batch);
-    if (problem !== undefined) this.#problem(problem);
+  #applyObservedEvents(batch: EventBatch | undefined): void {
+    const mismatch = batch && this.#model.applyEvents(batch);
+    if (mismatch !== undefined) this.#reportViolation(mismatch);
   }
 
   /**
    * Reads the leader's timestamp from the nodes written at this revision, and checks that it never
    * decreases.
    */
-  #stamp(events: readonly TreeEvent[], revision: number): void {
-    const written = events.find(({ type }) => type === 'created' || type === 'changed');
-    const time = written?.stat.modifyTime ?? this.#time;
-    if (time < this.#time) this.#problem(`the timestamp of revision ${revision} is older than that of an earlier revision`);
+  #checkTimestamp(events: readonly TreeEvent[], revision: number): void {
+    const writeEvent = events.find(({ type }) => type === 'created' || type === 'changed');
+    const time = writeEvent?.stat.modifyTime ?? this.#time;
+    if (time < this.#time)
+      this.#reportViolation(
+        `the timestamp of revision ${revision} is older than that of an earlier revision`,
+      );
     this.#time = time;
   }
 
   /** Checks that the final tree equals the tree that results from all changes. */
   #checkFinal(): void {
     const final = [...this.#history.truth.final].sort((a, b) => comparePaths(a.path, b.path));
-    const made = this.#model.versions.subtreeAt('/', Number.POSITIVE_INFINITY);
-    const problem = listDifference(final, this.#known(made, final));
-    if (problem !== undefined) this.#problem(`at the end, ${problem}`);
+    const modelNodes = this.#model.versions.subtreeAt('/', Number.POSITIVE_INFINITY);
+    const mismatch = listDifference(final, this.#withObservedAclVersions(modelNodes, final));
+    if (mismatch !== undefined) this.#reportViolation(`at the end, ${mismatch}`);
   }
 
   /**
    * Copies ACL versions from the final tree in black-box runs, where ACL changes are not
    * observable.
    */
-  #known(made: readonly TreeNode[], final: readonly TreeNode[]): readonly TreeNode[] {
-    if (this.#history.truth.entries !== undefined) return made;
+  #withObservedAclVersions(
+    modelNodes: readonly TreeNode[],
+    final: readonly TreeNode[],
+  ): readonly TreeNode[] {
+    if (this.#history.truth.entries !== undefined) return modelNodes;
     const stats = new Map(final.map(({ path, stat }) => [path, stat]));
-    return made.map((node) => {
+    return modelNodes.map((node) => {
       const aclVersion = stats.get(node.path)?.aclVersion ?? node.stat.aclVersion;
       return { ...node, stat: { ...node.stat, aclVersion } };
     });
   }
 
-  #problem(text: string): void {
+  #reportViolation(text: string): void {
     this.#violations.push({ rule: RULE, text });
   }
 }
 
 /** Returns the session that the entry may end, and the cause. */
-function endOf({ body, session }: AppliedEntry): readonly [number, SessionEnd['cause']] {
+function getSessionEndTarget({
+  body,
+  session,
+}: AppliedEntry): readonly [number, SessionEnd['cause']] {
   if (body.kind === 'expireSession') return [body.session, body.cause];
   return body.kind === 'revokeSession' ? [body.session, 'revoke'] : [session, 'close'];
 }
@@ -241,7 +257,7 @@ function endOf({ body, session }: AppliedEntry): readonly [number, SessionEnd['c
 /**
  * Rejection codes that depend on session state, which the model cannot verify in black-box runs.
  */
-const TURNED_AWAY = [
+const SESSION_REJECTION_CODES = [
   'SESSION_EXPIRED',
   'MOVED',
   'SEQ_GAP',
@@ -255,17 +271,20 @@ const TURNED_AWAY = [
  * Returns the revision of a write or read, or 0 if unknown. Falls back to the revision in the stat
  * of the written node.
  */
-export function revisionOf({ result, request }: OperationRecord): number {
+export function getOperationRevision({ result, request }: OperationRecord): number {
   if (result === undefined || result.type === 'failure') return 0;
   if (result.revision !== undefined && result.revision > 0) return result.revision;
   if (result.type === 'answer' || request.type === 'read') return 0;
   // An ACL change does not update any revision in the node's stat.
-  return request.body.kind === 'setAcl' ? 0 : writtenAt(result.outcome);
+  return request.body.kind === 'setAcl' ? 0 : getWriteRevision(result.outcome);
 }
 
-function writtenAt(outcome: Outcome): number {
+function getWriteRevision(outcome: Outcome): number {
   if (outcome.type === 'created' || outcome.type === 'registered' || outcome.type === 'set')
     return Math.max(outcome.stat.createRevision, outcome.stat.modifyRevision);
   if (outcome.type !== 'transacted') return 0;
-  return outcome.results.reduce((revision, result) => Math.max(revision, writtenAt(result)), 0);
+  return outcome.results.reduce(
+    (revision, result) => Math.max(revision, getWriteRevision(result)),
+    0,
+  );
 }

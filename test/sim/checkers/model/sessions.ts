@@ -15,34 +15,38 @@ import type { Outcome } from '../../../../src/model/outcome.js';
 import { comparePaths } from '../../../../src/model/path.js';
 import type { AppliedEntry } from '../history.js';
 import * as suspects from './suspects.js';
-import { type ModelSession, refused, type Work } from './work.js';
+import { type ModelApplyContext, type ModelSession, rejection } from './work.js';
 
 const DONE: Outcome = { type: 'done' };
 
 type Sessions = Map<number, ModelSession>;
 
-export function open(body: OpenSession, work: Work, sessions: Sessions): Outcome {
-  const secret = hex(body.secretHash);
+export function open(body: OpenSession, context: ModelApplyContext, sessions: Sessions): Outcome {
+  const secret = toHex(body.secretHash);
   const { timeoutMs, graceMs } = body;
-  for (const [id, known] of sessions) {
-    if (known.secret !== secret) continue;
-    Object.assign(known, { timeoutMs, graceMs });
-    return attached(id, known, work.at.revision);
+  for (const [id, existing] of sessions) {
+    if (existing.secret !== secret) continue;
+    Object.assign(existing, { timeoutMs, graceMs });
+    return markAttached(id, existing, context.at.revision);
   }
-  const blank = { epoch: 0, isDetached: false, lastSeq: 0, lastRevision: 0 };
-  const made: ModelSession = { secret, timeoutMs, graceMs, ...blank, results: new Map() };
-  sessions.set(work.at.revision, made);
-  return attached(work.at.revision, made, work.at.revision);
+  const initialState = { epoch: 0, isDetached: false, lastSeq: 0, lastRevision: 0 };
+  const created: ModelSession = { secret, timeoutMs, graceMs, ...initialState, results: new Map() };
+  sessions.set(context.at.revision, created);
+  return markAttached(context.at.revision, created, context.at.revision);
 }
 
-export function attach(body: AttachSession, work: Work, sessions: Sessions): Outcome {
-  const known = sessions.get(body.session);
-  if (known === undefined || known.isKeeper) return refused('SESSION_EXPIRED');
-  if (known.secret !== hex(body.secretHash)) return refused('WRONG_SECRET');
-  return attached(body.session, known, work.at.revision);
+export function attach(
+  body: AttachSession,
+  context: ModelApplyContext,
+  sessions: Sessions,
+): Outcome {
+  const existing = sessions.get(body.session);
+  if (existing === undefined || existing.isPlaceholder) return rejection('SESSION_EXPIRED');
+  if (existing.secret !== toHex(body.secretHash)) return rejection('WRONG_SECRET');
+  return markAttached(body.session, existing, context.at.revision);
 }
 
-function attached(id: number, session: ModelSession, revision: number): Outcome {
+function markAttached(id: number, session: ModelSession, revision: number): Outcome {
   session.epoch++;
   session.isDetached = false;
   session.lastRevision = revision;
@@ -50,26 +54,36 @@ function attached(id: number, session: ModelSession, revision: number): Outcome 
   return { type: 'attached', session: asSessionId(id), epoch, timeoutMs, graceMs, lastSeq };
 }
 
-export function detach(body: DetachSession, work: Work, sessions: Sessions): Outcome {
-  const known = sessions.get(body.session);
-  const isMeant = known !== undefined && known.epoch === body.epoch && body.term === work.at.term;
-  if (isMeant && known.graceMs > 0) known.isDetached = true;
+export function detach(
+  body: DetachSession,
+  context: ModelApplyContext,
+  sessions: Sessions,
+): Outcome {
+  const existing = sessions.get(body.session);
+  const isCurrent =
+    existing !== undefined && existing.epoch === body.epoch && body.term === context.at.term;
+  if (isCurrent && existing.graceMs > 0) existing.isDetached = true;
   return DONE;
 }
 
-export function expire(body: ExpireSession, work: Work, sessions: Sessions): Outcome {
-  const known = sessions.get(body.session);
-  if (known === undefined || known.epoch !== body.epoch || body.term !== work.at.term) return DONE;
-  if (known.lastRevision > body.lastRevision) return DONE;
-  if (body.cause === 'grace' && !known.isDetached) return DONE;
-  const cause = known.isKeeper && body.cause === 'expiry' ? 'loss' : body.cause;
-  const hasTimedOut = body.suspects !== 'none' && !known.isKeeper;
-  const begun = hasTimedOut ? beginSuspects(body.session, work) : [];
-  const listed = body.suspects === 'listed' ? begun : [];
-  end(body.session, cause, work, new Set(listed.map(({ node }) => node.path)));
+export function expire(
+  body: ExpireSession,
+  context: ModelApplyContext,
+  sessions: Sessions,
+): Outcome {
+  const existing = sessions.get(body.session);
+  if (existing === undefined || existing.epoch !== body.epoch || body.term !== context.at.term)
+    return DONE;
+  if (existing.lastRevision > body.lastRevision) return DONE;
+  if (body.cause === 'grace' && !existing.isDetached) return DONE;
+  const cause = existing.isPlaceholder && body.cause === 'expiry' ? 'loss' : body.cause;
+  const hasTimedOut = body.suspects !== 'none' && !existing.isPlaceholder;
+  const newSuspects = hasTimedOut ? beginSuspects(body.session, context) : [];
+  const listed = body.suspects === 'listed' ? newSuspects : [];
+  end(body.session, cause, context, new Set(listed.map(({ node }) => node.path)));
   if (listed.length === 0) return DONE;
-  const placeholder = suspects.addPlaceholder(work);
-  for (const { node, data } of listed) work.pass(node, data, placeholder);
+  const placeholder = suspects.addPlaceholder(context);
+  for (const { node, data } of listed) context.transferToPlaceholder(node, data, placeholder);
   return DONE;
 }
 
@@ -77,11 +91,11 @@ export function expire(body: ExpireSession, work: Work, sessions: Sessions): Out
  * Turns the instances of a timed-out session into suspects. Returns their nodes, each with the data
  * it has as a listed suspect.
  */
-function beginSuspects(session: number, work: Work) {
-  const paths = [...(work.state.ephemerals.get(session) ?? [])].sort(comparePaths);
+function beginSuspects(session: number, context: ModelApplyContext) {
+  const paths = [...(context.state.ephemerals.get(session) ?? [])].sort(comparePaths);
   return paths.flatMap((path) => {
-    const node = work.get(path)!;
-    const data = suspects.begin(node, 'session', work);
+    const node = context.get(path)!;
+    const data = suspects.begin(node, 'session', context);
     return data === undefined ? [] : [{ node, data }];
   });
 }
@@ -89,12 +103,17 @@ function beginSuspects(session: number, work: Work) {
 const NONE: ReadonlySet<string> = new Set();
 
 /** Ends a session and deletes its ephemeral nodes. Returns the number of deleted nodes. */
-export function end(session: number, cause: Cause, work: Work, kept = NONE): number {
-  const paths = [...(work.state.ephemerals.get(session) ?? [])]
-    .filter((path) => !kept.has(path))
+export function end(
+  session: number,
+  cause: Cause,
+  context: ModelApplyContext,
+  retainedPaths = NONE,
+): number {
+  const paths = [...(context.state.ephemerals.get(session) ?? [])]
+    .filter((path) => !retainedPaths.has(path))
     .sort(comparePaths);
-  for (const path of paths) work.delete(work.get(path)!, cause);
-  work.state.sessions?.delete(session);
+  for (const path of paths) context.delete(context.get(path)!, cause);
+  context.state.sessions?.delete(session);
   return paths.length;
 }
 
@@ -102,19 +121,19 @@ export function end(session: number, cause: Cause, work: Work, kept = NONE): num
  * Returns the outcome of an entry that must not be evaluated (rejected or duplicate), or undefined
  * if the entry is the next request of its session.
  */
-export function turnedAway(
+export function checkSessionSequence(
   entry: AppliedEntry,
   body: string,
   sessions: Sessions,
 ): Outcome | undefined {
   if (entry.session === 0) return undefined;
   const session = sessions.get(entry.session);
-  if (session === undefined) return refused('SESSION_EXPIRED');
-  if (session.epoch !== entry.epoch) return refused('MOVED');
+  if (session === undefined) return rejection('SESSION_EXPIRED');
+  if (session.epoch !== entry.epoch) return rejection('MOVED');
   session.lastRevision = entry.revision;
   if (entry.seq === 0) return undefined;
-  if (entry.seq <= session.lastSeq) return repeated(entry, body, session);
-  if (entry.seq > session.lastSeq + 1) return refused('SEQ_GAP');
+  if (entry.seq <= session.lastSeq) return getRetryOutcome(entry, body, session);
+  if (entry.seq > session.lastSeq + 1) return rejection('SEQ_GAP');
   return isCode(entry.outcome, 'WINDOW_FULL') ? entry.outcome : undefined;
 }
 
@@ -122,17 +141,17 @@ export function turnedAway(
  * Returns the outcome of a retried request: the first result, or RESULT_DROPPED, since the cluster
  * may drop results that the client has acknowledged.
  */
-function repeated(entry: AppliedEntry, body: string, session: ModelSession): Outcome {
+function getRetryOutcome(entry: AppliedEntry, body: string, session: ModelSession): Outcome {
   if (isCode(entry.outcome, 'RESULT_DROPPED')) return entry.outcome;
-  const first = session.results.get(entry.seq);
-  if (first === undefined) return refused('RESULT_DROPPED');
-  return first.body === body ? first.outcome : refused('SEQ_REUSED');
+  const firstResult = session.results.get(entry.seq);
+  if (firstResult === undefined) return rejection('RESULT_DROPPED');
+  return firstResult.body === body ? firstResult.outcome : rejection('SEQ_REUSED');
 }
 
 export function isCode(outcome: Outcome, code: string): boolean {
   return outcome.type === 'refused' && outcome.code === code;
 }
 
-function hex(bytes: Uint8Array): string {
+function toHex(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
 }

@@ -13,7 +13,7 @@ import { SUSPECT_TIMEOUT_MS_MAX } from '../../../../src/model/limits.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import type { Outcome } from '../../../../src/model/outcome.js';
 import { comparePaths, parentPath } from '../../../../src/model/path.js';
-import { type ModelState, type ModelSuspect, refused, type Work } from './work.js';
+import { type ModelApplyContext, type ModelState, type ModelSuspect, rejection } from './work.js';
 
 const DONE: Outcome = { type: 'done' };
 const decoder = new TextDecoder();
@@ -22,7 +22,7 @@ const decoder = new TextDecoder();
  * Returns which check timed out (session or probe) if the data belongs to a listed suspect,
  * otherwise undefined.
  */
-export function listedSource(data: Uint8Array): ModelSuspect['source'] | undefined {
+export function getListedSource(data: Uint8Array): ModelSuspect['source'] | undefined {
   if (decodeHostPort(data) === undefined) return undefined;
   const { suspect } = JSON.parse(decoder.decode(data));
   return suspect === 'session' || suspect === 'probe' ? suspect : undefined;
@@ -32,100 +32,119 @@ export function listedSource(data: Uint8Array): ModelSuspect['source'] | undefin
 export function begin(
   { path, data }: TreeNode,
   source: ModelSuspect['source'],
-  work: Work,
+  context: ModelApplyContext,
 ): Uint8Array | undefined {
   if (!isInstancePath(path)) return undefined;
-  const fields = decodeSettings(work.get(parentPath(path)!)!.data)?.fields ?? {};
-  const marked = getSuspectTimeoutMs(fields) === 0 ? undefined : markAsSuspect(data, { source });
-  if (marked !== undefined) work.setSuspect({ path, source, revision: work.at.revision, data });
-  return marked;
+  const fields = decodeSettings(context.get(parentPath(path)!)!.data)?.fields ?? {};
+  const listedData =
+    getSuspectTimeoutMs(fields) === 0 ? undefined : markAsSuspect(data, { source });
+  if (listedData !== undefined)
+    context.setSuspect({ path, source, revision: context.at.revision, data });
+  return listedData;
 }
 
 /** Opens the session that owns listed suspects. Its id is the current revision. */
-export function addPlaceholder({ at: { revision }, state }: Work): number {
-  const terms = { secret: '', timeoutMs: SUSPECT_TIMEOUT_MS_MAX, graceMs: 0 };
-  const blank = { epoch: 1, isDetached: true, lastSeq: 0, lastRevision: revision };
-  state.sessions!.set(revision, { ...terms, ...blank, isKeeper: true, results: new Map() });
+export function addPlaceholder({ at: { revision }, state }: ModelApplyContext): number {
+  const config = { secret: '', timeoutMs: SUSPECT_TIMEOUT_MS_MAX, graceMs: 0 };
+  const initialState = { epoch: 1, isDetached: true, lastSeq: 0, lastRevision: revision };
+  state.sessions!.set(revision, {
+    ...config,
+    ...initialState,
+    isPlaceholder: true,
+    results: new Map(),
+  });
   return revision;
 }
 
-export function reportTimeout({ service, id }: ReportTimeout, work: Work): Outcome {
-  const node = work.get(`/services/${service}/${id}`);
-  if (node === undefined) return refused('NO_NODE');
-  if (work.at.session === 0 || node.stat.owner !== work.at.session) return refused('DENIED');
+export function reportTimeout({ service, id }: ReportTimeout, context: ModelApplyContext): Outcome {
+  const node = context.get(`/services/${service}/${id}`);
+  if (node === undefined) return rejection('NO_NODE');
+  if (context.at.session === 0 || node.stat.owner !== context.at.session)
+    return rejection('DENIED');
   const instance = decodeSpec(service, id, node.data);
   if (instance?.state !== 'UP' || instance.suspect === true) return DONE;
-  const data = begin(node, 'probe', work) ?? markAsSuspect(node.data, { state: 'DOWN' });
-  if (data !== undefined) work.set(node, data, 'loss');
+  const data = begin(node, 'probe', context) ?? markAsSuspect(node.data, { state: 'DOWN' });
+  if (data !== undefined) context.set(node, data, 'loss');
   return DONE;
 }
 
-export function update({ path, revision, action }: UpdateSuspect, work: Work): Outcome {
-  const suspect = work.suspects.get(path);
+export function update(
+  { path, revision, action }: UpdateSuspect,
+  context: ModelApplyContext,
+): Outcome {
+  const suspect = context.suspects.get(path);
   if (suspect?.revision !== revision) return DONE;
-  if (action === 'unlist') unlist(suspect, work);
-  else if (action === 'end' || !list(suspect, work)) end(suspect, work);
+  if (action === 'unlist') unlist(suspect, context);
+  else if (action === 'end' || !list(suspect, context)) end(suspect, context);
   return DONE;
 }
 
-function list({ path, source, data }: ModelSuspect, work: Work): boolean {
-  const marked = markAsSuspect(data, { source })!;
-  const node = work.get(path);
-  if (node !== undefined && source === 'probe') work.set(node, marked, 'loss');
+function list({ path, source, data }: ModelSuspect, context: ModelApplyContext): boolean {
+  const listedData = markAsSuspect(data, { source })!;
+  const node = context.get(path);
+  if (node !== undefined && source === 'probe') context.set(node, listedData, 'loss');
   if (node !== undefined) return true;
-  const service = work.get(parentPath(path)!);
+  const service = context.get(parentPath(path)!);
   if (service === undefined || service.stat.kind === 'ephemeral') return false;
-  const override = work.state.overrides.get(path);
-  const isRefused =
-    override?.action === 'deregister' && (override.until === 0 || override.until > work.at.time);
-  if (isRefused || work.overQuota([path], marked.length, true) !== undefined) return false;
-  const owner = addPlaceholder(work);
-  const made = { kind: 'ephemeral', ttlMs: 0, owner, incarnation: owner, cause: 'loss' } as const;
-  work.create(path, marked, made);
+  const override = context.state.overrides.get(path);
+  const isBlocked =
+    override?.action === 'deregister' && (override.until === 0 || override.until > context.at.time);
+  if (isBlocked || context.checkQuota([path], listedData.length, true) !== undefined) return false;
+  const owner = addPlaceholder(context);
+  const newNode = {
+    kind: 'ephemeral',
+    ttlMs: 0,
+    owner,
+    incarnation: owner,
+    cause: 'loss',
+  } as const;
+  context.create(path, listedData, newNode);
   return true;
 }
 
-function unlist({ path, source, data }: ModelSuspect, work: Work): void {
-  const node = work.get(path);
+function unlist({ path, source, data }: ModelSuspect, context: ModelApplyContext): void {
+  const node = context.get(path);
   if (node === undefined) return;
-  if (source === 'session') work.delete(node, 'loss');
-  else if (listedSource(node.data)) work.set(node, markAsSuspect(data, { state: 'DOWN' })!, 'loss');
+  if (source === 'session') context.delete(node, 'loss');
+  else if (getListedSource(node.data))
+    context.set(node, markAsSuspect(data, { state: 'DOWN' })!, 'loss');
 }
 
-function end(suspect: ModelSuspect, work: Work): void {
-  unlist(suspect, work);
-  work.removeSuspect(suspect.path);
+function end(suspect: ModelSuspect, context: ModelApplyContext): void {
+  unlist(suspect, context);
+  context.removeSuspect(suspect.path);
 }
 
-export function drop({ service }: DropSuspects, work: Work): Outcome {
+export function drop({ service }: DropSuspects, context: ModelApplyContext): Outcome {
   const path = `/services/${service}`;
-  const suspects = select(work, (suspect) => parentPath(suspect.path) === path);
-  if (work.get(path) === undefined && suspects.length === 0) return refused('NO_NODE');
+  const suspects = select(context, (suspect) => parentPath(suspect.path) === path);
+  if (context.get(path) === undefined && suspects.length === 0) return rejection('NO_NODE');
   for (const suspect of suspects) {
-    const node = work.get(suspect.path);
-    if (node !== undefined && suspect.source === 'session') work.delete(node, 'operator');
+    const node = context.get(suspect.path);
+    if (node !== undefined && suspect.source === 'session') context.delete(node, 'operator');
   }
-  for (const suspect of suspects) end(suspect, work);
+  for (const suspect of suspects) end(suspect, context);
   return { type: 'removed', nodes: suspects.length };
 }
 
 /**
  * Ends the suspects whose node, service or address was taken over or removed by the current entry.
  */
-export function endObsolete(work: Work): void {
-  if (work.suspects.size === 0) return;
-  for (const { type, path, cause, data, stat } of [...work.events]) {
+export function endObsolete(context: ModelApplyContext): void {
+  if (context.suspects.size === 0) return;
+  for (const { type, path, cause, data, stat } of [...context.events]) {
     if (type === 'overridden') continue;
     if (type === 'deleted' && cause !== 'reap' && parentPath(path) === '/services')
-      for (const suspect of select(work, (one) => parentPath(one.path) === path))
-        work.removeSuspect(suspect.path);
-    if (!isInstancePath(path) || work.suspects.get(path)?.revision === work.at.revision) continue;
-    if (type !== 'deleted' && work.state.sessions?.get(stat.owner)?.isKeeper) continue;
-    work.removeSuspect(path);
+      for (const suspect of select(context, (candidate) => parentPath(candidate.path) === path))
+        context.removeSuspect(suspect.path);
+    if (!isInstancePath(path) || context.suspects.get(path)?.revision === context.at.revision)
+      continue;
+    if (type !== 'deleted' && context.state.sessions?.get(stat.owner)?.isPlaceholder) continue;
+    context.removeSuspect(path);
     if (type === 'deleted' || cause === 'loss') continue;
-    const address = addressOf(data);
-    for (const suspect of select(work, (one) => addressOf(one.data) === address))
-      end(suspect, work);
+    const address = formatAddress(data);
+    for (const suspect of select(context, (candidate) => formatAddress(candidate.data) === address))
+      end(suspect, context);
   }
 }
 
@@ -133,20 +152,25 @@ export function endObsolete(work: Work): void {
  * In black-box runs, derives the listed suspects from events. Only listed suspects produce events
  * when they end.
  */
-export function absorb({ type, path, data, revision }: TreeEvent, state: ModelState): void {
+export function applyEvent({ type, path, data, revision }: TreeEvent, state: ModelState): void {
   if (!isInstancePath(path)) return;
-  const source = type === 'deleted' ? undefined : listedSource(data);
+  const source = type === 'deleted' ? undefined : getListedSource(data);
   const suspects = new Map(state.suspects);
   if (source === undefined) suspects.delete(path);
   else suspects.set(path, { path, source, revision, data });
   state.suspects = suspects;
 }
 
-function select(work: Work, matches: (suspect: ModelSuspect) => boolean): ModelSuspect[] {
-  return [...work.suspects.values()].filter(matches).sort((a, b) => comparePaths(a.path, b.path));
+function select(
+  context: ModelApplyContext,
+  matches: (suspect: ModelSuspect) => boolean,
+): ModelSuspect[] {
+  return [...context.suspects.values()]
+    .filter(matches)
+    .sort((a, b) => comparePaths(a.path, b.path));
 }
 
-function addressOf(data: Uint8Array): string | undefined {
-  const place = decodeHostPort(data);
-  return place && `${place.address} ${place.port}`;
+function formatAddress(data: Uint8Array): string | undefined {
+  const endpoint = decodeHostPort(data);
+  return endpoint && `${endpoint.address} ${endpoint.port}`;
 }

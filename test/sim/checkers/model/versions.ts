@@ -4,7 +4,7 @@
  */
 import type { TreeNode } from '../../../../src/model/node.js';
 import { compareNames, comparePaths, parentPath } from '../../../../src/model/path.js';
-import { isMeant } from './equal.js';
+import { isInWatchScope } from './equal.js';
 
 interface Version {
   readonly revision: number;
@@ -12,13 +12,13 @@ interface Version {
   readonly node: TreeNode | undefined;
 }
 
-type Place = Parameters<typeof isMeant>[0];
+type WatchTarget = Parameters<typeof isInWatchScope>[0];
 
 export class Versions {
   readonly #byPath = new Map<string, Version[]>();
   /** Maps each parent path to the paths of all children it has ever had. */
   readonly #children = new Map<string, string[]>();
-  #sorted: string[] | undefined;
+  #sortedPaths: string[] | undefined;
 
   /** Returns the latest version of a node. */
   get(path: string): TreeNode | undefined {
@@ -27,7 +27,9 @@ export class Versions {
 
   at(path: string, revision: number): TreeNode | undefined {
     const versions = this.#byPath.get(path);
-    return versions === undefined ? undefined : versions[after(versions, revision) - 1]?.node;
+    return versions === undefined
+      ? undefined
+      : versions[countVersionsUpTo(versions, revision) - 1]?.node;
   }
 
   /**
@@ -43,7 +45,7 @@ export class Versions {
 
   #add(path: string, version: Version): void {
     this.#byPath.set(path, [version]);
-    this.#sorted = undefined;
+    this.#sortedPaths = undefined;
     const parent = parentPath(path);
     if (parent === undefined) return;
     const siblings = this.#children.get(parent);
@@ -60,13 +62,15 @@ export class Versions {
 
   /** Returns a node and all its descendants at a revision, in depth-first order. */
   subtreeAt(path: string, revision: number): TreeNode[] {
-    this.#sorted ??= [...this.#byPath.keys()].sort(comparePaths);
-    const within = this.#sorted.filter((one) => isMeant({ path, scope: 'subtree' }, one));
-    return this.#nodesAt(within, revision);
+    this.#sortedPaths ??= [...this.#byPath.keys()].sort(comparePaths);
+    const subtreePaths = this.#sortedPaths.filter((candidate) =>
+      isInWatchScope({ path, scope: 'subtree' }, candidate),
+    );
+    return this.#nodesAt(subtreePaths, revision);
   }
 
   /** Returns the initial snapshot for a watch on this path and scope. The order is unspecified. */
-  scopeAt({ path, scope }: Place, revision: number): TreeNode[] {
+  scopeAt({ path, scope }: WatchTarget, revision: number): TreeNode[] {
     if (scope === 'children') return this.childrenAt(path, revision);
     return scope === 'subtree' ? this.subtreeAt(path, revision) : this.#nodesAt([path], revision);
   }
@@ -94,7 +98,7 @@ export class Versions {
   /** Yields the versions of a path in the revision range (`from`, `to`]. */
   *changes(path: string, [from, to]: readonly [number, number]): Iterable<Version> {
     const versions = this.#byPath.get(path) ?? [];
-    for (let i = after(versions, from); i < versions.length; i++) {
+    for (let i = countVersionsUpTo(versions, from); i < versions.length; i++) {
       if (versions[i]!.revision > to) return;
       yield versions[i]!;
     }
@@ -111,7 +115,7 @@ export class Versions {
 }
 
 /** Returns the number of versions at or before a revision (binary search). */
-function after(versions: readonly Version[], revision: number): number {
+function countVersionsUpTo(versions: readonly Version[], revision: number): number {
   let low = 0;
   let high = versions.length;
   while (low < high) {

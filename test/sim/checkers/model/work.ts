@@ -20,7 +20,7 @@ export interface ModelSession {
   lastRevision: number;
   readonly results: Map<number, { readonly outcome: Outcome; readonly body: string }>;
   /** True for a placeholder session, which has no client and only owns listed suspects. */
-  readonly isKeeper?: true;
+  readonly isPlaceholder?: true;
 }
 
 export interface ModelSuspect {
@@ -48,7 +48,7 @@ export interface ModelState {
   isClosed: boolean;
 }
 
-export interface WorkAt {
+export interface EntryInfo {
   readonly revision: number;
   readonly term: number;
   readonly time: number;
@@ -62,15 +62,15 @@ type NewNode = Pick<NodeStat, 'kind' | 'ttlMs'> & {
   readonly cause?: Cause;
 };
 
-export class Work {
+export class ModelApplyContext {
   readonly state: ModelState;
-  readonly at: WorkAt;
+  readonly at: EntryInfo;
   readonly #changed = new Map<string, TreeNode | undefined>();
   readonly #events: TreeEvent[] = [];
-  #creates = 0;
+  #createCount = 0;
   #suspects: ModelState['suspects'];
 
-  constructor(state: ModelState, at: WorkAt) {
+  constructor(state: ModelState, at: EntryInfo) {
     this.state = state;
     this.at = at;
     this.#suspects = state.suspects;
@@ -98,7 +98,7 @@ export class Work {
   }
 
   /** Creates a node. The parent must exist. */
-  create(path: string, data: Uint8Array, made: NewNode): NodeStat {
+  create(path: string, data: Uint8Array, options: NewNode): NodeStat {
     const revision = asRevision(this.at.revision);
     const { time } = this.at;
     const parent = this.get(parentPath(path)!)!;
@@ -111,27 +111,31 @@ export class Work {
       version: 0,
       createCount: 0,
       aclVersion: 0,
-      owner: asSessionId(made.owner),
+      owner: asSessionId(options.owner),
       dataLength: data.length,
       childCount: 0,
-      kind: made.kind,
-      ttlMs: made.ttlMs,
-      ordinal: this.#creates++,
+      kind: options.kind,
+      ttlMs: options.ttlMs,
+      ordinal: this.#createCount++,
       sequence: parent.stat.createCount,
-      incarnation: asRevision(made.incarnation ?? 0),
+      incarnation: asRevision(options.incarnation ?? 0),
     };
-    this.#family(parent, 1);
-    return this.#show('created', { path, data, stat }, made.cause ?? 'client');
+    this.#updateParentStat(parent, 1);
+    return this.#writeAndEmit('created', { path, data, stat }, options.cause ?? 'client');
   }
 
   set(node: TreeNode, data: Uint8Array, cause: Cause = 'client'): NodeStat {
-    return this.#show('changed', this.#written(node, data, {}), cause);
+    return this.#writeAndEmit('changed', this.#nextVersion(node, data, {}), cause);
   }
 
   /** Transfers a node to a placeholder session, as a listed suspect. */
-  pass(node: TreeNode, data: Uint8Array, owner: number): void {
+  transferToPlaceholder(node: TreeNode, data: Uint8Array, owner: number): void {
     this.#touchParent(node);
-    this.#show('changed', this.#written(node, data, { owner: asSessionId(owner) }), 'loss');
+    this.#writeAndEmit(
+      'changed',
+      this.#nextVersion(node, data, { owner: asSessionId(owner) }),
+      'loss',
+    );
   }
 
   takeOver(node: TreeNode, data: Uint8Array, owner: number): NodeStat {
@@ -139,8 +143,8 @@ export class Work {
     if (isReclaimed) this.#touchParent(node, 1);
     const kind = owner === 0 ? 'persistent' : 'ephemeral';
     const claim = { kind, owner: asSessionId(owner), incarnation: asRevision(this.at.revision) };
-    const written = this.#written(node, data, claim as Partial<NodeStat>);
-    return this.#show('changed', written, isReclaimed ? 'reclaim' : 'takeover');
+    const updated = this.#nextVersion(node, data, claim as Partial<NodeStat>);
+    return this.#writeAndEmit('changed', updated, isReclaimed ? 'reclaim' : 'takeover');
   }
 
   /** Increments the ACL version. Leaves the data unchanged and emits no event. */
@@ -154,43 +158,43 @@ export class Work {
     const createCount = Math.max(to.createCount, node.stat.createCount);
     const isNewVersion = to.version > node.stat.version;
     const version = isNewVersion ? to.version - 1 : node.stat.version;
-    const counted = { ...node, stat: { ...node.stat, createCount, version } };
-    if (isNewVersion) return this.set(counted, node.data);
-    this.#changed.set(node.path, counted);
-    return counted.stat;
+    const advanced = { ...node, stat: { ...node.stat, createCount, version } };
+    if (isNewVersion) return this.set(advanced, node.data);
+    this.#changed.set(node.path, advanced);
+    return advanced.stat;
   }
 
   delete(node: TreeNode, cause: Cause): void {
-    this.#family(this.get(parentPath(node.path)!)!, 0);
-    this.#event('deleted', node, cause);
+    this.#updateParentStat(this.get(parentPath(node.path)!)!, 0);
+    this.#emitEvent('deleted', node, cause);
     this.#changed.set(node.path, undefined);
   }
 
   /** Emits an `overridden` event that carries the node's current override. */
-  showOverride(node: TreeNode): void {
+  emitOverrideEvent(node: TreeNode): void {
     const { override: _, ...rest } = node;
-    this.#show('overridden', rest, 'operator');
+    this.#writeAndEmit('overridden', rest, 'operator');
   }
 
   /** Returns a QUOTA_EXCEEDED rejection if adding these nodes and bytes would exceed a quota. */
-  overQuota(paths: readonly string[], bytes: number, isNew: boolean): RejectedOutcome | undefined {
+  checkQuota(paths: readonly string[], bytes: number, isNew: boolean): RejectedOutcome | undefined {
     const last = paths.at(-1)!;
-    for (const [top, limits] of this.state.quotas) {
-      if (!isWithin(last, top)) continue;
-      const held = this.#held(top);
-      const nodes = isNew ? paths.filter((path) => isWithin(path, top)).length : 0;
-      const isNodes = limits.nodes > 0 && nodes > 0 && held.nodes + nodes > limits.nodes;
-      const isBytes = limits.bytes > 0 && bytes > 0 && held.bytes + bytes > limits.bytes;
-      if (isNodes || isBytes) return refused('QUOTA_EXCEEDED');
+    for (const [rootPath, limits] of this.state.quotas) {
+      if (!isWithin(last, rootPath)) continue;
+      const usage = this.#subtreeUsage(rootPath);
+      const nodes = isNew ? paths.filter((path) => isWithin(path, rootPath)).length : 0;
+      const exceedsNodes = limits.nodes > 0 && nodes > 0 && usage.nodes + nodes > limits.nodes;
+      const exceedsBytes = limits.bytes > 0 && bytes > 0 && usage.bytes + bytes > limits.bytes;
+      if (exceedsNodes || exceedsBytes) return rejection('QUOTA_EXCEEDED');
     }
     return undefined;
   }
 
   /** Returns the nodes of a subtree, including uncommitted changes, in no particular order. */
-  within(top: string): TreeNode[] {
+  listSubtree(rootPath: string): TreeNode[] {
     const nodes = [...this.state.versions.live()].filter(({ path }) => !this.#changed.has(path));
     for (const node of this.#changed.values()) if (node !== undefined) nodes.push(node);
-    return nodes.filter(({ path }) => isWithin(path, top));
+    return nodes.filter(({ path }) => isWithin(path, rootPath));
   }
 
   commit(): void {
@@ -200,19 +204,19 @@ export class Work {
       const owner = versions.get(path)?.stat.owner ?? 0;
       if (owner !== 0) ephemerals.get(owner)?.delete(path);
       versions.put(path, this.at.revision, node);
-      if (node !== undefined) own(ephemerals, node);
+      if (node !== undefined) indexEphemeral(ephemerals, node);
     }
   }
 
-  #held(top: string): { readonly nodes: number; readonly bytes: number } {
-    const nodes = this.within(top);
+  #subtreeUsage(rootPath: string): { readonly nodes: number; readonly bytes: number } {
+    const nodes = this.listSubtree(rootPath);
     return { nodes: nodes.length, bytes: nodes.reduce((sum, { data }) => sum + data.length, 0) };
   }
 
-  #written(node: TreeNode, data: Uint8Array, more: Partial<NodeStat>): TreeNode {
+  #nextVersion(node: TreeNode, data: Uint8Array, statChanges: Partial<NodeStat>): TreeNode {
     const stat = {
       ...node.stat,
-      ...more,
+      ...statChanges,
       version: node.stat.version + 1,
       modifyRevision: asRevision(this.at.revision),
       modifyTime: this.at.time,
@@ -232,7 +236,7 @@ export class Work {
     this.#changed.set(parent.path, { ...parent, stat });
   }
 
-  #family(parent: TreeNode, created: 0 | 1): void {
+  #updateParentStat(parent: TreeNode, created: 0 | 1): void {
     const { stat } = parent;
     const childrenRevision = asRevision(this.at.revision);
     const createCount = stat.createCount + created;
@@ -241,27 +245,30 @@ export class Work {
     this.#changed.set(parent.path, { ...parent, stat: changed });
   }
 
-  #show(type: EventType, node: TreeNode, cause: Cause): NodeStat {
+  #writeAndEmit(type: EventType, node: TreeNode, cause: Cause): NodeStat {
     const override = this.state.overrides.get(node.path);
-    const shown = override === undefined ? node : { ...node, override };
-    this.#changed.set(node.path, shown);
-    this.#event(type, shown, cause);
+    const withOverride = override === undefined ? node : { ...node, override };
+    this.#changed.set(node.path, withOverride);
+    this.#emitEvent(type, withOverride, cause);
     return node.stat;
   }
 
-  #event(type: EventType, node: TreeNode, cause: Cause): void {
+  #emitEvent(type: EventType, node: TreeNode, cause: Cause): void {
     const revision = asRevision(this.at.revision);
     this.#events.push({ type, ...node, revision, ordinal: this.#events.length, cause, aclId: 0 });
   }
 }
 
-export function own(ephemerals: ModelState['ephemerals'], { path, stat }: TreeNode): void {
+export function indexEphemeral(
+  ephemerals: ModelState['ephemerals'],
+  { path, stat }: TreeNode,
+): void {
   if (stat.owner === 0) return;
   const owned = ephemerals.get(stat.owner);
   if (owned === undefined) ephemerals.set(stat.owner, new Set([path]));
   else owned.add(path);
 }
 
-export function refused(code: RejectedOutcome['code'], position = 0): RejectedOutcome {
+export function rejection(code: RejectedOutcome['code'], position = 0): RejectedOutcome {
   return { type: 'refused', code, position, detail: '' };
 }

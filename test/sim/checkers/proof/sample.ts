@@ -10,22 +10,22 @@ import { asRevision } from '../../../../src/model/ids.js';
 import type { Query, QueryResult } from '../../../../src/server/query.js';
 import { Driver, openBody, toCommand } from '../../../support/state/driver.js';
 import type { AppliedEntry, History, OperationRecord } from '../history.js';
-import { isMeant } from '../model/equal.js';
-import { type ClientRecorder, Recorder, type WatchTerms } from '../recorder.js';
+import { isInWatchScope } from '../model/equal.js';
+import { type ClientRecorder, Recorder, type WatchParams } from '../recorder.js';
 
 const ALL = { limit: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY };
 
-export interface Asking {
+export interface ApplyOptions {
   readonly session?: number;
   readonly epoch?: number;
   readonly seq?: number;
   readonly ackedSeq?: number;
   readonly identities?: readonly string[];
   /** Called after the command was applied and before the client receives the response. */
-  readonly meanwhile?: () => void;
+  readonly beforeResponse?: () => void;
 }
 
-export class Sample {
+export class SampleHistoryBuilder {
   readonly driver = new Driver();
   readonly entries: AppliedEntry[] = [];
   readonly batches: EventBatch[] = [];
@@ -39,9 +39,9 @@ export class Sample {
   }
 
   client(name: string): ClientRecorder {
-    const known = this.#clients.get(name) ?? this.recorder.client(name);
-    this.#clients.set(name, known);
-    return known;
+    const recorder = this.#clients.get(name) ?? this.recorder.client(name);
+    this.#clients.set(name, recorder);
+    return recorder;
   }
 
   get revision(): number {
@@ -49,43 +49,51 @@ export class Sample {
   }
 
   /** Applies one log entry without recording a client operation. */
-  apply(body: CommandBody, asking: Asking = {}): AppliedEntry {
-    const { applied, events } = this.driver.apply(body, asking);
+  apply(body: CommandBody, options: ApplyOptions = {}): AppliedEntry {
+    const { applied, events } = this.driver.apply(body, options);
     const { revision } = this;
     if (events.length > 0) this.batches.push({ revision: asRevision(revision), events });
-    const { session = 0, epoch = 0, seq = 0 } = asking;
+    const { session = 0, epoch = 0, seq = 0 } = options;
     const { outcome } = applied!;
-    const asked = { session, epoch, seq, body: toCommand(body, asking).body };
+    const command = { session, epoch, seq, body: toCommand(body, options).body };
     const at = { revision, term: this.driver.term, appliedMs: this.nowMs, time: this.nowMs };
-    const entry = { ...at, ...asked, outcome };
+    const entry = { ...at, ...command, outcome };
     this.entries.push(entry);
     return entry;
   }
 
   /** Records a client's write, with the response arriving 10 ms later. */
-  change(client: string, body: CommandBody, asking: Asking = {}): AppliedEntry {
-    const { session = 0, seq = 0 } = asking;
-    const asked = { type: 'change', body } as const;
-    const { end } = this.client(client).begin(asked, { session, seq, timeoutMs: 1_000 });
+  change(client: string, body: CommandBody, options: ApplyOptions = {}): AppliedEntry {
+    const { session = 0, seq = 0 } = options;
+    const request = { type: 'change', body } as const;
+    const { end } = this.client(client).begin(request, { session, seq, timeoutMs: 1_000 });
     this.nowMs += 5;
-    const entry = this.apply(body, asking);
+    const entry = this.apply(body, options);
     this.nowMs += 5;
-    asking.meanwhile?.();
+    options.beforeResponse?.();
     end({ type: 'outcome', outcome: entry.outcome, revision: entry.revision });
     this.nowMs += 1;
     return entry;
   }
 
   /** Records a client's linearizable read, with the response arriving 10 ms later. */
-  read(client: string, query: Query, told: { readonly isTold?: boolean } = {}): QueryResult {
-    const asked = { type: 'read', query, consistency: 'linearizable' } as const;
-    const terms = { session: 0, seq: 0, timeoutMs: 1_000 };
-    const { end } = this.client(client).begin(asked, terms);
+  read(
+    client: string,
+    query: Query,
+    options: { readonly hasRevision?: boolean } = {},
+  ): QueryResult {
+    const request = { type: 'read', query, consistency: 'linearizable' } as const;
+    const params = { session: 0, seq: 0, timeoutMs: 1_000 };
+    const { end } = this.client(client).begin(request, params);
     this.nowMs += 10;
-    const answer = this.#answer(query);
-    end({ type: 'answer', answer, revision: told.isTold === false ? undefined : this.revision });
+    const response = this.#executeQuery(query);
+    end({
+      type: 'answer',
+      answer: response,
+      revision: options.hasRevision === false ? undefined : this.revision,
+    });
     this.nowMs += 1;
-    return answer;
+    return response;
   }
 
   open(client: string, options: Parameters<typeof openBody>[0] = {}): number {
@@ -101,20 +109,20 @@ export class Sample {
    * Starts a recorded watch. `deliverEvents()` delivers all events since its start, followed by a
    * bookmark.
    */
-  watch(client: string, terms: Omit<WatchTerms, 'session'> & { readonly session?: number }) {
-    const watch = this.client(client).watch({ session: 0, ...terms });
-    let from = typeof terms.start === 'number' ? terms.start : 0;
-    if (terms.start === 'snapshot') {
+  watch(client: string, params: Omit<WatchParams, 'session'> & { readonly session?: number }) {
+    const watch = this.client(client).watch({ session: 0, ...params });
+    let from = typeof params.start === 'number' ? params.start : 0;
+    if (params.start === 'snapshot') {
       from = this.revision;
-      watch.snapshot({ revision: from, nodes: this.#nodes(terms), resync: false });
+      watch.snapshot({ revision: from, nodes: this.#nodesInScope(params), resync: false });
     }
     return {
       watch,
       /** Delivers all matching events since the last delivery, then a bookmark. */
-      tell: () => {
+      deliverEvents: () => {
         for (const { revision, events } of this.batches) {
-          const meant = events.filter(({ path }) => isMeant(terms, path));
-          if (revision > from && meant.length > 0) watch.events({ revision, events: meant });
+          const matching = events.filter(({ path }) => isInWatchScope(params, path));
+          if (revision > from && matching.length > 0) watch.events({ revision, events: matching });
         }
         from = this.revision;
         watch.bookmark(from);
@@ -122,24 +130,24 @@ export class Sample {
     };
   }
 
-  history(options: { readonly isBlack?: boolean; readonly healedMs?: number } = {}): History {
-    const made = {
+  history(options: { readonly isBlackBox?: boolean; readonly healedMs?: number } = {}): History {
+    const truth = {
       from: 0,
       to: this.revision,
       base: [],
       batches: this.batches,
-      entries: options.isBlack === true ? undefined : this.entries,
+      entries: options.isBlackBox === true ? undefined : this.entries,
       final: this.driver.tree.subtree('/', ALL).nodes,
     };
-    return this.recorder.history(made, options.healedMs);
+    return this.recorder.history(truth, options.healedMs);
   }
 
-  #nodes({ path, scope }: Pick<WatchTerms, 'path' | 'scope'>) {
+  #nodesInScope({ path, scope }: Pick<WatchParams, 'path' | 'scope'>) {
     const nodes = this.driver.tree.subtree('/', ALL).nodes;
-    return nodes.filter((node) => isMeant({ path, scope }, node.path));
+    return nodes.filter((node) => isInWatchScope({ path, scope }, node.path));
   }
 
-  #answer(query: Query): QueryResult {
+  #executeQuery(query: Query): QueryResult {
     const { tree } = this.driver;
     if (query.type === 'get') return { type: 'node', node: tree.get(query.path) };
     if (query.type !== 'list') throw new Error('not a read that samples make');
@@ -154,7 +162,7 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] };
  * Returns a shallow copy of the history in which `change` has replaced operations, watches or other
  * fields.
  */
-export function broken(history: History, change: (copy: Mutable<History>) => void): History {
+export function mutateHistory(history: History, change: (copy: Mutable<History>) => void): History {
   const copy = { ...history };
   change(copy);
   return copy;
@@ -166,6 +174,8 @@ export function withOperation(
   id: number,
   change: Partial<OperationRecord>,
 ): History {
-  const operations = history.operations.map((one) => (one.id === id ? { ...one, ...change } : one));
+  const operations = history.operations.map((operation) =>
+    operation.id === id ? { ...operation, ...change } : operation,
+  );
   return { ...history, operations };
 }

@@ -17,33 +17,36 @@ export const B = asMemberId('b'.repeat(16));
 const NO_CONFIGURATION = { voters: [], learners: [] };
 
 /** Returns a log batch with one entry of the given index, term and content. */
-export function run(first: number, term: number, text = `${first}`): LogBatch {
+export function singleEntryBatch(first: number, term: number, text = `${first}`): LogBatch {
   const bytes = new TextEncoder().encode(text);
-  const place = { first: asIndex(first), term: asTerm(term), time: 0 };
-  return createCommandBatch({ count: 1, offsets: Uint32Array.of(0, bytes.length), bytes }, place);
+  const position = { first: asIndex(first), term: asTerm(term), time: 0 };
+  return createCommandBatch(
+    { count: 1, offsets: Uint32Array.of(0, bytes.length), bytes },
+    position,
+  );
 }
 
 export function hardState(term: number, votedFor?: typeof A): HardState {
   return { term: asTerm(term), votedFor, commitIndex: asIndex(0) };
 }
 
-export function recovered(
+export function recoveredLog(
   runs: readonly LogBatch[],
   changes: Partial<RecoveredLog> = {},
 ): RecoveredLog {
   const base = { index: asIndex(0), term: asTerm(0), configuration: NO_CONFIGURATION };
-  const sound = { damage: undefined, hardStateIntact: true, startsOver: false, cutBytes: 0 };
-  return { base, checkpoint: undefined, runs, hardState: hardState(0), ...sound, ...changes };
+  const undamaged = { damage: undefined, hardStateIntact: true, startsOver: false, cutBytes: 0 };
+  return { base, checkpoint: undefined, runs, hardState: hardState(0), ...undamaged, ...changes };
 }
 
 /** Returns a fake Raft node with only the state that the checkers read. */
-export function raftAt(terms: readonly number[], state: Partial<Raft> = {}): Raft {
+export function fakeRaft(terms: readonly number[], state: Partial<Raft> = {}): Raft {
   const termAt = (index: number) => terms[index - 1];
-  const marks = { term: 1, commitIndex: 0, trimmedIndex: 0, role: 'follower', ...state };
-  return { ...marks, termAt } as unknown as Raft;
+  const fields = { term: 1, commitIndex: 0, trimmedIndex: 0, role: 'follower', ...state };
+  return { ...fields, termAt } as unknown as Raft;
 }
 
-export class Setting {
+export class CheckerFixture {
   readonly problems: string[] = [];
   readonly entries = new EntryRegistry((text) => this.problems.push(text));
   readonly committed = new CommittedLog(this.entries, (text) => this.problems.push(text));
@@ -53,8 +56,8 @@ export class Setting {
   log(name: string): MemberLog {
     const { entries, problem } = this;
     const committedTerm = (index: number) => this.committed.at(index)?.term;
-    const log = new MemberLog({ name, entries, problem, committedTerm });
-    log.opened(recovered([]));
+    const log = new MemberLog({ name, entries, reportViolation: problem, committedTerm });
+    log.opened(recoveredLog([]));
     return log;
   }
 
@@ -62,25 +65,30 @@ export class Setting {
    * Sets up three members, of which `durableCount` have the entries on disk, and lets the first
    * consider them committed.
    */
-  commit(runs: readonly LogBatch[], holders: number): readonly MemberLog[] {
+  commit(runs: readonly LogBatch[], durableCount: number): readonly MemberLog[] {
     const logs = ['r1', 'r2', 'r3'].map((name) => this.log(name));
     for (const [i, log] of logs.entries()) {
       const durable = log.writing({ runs });
-      if (i < holders) durable();
+      if (i < durableCount) durable();
     }
-    this.take('r1', logs[0]!, runs, logs);
+    this.observeCommit('r1', logs[0]!, runs, logs);
     return logs;
   }
 
-  take(name: string, log: MemberLog, runs: readonly LogBatch[], logs: readonly MemberLog[]): void {
+  observeCommit(
+    name: string,
+    log: MemberLog,
+    runs: readonly LogBatch[],
+    logs: readonly MemberLog[],
+  ): void {
     const terms = runs.map(({ term }) => term);
-    const seen = { name, log, comparedIndex: 0 };
-    this.committed.checkCommitted(seen, raftAt(terms, { commitIndex: asIndex(runs.length) }), [
+    const member = { name, log, comparedIndex: 0 };
+    this.committed.checkCommitted(member, fakeRaft(terms, { commitIndex: asIndex(runs.length) }), [
       logs,
     ]);
   }
 
-  get found(): string {
+  get violationText(): string {
     return this.problems.join('\n');
   }
 }

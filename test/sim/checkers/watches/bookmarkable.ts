@@ -2,9 +2,9 @@
  * Checks that a bookmark is sent only after all events up to its revision have been delivered
  * (contract W5).
  */
-import { watchChecker } from './steps.js';
+import { createWatchChecker } from './steps.js';
 
-export const bookmarkable = watchChecker(
+export const bookmarkable = createWatchChecker(
   'bookmarkable',
   'I16 bookmarkable',
   ({ item, position }, { channel, history }) => {
@@ -13,6 +13,8 @@ export const bookmarkable = watchChecker(
       return `received a bookmark at ${item.revision}, beyond the last revision`;
     if (position === undefined) return undefined;
     const missed = channel.between(position, item.revision + 1);
-    return missed && `received a bookmark at ${item.revision}, but missed revision ${missed.revision}`;
+    return (
+      missed && `received a bookmark at ${item.revision}, but missed revision ${missed.revision}`
+    );
   },
 );

@@ -4,14 +4,14 @@
  */
 import type { EventBatch } from '../../../../src/model/event.js';
 import type { History, WatchRecord } from '../history.js';
-import { isMeant } from '../model/equal.js';
-import { count } from '../windows.js';
+import { isInWatchScope } from '../model/equal.js';
+import { countPrefix } from '../windows.js';
 
-const known = new WeakMap<History, Map<string, Channel>>();
+const channelCache = new WeakMap<History, Map<string, Channel>>();
 
-export function channelOf(history: History, watch: WatchRecord): Channel {
-  const channels = known.get(history) ?? new Map<string, Channel>();
-  known.set(history, channels);
+export function getChannel(history: History, watch: WatchRecord): Channel {
+  const channels = channelCache.get(history) ?? new Map<string, Channel>();
+  channelCache.set(history, channels);
   const key = `${watch.scope}:${watch.path}`;
   const channel = channels.get(key) ?? new Channel(history, watch);
   channels.set(key, channel);
@@ -24,11 +24,11 @@ export class Channel {
   readonly #from: number;
   readonly #byRevision: ReadonlyMap<number, EventBatch>;
 
-  constructor({ truth }: History, place: WatchRecord) {
+  constructor({ truth }: History, watch: WatchRecord) {
     this.#from = truth.from;
     this.batches = truth.batches.flatMap(({ revision, events }) => {
-      const meant = events.filter(({ path }) => isMeant(place, path));
-      return meant.length === 0 ? [] : [{ revision, events: meant }];
+      const matchingEvents = events.filter(({ path }) => isInWatchScope(watch, path));
+      return matchingEvents.length === 0 ? [] : [{ revision, events: matchingEvents }];
     });
     this.#byRevision = new Map(this.batches.map((batch) => [batch.revision as number, batch]));
   }
@@ -43,7 +43,7 @@ export class Channel {
    */
   between(after: number, before: number): EventBatch | undefined {
     const position = Math.max(after, this.#from);
-    const next = this.batches[count(this.batches, ({ revision }) => revision <= position)];
+    const next = this.batches[countPrefix(this.batches, ({ revision }) => revision <= position)];
     return next !== undefined && next.revision < before ? next : undefined;
   }
 }

@@ -4,9 +4,9 @@
  * must cause a resync snapshot instead.
  */
 import type { Checker, WatchRecord } from '../history.js';
-import { nameOf } from './steps.js';
+import { describeWatch } from './steps.js';
 
-const REASONS: ReadonlySet<WatchRecord['end']> = new Set([
+const VALID_END_REASONS: ReadonlySet<WatchRecord['end']> = new Set([
   'closed',
   'CLOSED',
   'ABORTED',
@@ -20,5 +20,8 @@ const REASONS: ReadonlySet<WatchRecord['end']> = new Set([
 
 export const watchEnds: Checker = ({ watches }) =>
   watches
-    .filter(({ end }) => end !== undefined && !REASONS.has(end))
-    .map((watch) => ({ rule: 'I17 end', text: `${nameOf(watch)} ended unexpectedly: ${watch.end}` }));
+    .filter(({ end }) => end !== undefined && !VALID_END_REASONS.has(end))
+    .map((watch) => ({
+      rule: 'I17 end',
+      text: `${describeWatch(watch)} ended unexpectedly: ${watch.end}`,
+    }));

@@ -1,10 +1,10 @@
 /** Checks that a watch receives only nodes and events within its path and scope. */
-import { isMeant } from '../model/equal.js';
-import { watchChecker } from './steps.js';
+import { isInWatchScope } from '../model/equal.js';
+import { createWatchChecker } from './steps.js';
 
-export const filter = watchChecker('filter', 'I16 filter', ({ item }, { watch }) => {
-  const shown =
+export const filter = createWatchChecker('filter', 'I16 filter', ({ item }, { watch }) => {
+  const delivered =
     item.type === 'events' ? item.batch.events : item.type === 'snapshot' ? item.nodes : [];
-  const stranger = shown.find(({ path }) => !isMeant(watch, path));
-  return stranger && `received ${stranger.path}, which is out of its scope`;
+  const outOfScope = delivered.find(({ path }) => !isInWatchScope(watch, path));
+  return outOfScope && `received ${outOfScope.path}, which is out of its scope`;
 });

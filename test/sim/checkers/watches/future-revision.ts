@@ -4,18 +4,18 @@
  * the request: the watch may then restart with a resync snapshot (contract W8).
  */
 import type { History, WatchRecord } from '../history.js';
-import { revisionOfItem, watchChecker } from './steps.js';
+import { createWatchChecker, getItemRevision } from './steps.js';
 
-export const futureRevision = watchChecker(
+export const futureRevision = createWatchChecker(
   'futureRevision',
   'I16 future revision',
   ({ item, after }, { watch, history }) => {
     const { start } = watch;
     if (typeof start !== 'number' || item.type === 'stale' || item.type === 'resumed')
       return undefined;
-    const revision = revisionOfItem(item);
+    const revision = getItemRevision(item);
     const isOld = item.type === 'events' ? revision <= start : revision < start;
-    if (!isOld || (after === undefined && newestWhenBegun(watch, history) < start))
+    if (!isOld || (after === undefined && getRevisionAtWatchStart(watch, history) < start))
       return undefined;
     return `started after revision ${start}, but received revision ${revision}`;
   },
@@ -25,9 +25,11 @@ export const futureRevision = watchChecker(
  * Returns the newest revision that any member had applied when the watch made its last request
  * before its first delivery.
  */
-function newestWhenBegun({ items, startMs }: WatchRecord, { truth }: History): number {
-  const first = items.findIndex(({ type }) => type !== 'resumed' && type !== 'stale');
-  const asked = items.slice(0, first).findLast((item) => item.type === 'resumed' && item.revision);
-  const askedMs = asked?.atMs ?? startMs;
-  return truth.entries?.findLast(({ appliedMs }) => appliedMs < askedMs)?.revision ?? 0;
+function getRevisionAtWatchStart({ items, startMs }: WatchRecord, { truth }: History): number {
+  const firstDeliveredIndex = items.findIndex(({ type }) => type !== 'resumed' && type !== 'stale');
+  const lastResume = items
+    .slice(0, firstDeliveredIndex)
+    .findLast((item) => item.type === 'resumed' && item.revision);
+  const requestedAtMs = lastResume?.atMs ?? startMs;
+  return truth.entries?.findLast(({ appliedMs }) => appliedMs < requestedAtMs)?.revision ?? 0;
 }

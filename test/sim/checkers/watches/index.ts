@@ -11,7 +11,7 @@ import { ordered } from './ordered.js';
 import { previousValue } from './previous-value.js';
 import { reliable } from './reliable.js';
 import { resumable } from './resumable.js';
-import { toldAtLast } from './told-at-last.js';
+import { eventualDelivery } from './told-at-last.js';
 import { unique } from './unique.js';
 
 export const WATCH_CHECKERS: readonly Checker[] = [
@@ -27,5 +27,5 @@ export const WATCH_CHECKERS: readonly Checker[] = [
   futureRevision,
   oneOrder,
   watchEnds,
-  toldAtLast,
+  eventualDelivery,
 ];

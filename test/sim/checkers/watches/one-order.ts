@@ -4,26 +4,32 @@
  * watch may run ahead of another.
  */
 import type { Checker, History, OperationRecord, Violation, WatchRecord } from '../history.js';
-import { revisionOf } from '../model/replay.js';
-import { nameOf, revisionOfItem } from './steps.js';
+import { getOperationRevision } from '../model/replay.js';
+import { describeWatch, getItemRevision } from './steps.js';
 
-interface Shown {
+interface Observation {
   readonly place: number;
   /** After this observation, no event up to this revision may be delivered. */
   readonly through: number;
   /** When the request was sent, for a response. Negative infinity for a watch delivery. */
-  readonly askedMs: number;
-  readonly what: string;
+  readonly requestedAtMs: number;
+  readonly description: string;
 }
 
 export const oneOrder: Checker = (history) => {
-  const shown = shownTo(history);
+  const observations = groupObservationsBySession(history);
   return history.watches
     .filter(({ session }) => session !== 0)
-    .flatMap((watch) => problemsOf(watch, shown.get(keyOf(watch)) ?? []));
+    .flatMap((watch) => findViolations(watch, observations.get(getSessionKey(watch)) ?? []));
 };
 
-function keyOf({ client, session }: { readonly client: string; readonly session: number }): string {
+function getSessionKey({
+  client,
+  session,
+}: {
+  readonly client: string;
+  readonly session: number;
+}): string {
   return `${client}/${session}`;
 }
 
@@ -31,22 +37,25 @@ function keyOf({ client, session }: { readonly client: string; readonly session:
  * Returns, for each session, the responses and watch deliveries that its application observed, in
  * order.
  */
-function shownTo({ operations, watches }: History): ReadonlyMap<string, readonly Shown[]> {
-  const bySession = new Map<string, Shown[]>();
-  const add = (key: string, shown: Shown) => {
+function groupObservationsBySession({
+  operations,
+  watches,
+}: History): ReadonlyMap<string, readonly Observation[]> {
+  const bySession = new Map<string, Observation[]>();
+  const add = (key: string, entry: Observation) => {
     const list = bySession.get(key);
-    if (list === undefined) bySession.set(key, [shown]);
-    else list.push(shown);
+    if (list === undefined) bySession.set(key, [entry]);
+    else list.push(entry);
   };
   for (const operation of operations)
-    if (isInOrder(operation)) {
-      const what = `the response to operation ${operation.id}`;
+    if (isOrderedWithWatches(operation)) {
+      const description = `the response to operation ${operation.id}`;
       const { clientOrder } = operation;
-      add(keyOf(operation), {
+      add(getSessionKey(operation), {
         place: clientOrder,
-        through: revisionOf(operation),
-        askedMs: operation.startMs,
-        what,
+        through: getOperationRevision(operation),
+        requestedAtMs: operation.startMs,
+        description,
       });
     }
   for (const watch of watches)
@@ -54,13 +63,13 @@ function shownTo({ operations, watches }: History): ReadonlyMap<string, readonly
       if (item.type === 'events' || item.type === 'snapshot') {
         // Watches receive the same revision one after another, so only earlier revisions must be
         // complete.
-        const through = revisionOfItem(item) - 1;
-        const what = `a delivery to ${nameOf(watch)}`;
-        add(keyOf(watch), {
+        const through = getItemRevision(item) - 1;
+        const description = `a delivery to ${describeWatch(watch)}`;
+        add(getSessionKey(watch), {
           place: item.clientOrder,
           through,
-          askedMs: Number.NEGATIVE_INFINITY,
-          what,
+          requestedAtMs: Number.NEGATIVE_INFINITY,
+          description,
         });
       }
   for (const list of bySession.values()) list.sort((a, b) => a.place - b.place);
@@ -71,9 +80,9 @@ function shownTo({ operations, watches }: History): ReadonlyMap<string, readonly
  * Returns whether an operation's response must be ordered with watch events. Opening or attaching a
  * session is exempt, because it precedes all watches on a connection.
  */
-function isInOrder(operation: OperationRecord): boolean {
+function isOrderedWithWatches(operation: OperationRecord): boolean {
   const { request, session, clientOrder } = operation;
-  if (session === 0 || clientOrder === 0 || revisionOf(operation) === 0) return false;
+  if (session === 0 || clientOrder === 0 || getOperationRevision(operation) === 0) return false;
   if (request.type === 'read') return true;
   return request.body.kind !== 'attachSession' && request.body.kind !== 'openSession';
 }
@@ -82,17 +91,17 @@ function isInOrder(operation: OperationRecord): boolean {
  * Finds the ordering violations of one watch. A watch counts as open from its first item on each
  * connection. For requests that were sent after the watch request, it counts as open even earlier.
  */
-function problemsOf(watch: WatchRecord, shown: readonly Shown[]): Violation[] {
-  const found: Violation[] = [];
+function findViolations(watch: WatchRecord, observations: readonly Observation[]): Violation[] {
+  const violations: Violation[] = [];
   let next = 0;
-  let newest: Shown | undefined;
+  let newest: Observation | undefined;
   let openMs = watch.startMs;
   let isOpen = false;
   for (const item of watch.items) {
-    for (; next < shown.length && shown[next]!.place < item.clientOrder; next++) {
-      const one = shown[next]!;
-      const isAfter = isOpen || one.askedMs > openMs;
-      if (isAfter && one.through > (newest?.through ?? 0)) newest = one;
+    for (; next < observations.length && observations[next]!.place < item.clientOrder; next++) {
+      const observation = observations[next]!;
+      const isAfter = isOpen || observation.requestedAtMs > openMs;
+      if (isAfter && observation.through > (newest?.through ?? 0)) newest = observation;
     }
     // A stale notice goes to all watches, including those that have not started, so it does not
     // open a watch.
@@ -104,8 +113,8 @@ function problemsOf(watch: WatchRecord, shown: readonly Shown[]): Violation[] {
     if (item.type !== 'events' || newest === undefined) continue;
     const { revision } = item.batch;
     if (revision > newest.through) continue;
-    const text = `${nameOf(watch)} received revision ${revision} after ${newest.what}`;
-    found.push({ rule: 'W10 one order', text: `${text}, at ${newest.through} or later` });
+    const text = `${describeWatch(watch)} received revision ${revision} after ${newest.description}`;
+    violations.push({ rule: 'W10 one order', text: `${text}, at ${newest.through} or later` });
   }
-  return found;
+  return violations;
 }

@@ -5,28 +5,28 @@
 import { comparePaths } from '../../../../src/model/path.js';
 import type { History, WatchItem, WatchRecord } from '../history.js';
 import { batchDifference, listDifference } from '../model/equal.js';
-import { replayOf } from '../model/replay.js';
+import { getReplay } from '../model/replay.js';
 import type { Channel } from './channels.js';
-import { type WatchStep, watchChecker } from './steps.js';
+import { createWatchChecker, type WatchStep } from './steps.js';
 
-export const reliable = watchChecker(
+export const reliable = createWatchChecker(
   'reliable',
   'I16 reliable',
   (step, { watch, channel, history }) => {
     const { item } = step;
-    if (item.type === 'snapshot') return snapshotProblem(step, { watch, history });
-    if (item.type === 'events') return eventsProblem(step, item, { channel, history });
+    if (item.type === 'snapshot') return checkSnapshot(step, { watch, history });
+    if (item.type === 'events') return checkEvents(step, item, { channel, history });
     return undefined;
   },
 );
 
-function eventsProblem(
-  { position, isFresh }: WatchStep,
+function checkEvents(
+  { position, awaitsSnapshot }: WatchStep,
   { batch }: WatchItem & { readonly type: 'events' },
   { channel, history }: { readonly channel: Channel; readonly history: History },
 ): string | undefined {
   const { revision, events } = batch;
-  if (isFresh) return `received revision ${revision} before its initial snapshot`;
+  if (awaitsSnapshot) return `received revision ${revision} before its initial snapshot`;
   if (revision <= history.truth.from) return undefined;
   if (revision > history.truth.to) return `received revision ${revision}, beyond the last revision`;
   const missed = position === undefined ? undefined : channel.between(position, revision);
@@ -35,18 +35,20 @@ function eventsProblem(
   return difference && `received wrong events at revision ${revision}: ${difference}`;
 }
 
-function snapshotProblem(
-  { item, isFresh }: WatchStep,
+function checkSnapshot(
+  { item, awaitsSnapshot }: WatchStep,
   { watch, history }: { readonly watch: WatchRecord; readonly history: History },
 ): string | undefined {
   if (item.type !== 'snapshot') return undefined;
   const { revision, nodes, resync } = item;
-  if (!isFresh && !resync) return `received an unrequested snapshot at ${revision} that is not marked as a resync`;
+  if (!awaitsSnapshot && !resync)
+    return `received an unrequested snapshot at ${revision} that is not marked as a resync`;
   if (revision < history.truth.from) return undefined;
-  if (revision > history.truth.to) return `received a snapshot at ${revision}, beyond the last revision`;
-  const { versions } = replayOf(history);
+  if (revision > history.truth.to)
+    return `received a snapshot at ${revision}, beyond the last revision`;
+  const { versions } = getReplay(history);
   const expected = versions.scopeAt(watch, revision).sort((a, b) => comparePaths(a.path, b.path));
-  const shown = [...nodes].sort((a, b) => comparePaths(a.path, b.path));
-  const difference = listDifference(shown, expected);
+  const actual = [...nodes].sort((a, b) => comparePaths(a.path, b.path));
+  const difference = listDifference(actual, expected);
   return difference && `received a wrong snapshot at ${revision}: ${difference}`;
 }

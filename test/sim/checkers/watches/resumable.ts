@@ -3,18 +3,18 @@
  * (contract W6).
  */
 import type { WatchItem } from '../history.js';
-import { revisionOfItem, type WatchStep, watchChecker } from './steps.js';
+import { createWatchChecker, getItemRevision, type WatchStep } from './steps.js';
 
-export const resumable = watchChecker(
+export const resumable = createWatchChecker(
   'resumable',
   'I16 resumable',
-  ({ item, position, isFresh }, { watch, channel }) => {
+  ({ item, position, awaitsSnapshot }, { watch, channel }) => {
     if (item.type !== 'resumed') return undefined;
     if (item.revision === 0) {
-      if (position === undefined || isFresh) return undefined;
-      const next = firstShown(watch.items, item);
+      if (position === undefined || awaitsSnapshot) return undefined;
+      const next = findNextDelivery(watch.items, item);
       if (next === undefined || next.type === 'snapshot') return undefined;
-      return `requested a snapshot, but received revision ${revisionOfItem(next)}`;
+      return `requested a snapshot, but received revision ${getItemRevision(next)}`;
     }
     if (position === undefined) return undefined;
     const missed = channel.between(position, item.revision + 1);
@@ -22,7 +22,7 @@ export const resumable = watchChecker(
   },
 );
 
-function firstShown(
+function findNextDelivery(
   items: readonly WatchItem[],
   resumed: WatchStep['item'],
 ): WatchItem | undefined {

@@ -4,49 +4,49 @@
  */
 import { getClientDeathTimes } from '../deadlines.js';
 import type { Checker, History, Violation, WatchRecord } from '../history.js';
-import { channelOf } from './channels.js';
-import { nameOf, revisionOfItem, stepsOf } from './steps.js';
+import { getChannel } from './channels.js';
+import { describeWatch, getItemRevision, getSteps } from './steps.js';
 
 /**
  * Time allowed for delivery: enough for a reconnect, draining a full buffer and a leader
  * confirmation round, one after another.
  */
-export const WITHIN_MS = 3_000;
+export const DELIVERY_DEADLINE_MS = 3_000;
 
-export const toldAtLast: Checker = (history) => {
+export const eventualDelivery: Checker = (history) => {
   const { healedMs, endMs, watches } = history;
-  if (healedMs === undefined || endMs - healedMs < WITHIN_MS) return [];
-  const newest = newestBefore(history, endMs - WITHIN_MS);
-  const found: Violation[] = [];
+  if (healedMs === undefined || endMs - healedMs < DELIVERY_DEADLINE_MS) return [];
+  const newest = getRevisionAppliedBy(history, endMs - DELIVERY_DEADLINE_MS);
+  const violations: Violation[] = [];
   for (const watch of watches) {
-    if (!isExpectant(watch, history)) continue;
-    const shown = positionOf(watch, history);
-    const missed = channelOf(history, watch).between(shown, newest + 1);
+    if (!shouldReceiveEvents(watch, history)) continue;
+    const deliveredRevision = getDeliveredRevision(watch, history);
+    const missed = getChannel(history, watch).between(deliveredRevision, newest + 1);
     if (missed !== undefined)
-      found.push({
+      violations.push({
         rule: 'I21 told at last',
-        text: `${nameOf(watch)} is at revision ${shown}, and never received revision ${missed.revision}`,
+        text: `${describeWatch(watch)} is at revision ${deliveredRevision}, and never received revision ${missed.revision}`,
       });
   }
-  return found;
+  return violations;
 };
 
 /**
  * Returns the revision up to which the watch claims to have delivered everything. Its start
  * revision counts only if the cluster ever reached it.
  */
-function positionOf(watch: WatchRecord, { truth }: History): number {
+function getDeliveredRevision(watch: WatchRecord, { truth }: History): number {
   const { start, items } = watch;
-  const last = stepsOf(watch).at(-1);
+  const last = getSteps(watch).at(-1);
   const after = last === undefined && typeof start === 'number' ? start : (last?.after ?? 0);
-  const begun = after > truth.to ? 0 : after;
-  return items.reduce((position, item) => Math.max(position, revisionOfItem(item)), begun);
+  const startRevision = after > truth.to ? 0 : after;
+  return items.reduce((position, item) => Math.max(position, getItemRevision(item)), startRevision);
 }
 
-function isExpectant(watch: WatchRecord, history: History): boolean {
+function shouldReceiveEvents(watch: WatchRecord, history: History): boolean {
   const { client, end, isComplete, items, startMs } = watch;
   const { sessions, endMs } = history;
-  if (end !== undefined || !isComplete || endMs - startMs < WITHIN_MS) return false;
+  if (end !== undefined || !isComplete || endMs - startMs < DELIVERY_DEADLINE_MS) return false;
   // The start revision of a watch from `now` is unknown until it has delivered something.
   if (items.length === 0 && watch.start === 'now') return false;
   if (getClientDeathTimes(history).has(client)) return false;
@@ -59,7 +59,7 @@ function isExpectant(watch: WatchRecord, history: History): boolean {
  * Returns the newest revision that was applied by the given time, or 0 if the ground truth has no
  * entry timestamps.
  */
-export function newestBefore({ truth }: Pick<History, 'truth'>, ms: number): number {
+export function getRevisionAppliedBy({ truth }: Pick<History, 'truth'>, ms: number): number {
   return (truth.entries ?? []).reduce(
     (newest, { revision, appliedMs }) => (appliedMs <= ms ? Math.max(newest, revision) : newest),
     0,

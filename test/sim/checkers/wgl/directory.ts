@@ -9,7 +9,7 @@ import type { NodeKind, TreeNode } from '../../../../src/model/node.js';
 import type { Outcome } from '../../../../src/model/outcome.js';
 import { isWithin, parentPath } from '../../../../src/model/path.js';
 import type { Query, QueryResult } from '../../../../src/server/query.js';
-import { type SearchState, type Step, scatter } from './search.js';
+import { mixHash, type SearchState, type Step } from './search.js';
 
 export interface Entry {
   readonly data: string;
@@ -18,7 +18,7 @@ export interface Entry {
   readonly kind: NodeKind;
 }
 
-export type Act =
+export type ModelAction =
   | {
       readonly type: 'change';
       readonly operations: readonly TransactOperation[];
@@ -32,64 +32,65 @@ export type Act =
   | { readonly type: 'end' };
 
 export interface DirectoryStep extends Step {
-  readonly act: Act;
+  readonly action: ModelAction;
   readonly session: number;
   /** The result or error code that the client observed, or undefined if it got no response. */
-  readonly seen: Outcome | QueryResult | string | undefined;
+  readonly observed: Outcome | QueryResult | string | undefined;
 }
 
 type Undo = () => void;
 
-export interface Beginning {
+export interface InitialState {
   /** The initial children of the modeled directories. */
   readonly nodes: readonly TreeNode[];
   /** The number of children ever created under each directory. */
-  readonly creates: ReadonlyMap<string, number>;
+  readonly createCounts: ReadonlyMap<string, number>;
   /** Looks up a node outside the modeled directories. Such nodes do not change. */
-  readonly fixed: (path: string) => TreeNode | undefined;
+  readonly getFixedNode: (path: string) => TreeNode | undefined;
 }
 
-export class Directories implements SearchState<DirectoryStep> {
+export class DirectoryModel implements SearchState<DirectoryStep> {
   high = 0;
   low = 0;
   readonly #entries = new Map<string, Entry>();
   readonly #children = new Map<string, Set<string>>();
-  readonly #creates: Map<string, number>;
-  readonly #elsewhere: Beginning['fixed'];
+  readonly #createCounts: Map<string, number>;
+  readonly #getOutsideNode: InitialState['getFixedNode'];
   #undo: Undo[] = [];
 
-  constructor({ nodes, creates, fixed }: Beginning) {
-    this.#elsewhere = fixed;
-    this.#creates = new Map(creates);
+  constructor({ nodes, createCounts, getFixedNode }: InitialState) {
+    this.#getOutsideNode = getFixedNode;
+    this.#createCounts = new Map(createCounts);
     for (const { path, data, stat } of nodes) {
       const { version, owner, kind } = stat;
-      this.#put(path, { data: latin(data), version, owner, kind });
+      this.#put(path, { data: toLatin1(data), version, owner, kind });
     }
   }
 
   apply(step: DirectoryStep): Undo | undefined {
     this.#undo = [];
-    const isFitting = this.#act(step);
+    const isConsistent = this.#applyAction(step);
     const undo = this.#undo;
     this.#undo = [];
-    const takeBack = () => {
+    const rollBack = () => {
       for (let i = undo.length - 1; i >= 0; i--) undo[i]!();
     };
-    if (isFitting) return takeBack;
-    takeBack();
+    if (isConsistent) return rollBack;
+    rollBack();
     return undefined;
   }
 
-  #act(step: DirectoryStep): boolean {
-    const { act, seen, session } = step;
-    if (act.type === 'end') this.#end(session);
-    if (act.type === 'reap') return this.#reap(act.path);
-    if (act.type === 'change') return this.#change(act, step);
-    if (act.type === 'clear') return this.#clear(act.path, seen as Outcome | string | undefined);
-    return act.type === 'end' || this.#isAnswer(act.query, seen as QueryResult);
+  #applyAction(step: DirectoryStep): boolean {
+    const { action, observed, session } = step;
+    if (action.type === 'end') this.#endSession(session);
+    if (action.type === 'reap') return this.#reap(action.path);
+    if (action.type === 'change') return this.#change(action, step);
+    if (action.type === 'clear')
+      return this.#clear(action.path, observed as Outcome | string | undefined);
+    return action.type === 'end' || this.#matchesRead(action.query, observed as QueryResult);
   }
 
-  #end(session: number): void {
+  #endSession(session: number): void {
     for (const [path, { owner }] of [...this.#entries])
       if (owner === session) this.#put(path, undefined);
   }
@@ -103,76 +104,84 @@ export class Directories implements SearchState<DirectoryStep> {
   /**
    * Deletes a node and its subtree. Returns whether that is consistent with the observed result.
    */
-  #clear(path: string, seen: Outcome | string | undefined): boolean {
-    const wanted = refusalOf(seen);
-    if (!this.#entries.has(path)) return seen === undefined || wanted === 'NO_NODE';
-    const paths = [...this.#entries.keys()].filter((one) => isWithin(one, path));
-    const isAll =
-      typeof seen !== 'object' || seen.type !== 'removed' || seen.nodes === paths.length;
-    if (wanted !== undefined || !isAll) return false;
-    for (const one of paths) this.#put(one, undefined);
+  #clear(path: string, observed: Outcome | string | undefined): boolean {
+    const observedErrorCode = getRejectionCode(observed);
+    if (!this.#entries.has(path)) return observed === undefined || observedErrorCode === 'NO_NODE';
+    const paths = [...this.#entries.keys()].filter((descendant) => isWithin(descendant, path));
+    const isCountCorrect =
+      typeof observed !== 'object' ||
+      observed.type !== 'removed' ||
+      observed.nodes === paths.length;
+    if (observedErrorCode !== undefined || !isCountCorrect) return false;
+    for (const descendant of paths) this.#put(descendant, undefined);
     return true;
   }
 
-  #change({ operations, guards }: Act & { type: 'change' }, step: DirectoryStep): boolean {
-    const wanted = refusalOf(step.seen);
+  #change({ operations, guards }: ModelAction & { type: 'change' }, step: DirectoryStep): boolean {
+    const observedErrorCode = getRejectionCode(step.observed);
     // The model has no revisions, so it cannot evaluate the revision conditions of a guard.
-    const isHeld = guards.every((guard) => this.#holds(guard));
-    if (!isHeld) return wanted === undefined ? step.seen === undefined : wanted === 'GUARD_FAILED';
-    if (wanted === 'GUARD_FAILED') return guards.some(hasRevision);
-    const results = resultsOf(step.seen);
-    const begun = this.#undo.length;
+    const guardsHold = guards.every((guard) => this.#holds(guard));
+    if (!guardsHold)
+      return observedErrorCode === undefined
+        ? step.observed === undefined
+        : observedErrorCode === 'GUARD_FAILED';
+    if (observedErrorCode === 'GUARD_FAILED') return guards.some(hasRevision);
+    const results = getOperationResults(step.observed);
+    const undoMark = this.#undo.length;
     for (const [i, operation] of operations.entries()) {
-      const code = this.#operate(operation, { session: step.session, seen: results?.[i] });
+      const code = this.#applyOperation(operation, {
+        session: step.session,
+        observed: results?.[i],
+      });
       if (code === undefined) continue;
-      for (; this.#undo.length > begun; ) this.#undo.pop()!();
-      return code === 'differs' ? false : step.seen === undefined || code === wanted;
+      for (; this.#undo.length > undoMark; ) this.#undo.pop()!();
+      return code === 'differs' ? false : step.observed === undefined || code === observedErrorCode;
     }
-    return wanted === undefined;
+    return observedErrorCode === undefined;
   }
 
   /**
    * Applies one operation. Returns its error code, `differs` if it contradicts the observed result,
    * or undefined on success.
    */
-  #operate(
+  #applyOperation(
     operation: TransactOperation,
-    of: { readonly session: number; readonly seen: Outcome | undefined },
+    context: { readonly session: number; readonly observed: Outcome | undefined },
   ): string | undefined {
-    if (operation.kind === 'create') return this.#create(operation, of);
+    if (operation.kind === 'create') return this.#create(operation, context);
     const entry = this.#entries.get(operation.path);
     if (entry === undefined) return 'NO_NODE';
     if (operation.version !== -1 && operation.version !== entry.version) return 'BAD_VERSION';
     if (operation.kind === 'check') return undefined;
     return operation.kind === 'set'
-      ? this.#set(operation, entry, of.seen)
+      ? this.#set(operation, entry, context.observed)
       : this.#delete(operation.path);
   }
 
   #create(
     body: Create,
-    { session, seen }: { readonly session: number; readonly seen: Outcome | undefined },
+    { session, observed }: { readonly session: number; readonly observed: Outcome | undefined },
   ): string | undefined {
     const parent = parentPath(body.path) ?? '/';
-    const above = this.#entries.get(parent) ?? this.#fixed(parent);
-    if (above === undefined) return 'NO_PARENT';
-    const count = this.#creates.get(parent) ?? 0;
+    const parentEntry = this.#entries.get(parent) ?? this.#getFixedEntry(parent);
+    if (parentEntry === undefined) return 'NO_PARENT';
+    const count = this.#createCounts.get(parent) ?? 0;
     const path = body.sequential ? `${body.path}${`${count}`.padStart(10, '0')}` : body.path;
     if (this.#entries.has(path)) return 'NODE_EXISTS';
-    if (above.kind === 'ephemeral') return 'NO_CHILDREN_FOR_EPHEMERALS';
-    if (seen?.type === 'created' && seen.path !== path) return 'differs';
+    if (parentEntry.kind === 'ephemeral') return 'NO_CHILDREN_FOR_EPHEMERALS';
+    if (observed?.type === 'created' && observed.path !== path) return 'differs';
     const kind = body.nodeKind;
     const owner = kind === 'ephemeral' ? session : 0;
-    this.#put(path, { data: latin(body.data), version: 0, owner, kind });
-    this.#count(parent, count + 1);
-    if (this.#creates.has(path)) this.#count(path, 0);
+    this.#put(path, { data: toLatin1(body.data), version: 0, owner, kind });
+    this.#setCreateCount(parent, count + 1);
+    if (this.#createCounts.has(path)) this.#setCreateCount(path, 0);
     return undefined;
   }
 
-  #set({ path, data }: SetData, entry: Entry, seen: Outcome | undefined): string | undefined {
+  #set({ path, data }: SetData, entry: Entry, observed: Outcome | undefined): string | undefined {
     const version = entry.version + 1;
-    if (seen?.type === 'set' && seen.stat.version !== version) return 'differs';
-    this.#put(path, { ...entry, data: latin(data), version });
+    if (observed?.type === 'set' && observed.stat.version !== version) return 'differs';
+    this.#put(path, { ...entry, data: toLatin1(data), version });
     return undefined;
   }
 
@@ -188,30 +197,32 @@ export class Directories implements SearchState<DirectoryStep> {
     if (exists !== undefined && exists !== (entry !== undefined)) return false;
     if (version !== undefined && version !== entry?.version) return false;
     if (owner !== undefined && owner !== entry?.owner) return false;
-    if (data !== undefined && latin(data) !== entry?.data) return false;
+    if (data !== undefined && toLatin1(data) !== entry?.data) return false;
     return entry !== undefined || !hasRevision(guard);
   }
 
-  #isAnswer(query: Query, seen: QueryResult): boolean {
-    if (query.type === 'get' && seen.type === 'node')
-      return this.#isEntry(query.path, seen.node, true);
-    if (query.type !== 'list' || seen.type !== 'nodes') return true;
-    const top = this.#entries.get(query.path) ?? this.#fixed(query.path);
-    if (seen.nodes === undefined || top === undefined) return seen.nodes === top;
+  #matchesRead(query: Query, observed: QueryResult): boolean {
+    if (query.type === 'get' && observed.type === 'node')
+      return this.#matchesEntry(query.path, observed.node, true);
+    if (query.type !== 'list' || observed.type !== 'nodes') return true;
+    const directory = this.#entries.get(query.path) ?? this.#getFixedEntry(query.path);
+    if (observed.nodes === undefined || directory === undefined)
+      return observed.nodes === directory;
     const children = this.#children.get(query.path) ?? new Set();
-    if (children.size !== seen.nodes.length) return false;
-    return seen.nodes.every((node) => this.#isEntry(node.path, node, query.withData));
+    if (children.size !== observed.nodes.length) return false;
+    return observed.nodes.every((node) => this.#matchesEntry(node.path, node, query.withData));
   }
 
-  #isEntry(path: string, seen: TreeNode | undefined, withData: boolean): boolean {
+  #matchesEntry(path: string, observed: TreeNode | undefined, withData: boolean): boolean {
     const entry = this.#entries.get(path);
-    if (entry === undefined || seen === undefined) return entry === seen;
-    if (entry.version !== seen.stat.version || entry.owner !== seen.stat.owner) return false;
-    return !withData || entry.data === latin(seen.data);
+    if (entry === undefined || observed === undefined) return entry === observed;
+    if (entry.version !== observed.stat.version || entry.owner !== observed.stat.owner)
+      return false;
+    return !withData || entry.data === toLatin1(observed.data);
   }
 
-  #fixed(path: string): Entry | undefined {
-    const node = this.#elsewhere(path);
+  #getFixedEntry(path: string): Entry | undefined {
+    const node = this.#getOutsideNode(path);
     return node && { data: '', version: 0, owner: 0, kind: node.stat.kind };
   }
 
@@ -223,7 +234,7 @@ export class Directories implements SearchState<DirectoryStep> {
 
   #replace(path: string, entry: Entry | undefined): void {
     const before = this.#entries.get(path);
-    if (before !== undefined) this.#toggle(factOf(path, before));
+    if (before !== undefined) this.#toggleHash(toHashInput(path, before));
     const siblings = this.#siblings(path);
     if (entry === undefined) {
       this.#entries.delete(path);
@@ -232,7 +243,7 @@ export class Directories implements SearchState<DirectoryStep> {
     }
     this.#entries.set(path, entry);
     siblings.add(path);
-    this.#toggle(factOf(path, entry));
+    this.#toggleHash(toHashInput(path, entry));
   }
 
   #siblings(path: string): Set<string> {
@@ -242,36 +253,36 @@ export class Directories implements SearchState<DirectoryStep> {
     return siblings;
   }
 
-  #count(path: string, creates: number): void {
-    const before = this.#creates.get(path) ?? 0;
+  #setCreateCount(path: string, newCount: number): void {
+    const before = this.#createCounts.get(path) ?? 0;
     const change = (from: number, to: number) => {
-      this.#toggle(`${path}#${from}`);
-      this.#toggle(`${path}#${to}`);
-      this.#creates.set(path, to);
+      this.#toggleHash(`${path}#${from}`);
+      this.#toggleHash(`${path}#${to}`);
+      this.#createCounts.set(path, to);
     };
-    this.#undo.push(() => change(creates, before));
-    change(before, creates);
+    this.#undo.push(() => change(newCount, before));
+    change(before, newCount);
   }
 
-  #toggle(fact: string): void {
+  #toggleHash(hashInput: string): void {
     let high = 0x811c9dc5;
     let low = 0x01000193;
-    for (let i = 0; i < fact.length; i++) {
-      const code = fact.charCodeAt(i);
+    for (let i = 0; i < hashInput.length; i++) {
+      const code = hashInput.charCodeAt(i);
       high = Math.imul(high ^ code, 0x01000193);
       low = Math.imul(low + code, 0x85ebca6b);
     }
-    this.high ^= scatter(high);
-    this.low ^= scatter(low);
+    this.high ^= mixHash(high);
+    this.low ^= mixHash(low);
   }
 }
 
-function factOf(path: string, { data, version, owner, kind }: Entry): string {
+function toHashInput(path: string, { data, version, owner, kind }: Entry): string {
   return `${path}=${version}/${owner}/${kind}/${data}`;
 }
 
 /** Decodes bytes as Latin-1, which maps every byte sequence to a distinct string. */
-function latin(data: Uint8Array): string {
+function toLatin1(data: Uint8Array): string {
   return Buffer.from(data.buffer, data.byteOffset, data.byteLength).toString('latin1');
 }
 
@@ -280,12 +291,12 @@ function hasRevision({ createRevision, modifyRevision, childrenRevision }: Guard
 }
 
 /** Returns the error code of an observed result, or undefined if it was not rejected. */
-export function refusalOf(seen: DirectoryStep['seen']): string | undefined {
-  if (typeof seen === 'string') return seen;
-  return seen?.type === 'refused' ? seen.code : undefined;
+export function getRejectionCode(observed: DirectoryStep['observed']): string | undefined {
+  if (typeof observed === 'string') return observed;
+  return observed?.type === 'refused' ? observed.code : undefined;
 }
 
-function resultsOf(seen: DirectoryStep['seen']): readonly Outcome[] | undefined {
-  if (seen === undefined || typeof seen === 'string') return undefined;
-  return seen.type === 'transacted' ? seen.results : [seen as Outcome];
+function getOperationResults(observed: DirectoryStep['observed']): readonly Outcome[] | undefined {
+  if (observed === undefined || typeof observed === 'string') return undefined;
+  return observed.type === 'transacted' ? observed.results : [observed as Outcome];
 }

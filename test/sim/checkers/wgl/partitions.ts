@@ -8,99 +8,120 @@
 import type { CommandBody } from '../../../../src/model/command.js';
 import { parentPath } from '../../../../src/model/path.js';
 import type { History, OperationRecord } from '../history.js';
-import { keyOf } from '../model/model.js';
-import { type Replay, replayOf, revisionOf } from '../model/replay.js';
-import { Directories, type DirectoryStep } from './directory.js';
+import { commandKey } from '../model/model.js';
+import { getOperationRevision, getReplay, type Replay } from '../model/replay.js';
+import { DirectoryModel, type DirectoryStep } from './directory.js';
 import {
-  actOf,
+  type CheckedStep,
   changesNothing,
-  directoriesOf,
-  goesByItself,
-  type Judged,
+  getObservedResult,
+  getTouchedDirectories,
+  isReapable,
+  listReapablePaths,
   makesEphemerals,
-  mortalsOf,
-  readOf,
-  wantedOf,
+  toModelAction,
+  toReadStep,
 } from './steps.js';
 
 export interface Part {
   readonly directories: readonly string[];
   readonly steps: readonly DirectoryStep[];
-  begin(): Directories;
+  createModel(): DirectoryModel;
 }
 
-const KINDS: ReadonlySet<string> = new Set(['create', 'set', 'delete', 'transact', 'deleteTree']);
+const CHECKED_COMMAND_KINDS: ReadonlySet<string> = new Set([
+  'create',
+  'set',
+  'delete',
+  'transact',
+  'deleteTree',
+]);
 
-export function partsOf(history: History): readonly Part[] {
-  return new Cutting(history).parts();
+export function partitionHistory(history: History): readonly Part[] {
+  return new HistoryPartitioner(history).parts();
 }
 
 /** Defaults for a step that no client observed, and that may not have happened at all. */
-const NEVER = { endMs: Infinity, isOptional: true, chain: 0, index: 0, seen: undefined } as const;
+const OPTIONAL_STEP_DEFAULTS = {
+  endMs: Infinity,
+  isOptional: true,
+  chain: 0,
+  index: 0,
+  observed: undefined,
+} as const;
 /**
  * Offset for the negative IDs of reap steps, so that they do not collide with those of session end
  * steps.
  */
-const REAP_IDS = 1_000_000_000;
+const REAP_ID_OFFSET = 1_000_000_000;
 
-class Cutting {
+class HistoryPartitioner {
   readonly #history: History;
   readonly #replay: Replay;
   /** The revision of the state before the first recorded write. */
   readonly #from: number;
   /** When the starting revision was applied. */
   readonly #fromMs: number;
-  readonly #groups = new Groups();
+  readonly #groups = new UnionFind();
   readonly #skipped = new Set<string>();
   readonly #chains = new Map<string, number>();
-  readonly #repeats = new Set<string>();
+  readonly #seenRequestKeys = new Set<string>();
   #applied: ReadonlyMap<string, number[]> | undefined;
 
   constructor(history: History) {
     this.#history = history;
-    this.#replay = replayOf(history);
+    this.#replay = getReplay(history);
     const changes = history.operations.filter(({ request }) => request.type === 'change');
-    const applied = appliedOf(history, this.#replay);
-    const revisions = changes.flatMap((one) => firstOf(one, applied) ?? []);
+    const applied = indexAppliedRevisions(history, this.#replay);
+    const revisions = changes.flatMap((item) => getFirstAppliedRevision(item, applied) ?? []);
     this.#from = Math.min(history.truth.to + 1, ...revisions) - 1;
     const last = history.truth.entries?.findLast(({ revision }) => revision <= this.#from);
     this.#fromMs = last?.appliedMs ?? 0;
   }
 
   parts(): readonly Part[] {
-    const judged = this.#history.operations.flatMap((operation) => this.#judged(operation) ?? []);
-    for (const { directories } of judged)
+    const checked = this.#history.operations.flatMap(
+      (operation) => this.#toCheckedStep(operation) ?? [],
+    );
+    for (const { directories } of checked)
       for (const path of directories) this.#groups.join(directories[0]!, path);
-    this.#skipForeign();
-    for (const path of this.#groups.all()) if (!this.#isFixed(path)) this.#joinAbove(path);
-    const byGroup = new Map<string, Judged[]>();
-    for (const one of judged) {
-      const group = this.#groups.of(one.directories[0]!);
+    this.#skipUnrecordedChanges();
+    for (const path of this.#groups.all()) if (!this.#isFixed(path)) this.#joinWithParent(path);
+    const byGroup = new Map<string, CheckedStep[]>();
+    for (const item of checked) {
+      const group = this.#groups.find(item.directories[0]!);
       const steps = byGroup.get(group);
-      if (steps === undefined) byGroup.set(group, [one]);
-      else steps.push(one);
+      if (steps === undefined) byGroup.set(group, [item]);
+      else steps.push(item);
     }
-    return [...byGroup].flatMap(([group, steps]) => this.#part(group, steps) ?? []);
+    return [...byGroup].flatMap(([group, steps]) => this.#buildPart(group, steps) ?? []);
   }
 
-  #part(group: string, judged: readonly Judged[]): Part | undefined {
-    const directories = this.#groups.all().filter((path) => this.#groups.of(path) === group);
+  #buildPart(group: string, checked: readonly CheckedStep[]): Part | undefined {
+    const directories = this.#groups.all().filter((path) => this.#groups.find(path) === group);
     if (directories.some((path) => this.#isSkipped(path))) return undefined;
-    const within = new Set(directories);
+    const directorySet = new Set(directories);
     const { versions } = this.#replay;
-    const at = this.#from;
-    const isInside = (path: string) => within.has(parentPath(path) ?? '');
-    const steps = judged.map(({ step }) => step);
+    const startRevision = this.#from;
+    const isInside = (path: string) => directorySet.has(parentPath(path) ?? '');
+    const steps = checked.map(({ step }) => step);
     return {
       directories,
-      steps: [...steps, ...this.#ends(steps, within), ...this.#reaps(steps, within)],
-      begin: () =>
-        new Directories({
-          nodes: directories.flatMap((path) => versions.childrenAt(path, at)),
-          creates: new Map(
-            directories.map((path) => [path, versions.at(path, at)?.stat.createCount ?? 0]),
+      steps: [
+        ...steps,
+        ...this.#createSessionEndSteps(steps, directorySet),
+        ...this.#createReapSteps(steps, directorySet),
+      ],
+      createModel: () =>
+        new DirectoryModel({
+          nodes: directories.flatMap((path) => versions.childrenAt(path, startRevision)),
+          createCounts: new Map(
+            directories.map((path) => [
+              path,
+              versions.at(path, startRevision)?.stat.createCount ?? 0,
+            ]),
           ),
-          fixed: (path) => (isInside(path) ? undefined : versions.at(path, at)),
+          getFixedNode: (path) => (isInside(path) ? undefined : versions.at(path, startRevision)),
         }),
     };
   }
@@ -109,17 +130,24 @@ class Cutting {
    * Creates an optional end step for each session that owned a node in this part, because it may
    * have ended at any time.
    */
-  #ends(steps: readonly DirectoryStep[], within: ReadonlySet<string>): DirectoryStep[] {
+  #createSessionEndSteps(
+    steps: readonly DirectoryStep[],
+    directorySet: ReadonlySet<string>,
+  ): DirectoryStep[] {
     const owners = new Set(steps.filter(makesEphemerals).map(({ session }) => session));
-    const here = [...within].flatMap((path) => this.#replay.versions.childrenAt(path, this.#from));
-    for (const { stat } of here) if (stat.owner !== 0) owners.add(stat.owner);
-    const known = new Map(this.#history.sessions.map((one) => [one.session, one.openedMs]));
+    const initialNodes = [...directorySet].flatMap((path) =>
+      this.#replay.versions.childrenAt(path, this.#from),
+    );
+    for (const { stat } of initialNodes) if (stat.owner !== 0) owners.add(stat.owner);
+    const openedMsBySession = new Map(
+      this.#history.sessions.map((item) => [item.session, item.openedMs]),
+    );
     return [...owners].map((session) => ({
-      ...NEVER,
+      ...OPTIONAL_STEP_DEFAULTS,
       id: -session,
       session,
-      startMs: known.get(session) ?? 0,
-      act: { type: 'end' },
+      startMs: openedMsBySession.get(session) ?? 0,
+      action: { type: 'end' },
       hint: this.#replay.ended.get(session)?.revision ?? Infinity,
     }));
   }
@@ -128,69 +156,75 @@ class Cutting {
    * Creates an optional reap step for each container or TTL node, once for every time that it may
    * have been created.
    */
-  #reaps(steps: readonly DirectoryStep[], within: ReadonlySet<string>): DirectoryStep[] {
-    const here = [...within].flatMap((path) => this.#replay.versions.childrenAt(path, this.#from));
-    const standing = here.filter(({ stat }) => goesByItself(stat.kind));
-    const mortal = standing.map(({ path }) => ({ path, startMs: 0 }));
+  #createReapSteps(
+    steps: readonly DirectoryStep[],
+    directorySet: ReadonlySet<string>,
+  ): DirectoryStep[] {
+    const initialNodes = [...directorySet].flatMap((path) =>
+      this.#replay.versions.childrenAt(path, this.#from),
+    );
+    const reapableNodes = initialNodes.filter(({ stat }) => isReapable(stat.kind));
+    const reapCandidates = reapableNodes.map(({ path }) => ({ path, startMs: 0 }));
     for (const step of steps)
-      for (const path of mortalsOf(step)) mortal.push({ path, startMs: step.startMs });
-    const reaped = this.#reapedWithin(within);
-    return mortal.map(({ path, startMs }, i) => ({
-      ...NEVER,
-      id: -(REAP_IDS + i),
+      for (const path of listReapablePaths(step))
+        reapCandidates.push({ path, startMs: step.startMs });
+    const reaped = this.#getReapRevisions(directorySet);
+    return reapCandidates.map(({ path, startMs }, i) => ({
+      ...OPTIONAL_STEP_DEFAULTS,
+      id: -(REAP_ID_OFFSET + i),
       session: 0,
       startMs,
-      act: { type: 'reap', path },
+      action: { type: 'reap', path },
       hint: reaped.get(path)?.shift() ?? Infinity,
     }));
   }
 
   /** Returns the revisions at which each path in these directories was reaped. */
-  #reapedWithin(within: ReadonlySet<string>): ReadonlyMap<string, number[]> {
+  #getReapRevisions(directorySet: ReadonlySet<string>): ReadonlyMap<string, number[]> {
     const reaped = new Map<string, number[]>();
     for (const { revision, events } of this.#history.truth.batches)
       for (const { path, cause } of events) {
-        if (cause !== 'reap' || !within.has(parentPath(path) ?? '')) continue;
+        if (cause !== 'reap' || !directorySet.has(parentPath(path) ?? '')) continue;
         reaped.set(path, [...(reaped.get(path) ?? []), revision]);
       }
     return reaped;
   }
 
-  #judged(operation: OperationRecord): Judged | undefined {
+  #toCheckedStep(operation: OperationRecord): CheckedStep | undefined {
     const { request } = operation;
-    const judged =
-      request.type === 'read' ? readOf(operation) : this.#changeOf(operation, request.body);
-    if (judged === undefined || judged.directories.includes('')) return undefined;
+    const checked =
+      request.type === 'read' ? toReadStep(operation) : this.#toWriteStep(operation, request.body);
+    if (checked === undefined || checked.directories.includes('')) return undefined;
     // Skip an early read or rejected write, because it may have observed a state from before the
     // unrecorded setup writes.
-    const isEarly = operation.startMs < this.#fromMs && changesNothing(judged.step);
-    return isEarly ? undefined : judged;
+    const isEarly = operation.startMs < this.#fromMs && changesNothing(checked.step);
+    return isEarly ? undefined : checked;
   }
 
-  #changeOf(operation: OperationRecord, body: CommandBody): Judged | undefined {
-    if (!KINDS.has(body.kind) || this.#isRepeat(operation)) return undefined;
-    const seen = wantedOf(operation);
-    if (seen === 'nothing') return undefined;
+  #toWriteStep(operation: OperationRecord, body: CommandBody): CheckedStep | undefined {
+    if (!CHECKED_COMMAND_KINDS.has(body.kind) || this.#isRepeat(operation)) return undefined;
+    const observed = getObservedResult(operation);
+    if (observed === 'nothing') return undefined;
     const { id, session, startMs, endMs } = operation;
-    const isOptional = seen === undefined;
+    const isOptional = observed === undefined;
     const times = { startMs, endMs: isOptional ? Infinity : endMs!, isOptional };
-    const act = actOf(body);
-    const chain = this.#chainOf(operation);
-    const hint = this.#hintOf(operation, body);
-    const step = { id, session, ...times, chain, index: id, act, seen, hint };
-    return { step, directories: directoriesOf(act) };
+    const action = toModelAction(body);
+    const chain = this.#getChainId(operation);
+    const hint = this.#getOrderHint(operation, body);
+    const step = { id, session, ...times, chain, index: id, action, observed, hint };
+    return { step, directories: getTouchedDirectories(action) };
   }
 
   /**
    * Returns the revision at which a write was probably applied: the one in its response, or else
    * the one in the ground truth.
    */
-  #hintOf(operation: OperationRecord, body: CommandBody): number {
+  #getOrderHint(operation: OperationRecord, body: CommandBody): number {
     const { session, seq } = operation;
-    const revision = revisionOf(operation);
+    const revision = getOperationRevision(operation);
     if (revision > 0) return revision;
-    this.#applied ??= appliedOf(this.#history, this.#replay);
-    const key = seq > 0 ? `${session}/${seq}` : keyOf(body);
+    this.#applied ??= indexAppliedRevisions(this.#history, this.#replay);
+    const key = seq > 0 ? `${session}/${seq}` : commandKey(body);
     return this.#applied.get(key)?.shift() ?? Infinity;
   }
 
@@ -198,7 +232,7 @@ class Cutting {
    * Returns the ID of the operation's ordering chain, one per session, because a session's writes
    * apply in request order.
    */
-  #chainOf({ client, session, seq }: OperationRecord): number {
+  #getChainId({ client, session, seq }: OperationRecord): number {
     if (seq === 0) return 0;
     const key = `${client}/${session}`;
     const chain = this.#chains.get(key) ?? this.#chains.size + 1;
@@ -209,8 +243,8 @@ class Cutting {
   #isRepeat({ session, seq }: OperationRecord): boolean {
     const key = `${session}/${seq}`;
     if (seq === 0) return false;
-    const isKnown = this.#repeats.has(key);
-    this.#repeats.add(key);
+    const isKnown = this.#seenRequestKeys.has(key);
+    this.#seenRequestKeys.add(key);
     return isKnown;
   }
 
@@ -218,15 +252,15 @@ class Cutting {
    * Excludes directories that were changed by unrecorded clients, operators, takeovers or
    * registrations.
    */
-  #skipForeign(): void {
-    const own = ownOf(this.#history.operations);
+  #skipUnrecordedChanges(): void {
+    const clientWrites = collectClientWrites(this.#history.operations);
     for (const { revision, events } of this.#history.truth.batches) {
       if (revision <= this.#from) continue;
       for (const { type, path, data, cause, stat } of events) {
         const parent = parentPath(path) ?? '';
-        const isUpkeep = cause === 'operator' || cause === 'takeover';
-        const isStrange = type !== 'deleted' && !isOwn(own, path, data);
-        if (isUpkeep || isStrange || stat.incarnation > 0) this.#skipped.add(parent);
+        const isOperatorOrTakeover = cause === 'operator' || cause === 'takeover';
+        const isUnrecorded = type !== 'deleted' && !isClientWrite(clientWrites, path, data);
+        if (isOperatorOrTakeover || isUnrecorded || stat.incarnation > 0) this.#skipped.add(parent);
       }
     }
   }
@@ -245,11 +279,11 @@ class Cutting {
     return true;
   }
 
-  #joinAbove(path: string): void {
+  #joinWithParent(path: string): void {
     const parent = parentPath(path)!;
     const isKnown = this.#groups.has(parent);
     this.#groups.join(path, parent);
-    if (!isKnown && !this.#isFixed(parent)) this.#joinAbove(parent);
+    if (!isKnown && !this.#isFixed(parent)) this.#joinWithParent(parent);
   }
 }
 
@@ -257,12 +291,15 @@ class Cutting {
  * Indexes the revisions of successful writes in the ground truth, both by session and sequence
  * number and by content.
  */
-function appliedOf({ truth }: History, { decided }: Replay): ReadonlyMap<string, number[]> {
+function indexAppliedRevisions(
+  { truth }: History,
+  { decided }: Replay,
+): ReadonlyMap<string, number[]> {
   const applied = new Map<string, number[]>();
   for (const { session, seq, body, revision, outcome } of truth.entries ?? []) {
     if (!decided.has(revision) || outcome.type === 'refused') continue;
     // Index by content too, because some clients do not know their sequence numbers.
-    const keys = seq > 0 ? [`${session}/${seq}`, keyOf(body)] : [keyOf(body)];
+    const keys = seq > 0 ? [`${session}/${seq}`, commandKey(body)] : [commandKey(body)];
     for (const key of keys) applied.set(key, [...(applied.get(key) ?? []), revision]);
   }
   return applied;
@@ -272,61 +309,62 @@ function appliedOf({ truth }: History, { decided }: Replay): ReadonlyMap<string,
  * Returns the revision at which an operation was first applied, if any, even if its client got no
  * response.
  */
-function firstOf(
+function getFirstAppliedRevision(
   operation: OperationRecord,
   applied: ReadonlyMap<string, readonly number[]>,
 ): number | undefined {
   const { request, session, seq } = operation;
-  const revision = revisionOf(operation);
+  const revision = getOperationRevision(operation);
   if (revision > 0 || request.type !== 'change') return revision || undefined;
-  return applied.get(seq > 0 ? `${session}/${seq}` : keyOf(request.body))?.[0];
+  return applied.get(seq > 0 ? `${session}/${seq}` : commandKey(request.body))?.[0];
 }
 
 /** Union-find structure that groups the directories which must be checked together. */
-class Groups {
-  readonly #above = new Map<string, string>();
+class UnionFind {
+  readonly #parents = new Map<string, string>();
 
   has(path: string): boolean {
-    return this.#above.has(path);
+    return this.#parents.has(path);
   }
 
   all(): readonly string[] {
-    return [...this.#above.keys()];
+    return [...this.#parents.keys()];
   }
 
-  of(path: string): string {
-    const above = this.#above.get(path);
-    if (above === undefined) this.#above.set(path, path);
-    return above === undefined || above === path ? path : this.of(above);
+  find(path: string): string {
+    const parent = this.#parents.get(path);
+    if (parent === undefined) this.#parents.set(path, path);
+    return parent === undefined || parent === path ? path : this.find(parent);
   }
 
   join(a: string, b: string): void {
-    this.#above.set(this.of(a), this.of(b));
+    this.#parents.set(this.find(a), this.find(b));
   }
 }
 
 /** Returns every path and data pair that recorded clients may have written. */
-function ownOf(operations: readonly OperationRecord[]): ReadonlySet<string> {
-  const own = new Set<string>();
+function collectClientWrites(operations: readonly OperationRecord[]): ReadonlySet<string> {
+  const clientWrites = new Set<string>();
   for (const { request } of operations) {
     if (request.type !== 'change') continue;
     const { body } = request;
     const written = body.kind === 'transact' ? body.operations : [body];
-    for (const one of written)
-      if (one.kind === 'create' || one.kind === 'set') own.add(`${one.path}=${textOf(one.data)}`);
+    for (const item of written)
+      if (item.kind === 'create' || item.kind === 'set')
+        clientWrites.add(`${item.path}=${toLatin1(item.data)}`);
   }
-  return own;
+  return clientWrites;
 }
 
 /**
  * Returns whether a recorded client wrote this path and data, allowing for the ten-digit suffix of
  * a sequential node.
  */
-function isOwn(own: ReadonlySet<string>, path: string, data: Uint8Array): boolean {
-  const text = textOf(data);
-  return own.has(`${path}=${text}`) || own.has(`${path.slice(0, -10)}=${text}`);
+function isClientWrite(clientWrites: ReadonlySet<string>, path: string, data: Uint8Array): boolean {
+  const text = toLatin1(data);
+  return clientWrites.has(`${path}=${text}`) || clientWrites.has(`${path.slice(0, -10)}=${text}`);
 }
 
-function textOf(data: Uint8Array): string {
+function toLatin1(data: Uint8Array): string {
   return Buffer.from(data.buffer, data.byteOffset, data.byteLength).toString('latin1');
 }

@@ -39,7 +39,7 @@ export interface SearchState<S extends Step> {
   readonly low: number;
 }
 
-export type Verdict<S extends Step> =
+export type SearchResult<S extends Step> =
   | { readonly type: 'fits' }
   /**
    * No valid order exists, or none was found within the step limit. `stuck` lists the candidates at
@@ -53,18 +53,18 @@ interface Link<S> {
   previous: Link<S> | undefined;
 }
 
-class OutOfSteps extends Error {}
+class StepLimitError extends Error {}
 
 export function search<S extends Step>(
   steps: readonly S[],
   state: SearchState<S>,
   stepsMax: number,
-): Verdict<S> {
-  const run = new Search(steps, state, stepsMax);
+): SearchResult<S> {
+  const searcher = new Search(steps, state, stepsMax);
   try {
-    return run.go() ? { type: 'fits' } : { type: 'violation', stuck: run.stuck };
+    return searcher.explore() ? { type: 'fits' } : { type: 'violation', stuck: searcher.stuck };
   } catch (error) {
-    if (error instanceof OutOfSteps) return { type: 'undecided', stuck: run.stuck };
+    if (error instanceof StepLimitError) return { type: 'undecided', stuck: searcher.stuck };
     throw error;
   }
 }
@@ -73,19 +73,19 @@ class Search<S extends Step> {
   stuck: readonly S[] = [];
   readonly #state: SearchState<S>;
   readonly #head: Link<S>;
-  readonly #tried = new Set<string>();
+  readonly #visited = new Set<string>();
   /** The index of the last completed step in each chain. */
-  readonly #done = new Map<number, number>();
+  readonly #lastIndexByChain = new Map<number, number>();
   #stepsLeft: number;
-  #required: number;
-  #fewest = Infinity;
+  #requiredLeft: number;
+  #fewestRequiredLeft = Infinity;
   #high = 0;
   #low = 0;
 
   constructor(steps: readonly S[], state: SearchState<S>, stepsMax: number) {
     this.#state = state;
     this.#stepsLeft = stepsMax;
-    this.#required = steps.filter(({ isOptional }) => !isOptional).length;
+    this.#requiredLeft = steps.filter(({ isOptional }) => !isOptional).length;
     this.#head = { step: undefined, next: undefined, previous: undefined };
     let last = this.#head;
     for (const step of [...steps].sort((a, b) => a.startMs - b.startMs || a.id - b.id)) {
@@ -94,28 +94,28 @@ class Search<S extends Step> {
     }
   }
 
-  go(): boolean {
-    if (this.#required === 0) return true;
-    if (this.#required < this.#fewest) {
-      this.#fewest = this.#required;
+  explore(): boolean {
+    if (this.#requiredLeft === 0) return true;
+    if (this.#requiredLeft < this.#fewestRequiredLeft) {
+      this.#fewestRequiredLeft = this.#requiredLeft;
       this.stuck = [...this.#candidates()].flatMap(({ step }) => step ?? []);
     }
     const candidates = [...this.#candidates()];
-    const harmless = candidates.find((link) => this.#isHarmless(link, candidates));
-    if (harmless !== undefined) return this.#try(harmless);
+    const readOnlyLink = candidates.find((link) => this.#isReadOnlyFit(link, candidates));
+    if (readOnlyLink !== undefined) return this.#tryStep(readOnlyLink);
     candidates.sort((a, b) => a.step!.hint - b.step!.hint);
-    return candidates.some((link) => this.#try(link));
+    return candidates.some((link) => this.#tryStep(link));
   }
 
   /**
    * Returns whether a step is required, fits the state and does not change it. If any valid order
    * continues from here, one starts with such a step.
    */
-  #isHarmless({ step }: Link<S>, candidates: readonly Link<S>[]): boolean {
+  #isReadOnlyFit({ step }: Link<S>, candidates: readonly Link<S>[]): boolean {
     const { isOptional, chain, index } = step!;
-    const isLate = ({ step: other }: Link<S>) =>
+    const isEarlierInChain = ({ step: other }: Link<S>) =>
       chain !== 0 && other!.chain === chain && other!.index < index;
-    if (isOptional || candidates.some(isLate)) return false;
+    if (isOptional || candidates.some(isEarlierInChain)) return false;
     const { high, low } = this.#state;
     const undo = this.#state.apply(step!);
     const isSame = this.#state.high === high && this.#state.low === low;
@@ -133,7 +133,7 @@ class Search<S extends Step> {
     for (let link = this.#head.next; link !== undefined; link = link.next) {
       const { startMs, endMs, chain, index, isOptional } = link.step!;
       if (startMs > firstEndMs) return;
-      const isNext = chain === 0 || (!blocked.has(chain) && index > this.#doneOf(chain));
+      const isNext = chain === 0 || (!blocked.has(chain) && index > this.#getLastIndex(chain));
       if (isNext) yield link;
       if (isOptional) continue;
       blocked.add(chain);
@@ -141,58 +141,58 @@ class Search<S extends Step> {
     }
   }
 
-  #doneOf(chain: number): number {
-    return this.#done.get(chain) ?? -1;
+  #getLastIndex(chain: number): number {
+    return this.#lastIndexByChain.get(chain) ?? -1;
   }
 
-  #try(link: Link<S>): boolean {
-    if (--this.#stepsLeft < 0) throw new OutOfSteps();
+  #tryStep(link: Link<S>): boolean {
+    if (--this.#stepsLeft < 0) throw new StepLimitError();
     const step = link.step!;
     const undo = this.#state.apply(step);
     if (undo === undefined) return false;
-    const before = this.#doneOf(step.chain);
-    this.#take(link, step.index);
-    const isNew = this.#remember();
-    if (isNew && this.go()) return true;
-    this.#putBack(link, before);
+    const previousIndex = this.#getLastIndex(step.chain);
+    this.#markDone(link, step.index);
+    const isNew = this.#markVisited();
+    if (isNew && this.explore()) return true;
+    this.#unmarkDone(link, previousIndex);
     undo();
     return false;
   }
 
-  #take({ step, next, previous }: Link<S>, index: number): void {
+  #markDone({ step, next, previous }: Link<S>, index: number): void {
     const { id, chain, isOptional } = step!;
     previous!.next = next;
     if (next !== undefined) next.previous = previous;
-    if (!isOptional) this.#required--;
-    this.#done.set(chain, index);
-    this.#toggle(id);
+    if (!isOptional) this.#requiredLeft--;
+    this.#lastIndexByChain.set(chain, index);
+    this.#toggleHash(id);
   }
 
-  #putBack(link: Link<S>, doneBefore: number): void {
+  #unmarkDone(link: Link<S>, doneBefore: number): void {
     const { id, chain, isOptional } = link.step!;
     link.previous!.next = link;
     if (link.next !== undefined) link.next.previous = link;
-    if (!isOptional) this.#required++;
-    this.#done.set(chain, doneBefore);
-    this.#toggle(id);
+    if (!isOptional) this.#requiredLeft++;
+    this.#lastIndexByChain.set(chain, doneBefore);
+    this.#toggleHash(id);
   }
 
-  #toggle(id: number): void {
-    this.#high ^= scatter(id);
-    this.#low ^= scatter(id + 0x9e3779b9);
+  #toggleHash(id: number): void {
+    this.#high ^= mixHash(id);
+    this.#low ^= mixHash(id + 0x9e3779b9);
   }
 
-  #remember(): boolean {
+  #markVisited(): boolean {
     const { high, low } = this.#state;
     const key = `${this.#high}.${this.#low}.${high}.${low}`;
-    if (this.#tried.has(key)) return false;
-    this.#tried.add(key);
+    if (this.#visited.has(key)) return false;
+    this.#visited.add(key);
     return true;
   }
 }
 
 /** Integer hash function that maps a number to a pseudo-random 32-bit value. */
-export function scatter(n: number): number {
+export function mixHash(n: number): number {
   let x = Math.imul(n ^ (n >>> 16), 0x45d9f3b);
   x = Math.imul(x ^ (x >>> 16), 0x45d9f3b);
   return x ^ (x >>> 16);

@@ -3,16 +3,19 @@
  */
 import type { Rule } from './rules.js';
 
-export const answersInOrder: Rule = ({ lines }) => {
-  const found: string[] = [];
-  let open: number[] = [];
+export const responsesInOrder: Rule = ({ lines }) => {
+  const violations: string[] = [];
+  let pendingXids: number[] = [];
   for (const line of lines) {
-    if (line.type === 'connected') open = [];
-    else if (line.type === 'asked') open.push(line.xid);
+    if (line.type === 'connected') pendingXids = [];
+    else if (line.type === 'asked') pendingXids.push(line.xid);
     else if (line.type === 'answered') {
-      const first = open.shift();
-      if (first !== line.xid) found.push(`received the response for xid ${line.xid} while xid ${first} was expected`);
+      const expectedXid = pendingXids.shift();
+      if (expectedXid !== line.xid)
+        violations.push(
+          `received the response for xid ${line.xid} while xid ${expectedXid} was expected`,
+        );
     }
   }
-  return found;
+  return violations;
 };

@@ -3,28 +3,31 @@
  * responses and watch events.
  */
 import type { Violation } from '../history.js';
-import { answersInOrder } from './answers-in-order.js';
+import { responsesInOrder } from './answers-in-order.js';
 import type { ZooKeeperLog } from './log.js';
-import type { Known, Rule } from './rules.js';
-import { toldFirst } from './told-first.js';
-import { toldOnce } from './told-once.js';
-import { watchesKnown } from './watches-known.js';
-import { zxidsRise } from './zxids-rise.js';
+import type { Rule, RuleContext } from './rules.js';
+import { notifiedBeforeResponse } from './told-first.js';
+import { notifiedAtMostOnce } from './told-once.js';
+import { watchTablesAgree } from './watches-known.js';
+import { zxidsAreMonotonic } from './zxids-rise.js';
 
 const RULES: readonly (readonly [name: string, rule: Rule])[] = [
-  ['Z1 answers in order', answersInOrder],
-  ['Z2 zxids rise', zxidsRise],
-  ['Z3 told once', toldOnce],
-  ['Z4 told first', toldFirst],
-  ['Z5 watches known', watchesKnown],
+  ['Z1 answers in order', responsesInOrder],
+  ['Z2 zxids rise', zxidsAreMonotonic],
+  ['Z3 told once', notifiedAtMostOnce],
+  ['Z4 told first', notifiedBeforeResponse],
+  ['Z5 watches known', watchTablesAgree],
 ];
 
-export function judgeZooKeeper(logs: readonly ZooKeeperLog[], known: Known): readonly Violation[] {
+export function checkZooKeeperRules(
+  logs: readonly ZooKeeperLog[],
+  context: RuleContext,
+): readonly Violation[] {
   return logs.flatMap((log) =>
     RULES.flatMap(([name, rule]) =>
-      rule(log, known).map((problem) => ({
+      rule(log, context).map((message) => ({
         rule: name,
-        text: `${log.client}, session ${log.session}, ${problem}`,
+        text: `${log.client}, session ${log.session}, ${message}`,
       })),
     ),
   );

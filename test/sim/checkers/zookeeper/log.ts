@@ -5,7 +5,7 @@
  */
 import type { ZkRequest } from '../../../support/zookeeper/asks.js';
 
-export type Line =
+export type LogLine =
   /** The session was accepted on a new connection. */
   | { readonly type: 'connected' }
   | { readonly type: 'asked'; readonly xid: number; readonly ask: ZkRequest }
@@ -16,10 +16,10 @@ export type Line =
       /** The ZooKeeper error code, or 0 for success. */
       readonly code: number;
     }
-  | Told;
+  | WatchEventLine;
 
 /** A watch event that the client received. */
-export interface Told {
+export interface WatchEventLine {
   readonly type: 'told';
   /** ZooKeeper's event type: 1 created, 2 deleted, 3 data changed, 4 children changed. */
   readonly kind: number;
@@ -32,7 +32,7 @@ export interface ZooKeeperLog {
   /** The cluster epoch that the session belonged to. */
   readonly history?: string | undefined;
   readonly session: number;
-  readonly lines: readonly Line[];
+  readonly lines: readonly LogLine[];
   /** Whether the client stayed connected and receiving until the end of the run. */
   readonly isListening: boolean;
 }

@@ -4,63 +4,75 @@
  */
 import type { EventBatch, TreeEvent } from '../../../../src/model/event.js';
 import { parentPath } from '../../../../src/model/path.js';
-import { count } from '../windows.js';
-import type { Told } from './log.js';
+import { countPrefix } from '../windows.js';
+import type { WatchEventLine } from './log.js';
 
 /**
  * The kinds of ZooKeeper watch: data, existence, child, persistent and persistent recursive.
  * Clients keep one list per kind, and send the lists again when they reconnect.
  */
-export const LISTS = ['data', 'exist', 'child', 'persistent', 'recursive'] as const;
-export type List = (typeof LISTS)[number];
-export type Notice = Omit<Told, 'type'>;
+export const WATCH_KINDS = ['data', 'exist', 'child', 'persistent', 'recursive'] as const;
+export type WatchKind = (typeof WATCH_KINDS)[number];
+export type ExpectedEvent = Omit<WatchEventLine, 'type'>;
 
 export const CREATED = 1;
 export const DELETED = 2;
 const DATA_CHANGED = 3;
 const CHILDREN_CHANGED = 4;
-const KINDS = {
+const EVENT_TYPE_CODES = {
   created: CREATED,
   deleted: DELETED,
   changed: DATA_CHANGED,
   overridden: DATA_CHANGED,
 } as const;
 
-export function concerns(list: List, top: string, { kind, path }: Omit<Notice, 'zxid'>): boolean {
-  switch (list) {
+export function triggersWatch(
+  watchKind: WatchKind,
+  watchPath: string,
+  { kind, path }: Omit<ExpectedEvent, 'zxid'>,
+): boolean {
+  switch (watchKind) {
     case 'data':
     case 'exist':
-      return path === top && kind !== CHILDREN_CHANGED;
+      return path === watchPath && kind !== CHILDREN_CHANGED;
     case 'child':
-      return path === top && (kind === CHILDREN_CHANGED || kind === DELETED);
+      return path === watchPath && (kind === CHILDREN_CHANGED || kind === DELETED);
     case 'persistent':
-      return path === top;
+      return path === watchPath;
     case 'recursive':
-      return kind !== CHILDREN_CHANGED && (path === top || path.startsWith(`${top}/`));
+      return kind !== CHILDREN_CHANGED && (path === watchPath || path.startsWith(`${watchPath}/`));
   }
 }
 
-export class Notices {
-  readonly #batches: readonly { readonly zxid: number; readonly notices: readonly Notice[] }[];
+export class ExpectedEvents {
+  readonly #batches: readonly {
+    readonly zxid: number;
+    readonly expectedEvents: readonly ExpectedEvent[];
+  }[];
 
   constructor(batches: readonly EventBatch[]) {
     this.#batches = batches.map(({ revision, events }) => ({
       zxid: revision,
-      notices: events.flatMap(noticesOf),
+      expectedEvents: events.flatMap(toExpectedEvents),
     }));
   }
 
   /** Yields the expected events with a zxid after `after`, up to and including `upTo`. */
-  *between(after: number, upTo: number): Iterable<Notice> {
+  *between(after: number, upTo: number): Iterable<ExpectedEvent> {
     const batches = this.#batches;
-    for (let i = count(batches, ({ zxid }) => zxid <= after); i < batches.length; i++) {
+    for (let i = countPrefix(batches, ({ zxid }) => zxid <= after); i < batches.length; i++) {
       if (batches[i]!.zxid > upTo) return;
-      yield* batches[i]!.notices;
+      yield* batches[i]!.expectedEvents;
     }
   }
 
-  *meantFor(list: List, path: string, [after, upTo]: readonly [number, number]): Iterable<Notice> {
-    for (const notice of this.between(after, upTo)) if (concerns(list, path, notice)) yield notice;
+  *forWatch(
+    watchKind: WatchKind,
+    path: string,
+    [after, upTo]: readonly [number, number],
+  ): Iterable<ExpectedEvent> {
+    for (const event of this.between(after, upTo))
+      if (triggersWatch(watchKind, path, event)) yield event;
   }
 }
 
@@ -68,13 +80,13 @@ export class Notices {
  * Returns the ZooKeeper events for a tree event: one for the node and, for a create or delete, one
  * for its parent's children.
  */
-function noticesOf({ type, path, revision: zxid }: TreeEvent): readonly Notice[] {
-  const own: Notice = { kind: KINDS[type], path, zxid };
+function toExpectedEvents({ type, path, revision: zxid }: TreeEvent): readonly ExpectedEvent[] {
+  const nodeEvent: ExpectedEvent = { kind: EVENT_TYPE_CODES[type], path, zxid };
   const parent = parentPath(path);
-  if (type === 'changed' || type === 'overridden' || parent === undefined) return [own];
-  return [own, { kind: CHILDREN_CHANGED, path: parent, zxid }];
+  if (type === 'changed' || type === 'overridden' || parent === undefined) return [nodeEvent];
+  return [nodeEvent, { kind: CHILDREN_CHANGED, path: parent, zxid }];
 }
 
-export function nameOf({ kind, path, zxid }: Notice): string {
+export function describeEvent({ kind, path, zxid }: ExpectedEvent): string {
   return `${['', 'created', 'deleted', 'dataChanged', 'childrenChanged'][kind]} ${path} at ${zxid}`;
 }

@@ -4,16 +4,19 @@
  */
 import type { GroundTruth } from '../history.js';
 import type { ZooKeeperLog } from './log.js';
-import { Notices } from './notices.js';
+import { ExpectedEvents } from './notices.js';
 
-export interface Known {
-  readonly notices: Notices;
+export interface RuleContext {
+  readonly expectedEvents: ExpectedEvents;
   /** All events up to this zxid must have been delivered by the end of the run. */
-  readonly settled: number;
+  readonly settledZxid: number;
 }
 
-export type Rule = (log: ZooKeeperLog, known: Known) => readonly string[];
+export type Rule = (log: ZooKeeperLog, context: RuleContext) => readonly string[];
 
-export function knownOf({ batches }: Pick<GroundTruth, 'batches'>, settled: number): Known {
-  return { notices: new Notices(batches), settled };
+export function createRuleContext(
+  { batches }: Pick<GroundTruth, 'batches'>,
+  settledZxid: number,
+): RuleContext {
+  return { expectedEvents: new ExpectedEvents(batches), settledZxid };
 }

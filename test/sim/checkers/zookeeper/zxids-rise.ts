@@ -3,14 +3,16 @@
  */
 import type { Rule } from './rules.js';
 
-export const zxidsRise: Rule = ({ lines }) => {
-  const found: string[] = [];
-  let newest = 0;
+export const zxidsAreMonotonic: Rule = ({ lines }) => {
+  const violations: string[] = [];
+  let highestZxid = 0;
   for (const line of lines) {
     if (line.type !== 'answered' && line.type !== 'told') continue;
-    if (line.type === 'answered' && line.zxid < newest)
-      found.push(`received response ${line.xid} at zxid ${line.zxid} after seeing zxid ${newest}`);
-    newest = Math.max(newest, line.zxid);
+    if (line.type === 'answered' && line.zxid < highestZxid)
+      violations.push(
+        `received response ${line.xid} at zxid ${line.zxid} after seeing zxid ${highestZxid}`,
+      );
+    highestZxid = Math.max(highestZxid, line.zxid);
   }
-  return found;
+  return violations;
 };

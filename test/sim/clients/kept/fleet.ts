@@ -7,9 +7,9 @@ import type { Fleet, SimCluster } from '../../parts.js';
 import type { SimMember } from '../../sim-member.js';
 import type { SeededRandom } from '../../world.js';
 import { clientNetOf } from '../net/client-net.js';
-import { Callers } from './callers.js';
-import { Polls } from './polls.js';
-import { KeptServer, SERVICE } from './server.js';
+import { CallStatsReporters } from './callers.js';
+import { Pollers } from './polls.js';
+import { SERVICE, TtlServer } from './server.js';
 
 /** Duration of the outage. It exceeds the longest TTL. */
 const OUTAGE_MS = 4_000;
@@ -31,30 +31,30 @@ function drawOutage({ world }: SimCluster, random: SeededRandom): () => boolean 
   };
 }
 
-export function createKeptFleet(cluster: SimCluster, chance: SeededRandom): Fleet {
-  const isCutOff = drawOutage(cluster, chance);
+export function createTtlFleet(cluster: SimCluster, fleetRandom: SeededRandom): Fleet {
+  const isCutOff = drawOutage(cluster, fleetRandom);
   clientNetOf(cluster);
-  const polls = new Polls(cluster);
-  const callers = new Callers(cluster);
-  const visit = (member: SimMember): void =>
-    member.onDoors((life) => {
-      polls.begin(member.name, life);
-      callers.begin(member.name, life);
+  const polls = new Pollers(cluster);
+  const callers = new CallStatsReporters(cluster);
+  const attachToMember = (member: SimMember): void =>
+    member.onServing((boot) => {
+      polls.begin(member.name, boot);
+      callers.begin(member.name, boot);
     });
-  const visitAll = (): void => cluster.members.forEach(visit);
-  visitAll();
-  cluster.onReplaced(visitAll);
-  cluster.onAdded(visit);
+  const attachToAllMembers = (): void => cluster.members.forEach(attachToMember);
+  attachToAllMembers();
+  cluster.onReplaced(attachToAllMembers);
+  cluster.onAdded(attachToMember);
   return {
     name: 'kept',
     paths: ['/services', `/services/${SERVICE}`],
-    checks: [{ step: () => {}, final: () => polls.judge() }],
+    checks: [{ step: () => {}, final: () => polls.checkResults() }],
     create: (name, random) => {
-      polls.isOn = true;
-      callers.isOn = true;
+      polls.isEnabled = true;
+      callers.isEnabled = true;
       const ttlMs = random.pick([2_000, 3_000]);
-      const terms = { service: SERVICE, address: '10.0.0.9', ttlMs, isSteady: false, isCutOff };
-      return new KeptServer(cluster, name, random, terms);
+      const options = { service: SERVICE, address: '10.0.0.9', ttlMs, isSteady: false, isCutOff };
+      return new TtlServer(cluster, name, random, options);
     },
   };
 }

@@ -8,16 +8,16 @@ import { withLocalClient } from '../../../../src/api/local-client.js';
 import { SUSPECT_TIMEOUT_FIELD } from '../../../../src/codec/balancing-fields.js';
 import { encodeSettings } from '../../../../src/codec/settings.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
-import { timeOf } from '../../clock.js';
+import { createProcessTime } from '../../clock.js';
 import type { Fleet, SimCluster, SimProgram } from '../../parts.js';
-import type { Life, SimMember } from '../../sim-member.js';
+import type { Boot, SimMember } from '../../sim-member.js';
 import type { SeededRandom } from '../../world.js';
-import { FAULTS } from '../net/door.js';
-import { KeptServer, type MemberCall, OWN_CALLER, type ServerTerms } from './server.js';
+import { THROWING_LOGGER } from '../net/door.js';
+import { INTERNAL_CALLER, type MemberCall, TtlServer, type TtlServerOptions } from './server.js';
 
 const TTL_MS = 2_000;
 /** The faults last 6 s, and a stable leader follows for as long. */
-const CALM_FROM_MS = 6_500;
+const STABLE_FROM_MS = 6_500;
 /**
  * Duration of an outage: long enough for every instance to time out and for the leader to evaluate
  * that.
@@ -32,21 +32,22 @@ type CallMember = (random: SeededRandom, call: MemberCall) => void;
 
 export function createOutageFleet(cluster: SimCluster): Fleet {
   const { world } = cluster;
-  const lives = new Map<SimMember, Life>();
-  const visit = (sim: SimMember): void => sim.onDoors((life) => void lives.set(sim, life));
-  cluster.members.forEach(visit);
-  cluster.onReplaced(() => cluster.members.forEach(visit));
-  cluster.onAdded(visit);
+  const boots = new Map<SimMember, Boot>();
+  const trackBoots = (sim: SimMember): void => sim.onServing((boot) => void boots.set(sim, boot));
+  cluster.members.forEach(trackBoots);
+  cluster.onReplaced(() => cluster.members.forEach(trackBoots));
+  cluster.onAdded(trackBoots);
   const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
   const callMember: CallMember = (random, call) => {
-    const life = lives.get(random.pick(cluster.members));
-    life?.process.run(() => {
-      const deps = timeOf(life.process, clock);
-      call({ service: life.member, deps, onFault: createFaultHandler(FAULTS) }, life).catch(
-        (error) => {
-          if (!isRollcallError(error)) throw error;
-        },
-      );
+    const boot = boots.get(random.pick(cluster.members));
+    boot?.process.run(() => {
+      const deps = createProcessTime(boot.process, clock);
+      call(
+        { service: boot.member, deps, onFault: createFaultHandler(THROWING_LOGGER) },
+        boot,
+      ).catch((error) => {
+        if (!isRollcallError(error)) throw error;
+      });
     });
   };
   let services = 0;
@@ -58,7 +59,7 @@ export function createOutageFleet(cluster: SimCluster): Fleet {
   };
 }
 
-interface Parts {
+interface ServiceDeps {
   readonly cluster: SimCluster;
   readonly name: string;
   readonly random: SeededRandom;
@@ -68,30 +69,32 @@ interface Parts {
 class Service implements SimProgram {
   readonly name: string;
   readonly isGone = false;
-  readonly #parts: Parts;
+  readonly #deps: ServiceDeps;
   /**
    * True if the service's outage begins after fault injection ends. Otherwise its suspects are
    * meant to expire under a new leader.
    */
-  readonly #isCalm: boolean;
-  readonly #servers: readonly KeptServer[];
+  readonly #isOutageAfterFaults: boolean;
+  readonly #servers: readonly TtlServer[];
 
-  constructor(parts: Parts, index: number) {
-    const { cluster, name, random, callMember } = parts;
+  constructor(deps: ServiceDeps, index: number) {
+    const { cluster, name, random, callMember } = deps;
     this.name = name;
-    this.#parts = parts;
+    this.#deps = deps;
     const size = random.pick([2, 2, 3, 3, 3, 4]);
-    const cutOff = random.pick([size, size, size, size - 1]);
+    const cutOffCount = random.pick([size, size, size, size - 1]);
     const isProbed = random.below(4) === 0;
-    this.#isCalm = !isProbed && random.below(3) > 0;
-    const afterMs = this.#isCalm ? CALM_FROM_MS + random.below(500) : 1_000 + random.below(5_000);
+    this.#isOutageAfterFaults = !isProbed && random.below(3) > 0;
+    const afterMs = this.#isOutageAfterFaults
+      ? STABLE_FROM_MS + random.below(500)
+      : 1_000 + random.below(5_000);
     const fromMs = cluster.world.nowMs() + afterMs;
-    const returning = random.pick([0, 0, 1, size - 1, size]);
+    const returningCount = random.pick([0, 0, 1, size - 1, size]);
     this.#servers = Array.from({ length: size }, (_, i) => {
-      const untilMs = i < returning ? fromMs + OUTAGE_MS : Number.POSITIVE_INFINITY;
+      const untilMs = i < returningCount ? fromMs + OUTAGE_MS : Number.POSITIVE_INFINITY;
       const isCutOff = () =>
-        i < cutOff && cluster.world.nowMs() >= fromMs && cluster.world.nowMs() < untilMs;
-      const terms: ServerTerms = {
+        i < cutOffCount && cluster.world.nowMs() >= fromMs && cluster.world.nowMs() < untilMs;
+      const options: TtlServerOptions = {
         service: name,
         address: `10.1.${index}.${i + 1}`,
         ttlMs: TTL_MS,
@@ -99,12 +102,12 @@ class Service implements SimProgram {
         isCutOff,
         ...(isProbed && { probe: (call: MemberCall) => callMember(random, call) }),
       };
-      return new KeptServer(cluster, `${name}-${i}`, random, terms);
+      return new TtlServer(cluster, `${name}-${i}`, random, options);
     });
   }
 
   start(): void {
-    const { cluster, random } = this.#parts;
+    const { cluster, random } = this.#deps;
     for (const server of this.#servers)
       cluster.world.schedule(random.below(STAGGER_MS), () => server.start());
     this.#configure();
@@ -122,17 +125,17 @@ class Service implements SimProgram {
 
   /** Writes the service's settings, and retries until a member confirms them. */
   #configure(): void {
-    const { cluster, random, callMember } = this.#parts;
+    const { cluster, random, callMember } = this.#deps;
     const minimumHealthy = random.pick([0, 0, 0, 60]);
     const fields = {
-      [SUSPECT_TIMEOUT_FIELD]: `${random.pick(this.#isCalm ? [1_000, 300_000, 300_000] : [4_000, 6_000])}`,
+      [SUSPECT_TIMEOUT_FIELD]: `${random.pick(this.#isOutageAfterFaults ? [1_000, 300_000, 300_000] : [4_000, 6_000])}`,
     };
     const data = encodeSettings({ policy: '', minimumHealthy, fields });
     const settings = { service: this.name, data, version: -1, actor: '', reason: '' };
     const stop = cluster.world.every(SETTINGS_RETRY_MS, () =>
       callMember(random, async (context) => {
-        await withLocalClient(context, OWN_CALLER, (talk) =>
-          talk.write({ kind: 'setSettings', ...settings }, 0),
+        await withLocalClient(context, INTERNAL_CALLER, (client) =>
+          client.write({ kind: 'setSettings', ...settings }, 0),
         );
         stop();
       }),

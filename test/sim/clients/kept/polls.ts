@@ -8,67 +8,72 @@ import { createFaultHandler } from '../../../../src/api/fault-isolation.js';
 import { SharedTicker } from '../../../../src/api/shared-ticker.js';
 import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
-import { erasOf } from '../../checkers/steps.js';
-import { timeOf } from '../../clock.js';
+import { listEras } from '../../checkers/steps.js';
+import { createProcessTime } from '../../clock.js';
 import type { SimCluster } from '../../parts.js';
-import type { Life } from '../../sim-member.js';
-import { FAULTS } from '../net/door.js';
-import { RollTruth, rollOf } from '../sdk/roll-truth.js';
+import type { Boot } from '../../sim-member.js';
+import { THROWING_LOGGER } from '../net/door.js';
+import { formatInstanceList, InstanceListTruth } from '../sdk/roll-truth.js';
 import { SERVICE } from './server.js';
 
 const READER = { identities: ['ip:10.0.0.8'] };
 const POLL_MS = 170;
 const WAIT_MS = 120;
 
-interface Shown extends Pick<ServiceState, 'revision' | 'clusterEpoch'> {
-  readonly roll: string;
+interface PollResult extends Pick<ServiceState, 'revision' | 'clusterEpoch'> {
+  readonly instanceList: string;
   readonly member: string;
 }
 
-export class Polls {
+export class Pollers {
   readonly #cluster: SimCluster;
-  readonly #shown: Shown[] = [];
+  readonly #results: PollResult[] = [];
   /** Enabled only in runs that include servers with TTL registrations. */
-  isOn = false;
+  isEnabled = false;
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster;
   }
 
-  judge(): void {
+  checkResults(): void {
     const { problem } = this.#cluster;
-    for (const { truth, history } of erasOf(this.#cluster)) {
-      const roll = new RollTruth(truth, SERVICE);
-      for (const shown of this.#shown.filter((each) => each.clusterEpoch === history))
-        if (shown.roll !== roll.at(shown.revision))
+    for (const { truth, history } of listEras(this.#cluster)) {
+      const expected = new InstanceListTruth(truth, SERVICE);
+      for (const result of this.#results.filter((candidate) => candidate.clusterEpoch === history))
+        if (result.instanceList !== expected.at(result.revision))
           problem(
-            `K4: ${shown.member} returned [${shown.roll}] at revision ${shown.revision}, but the instances were [${roll.at(shown.revision)}]`,
+            `K4: ${result.member} returned [${result.instanceList}] at revision ${result.revision}, but the instances were [${expected.at(result.revision)}]`,
           );
     }
   }
 
-  begin(member: string, { member: service, process }: Life): void {
+  begin(member: string, { member: service, process }: Boot): void {
     const { world } = this.#cluster;
     const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
-    const deps = timeOf(process, clock);
-    const rolls = new CatalogCache({
+    const deps = createProcessTime(process, clock);
+    const catalogCache = new CatalogCache({
       service,
       deps,
-      onFault: createFaultHandler(FAULTS),
+      onFault: createFaultHandler(THROWING_LOGGER),
       ticker: new SharedTicker(deps),
     });
     let after: number | undefined;
     process.every(POLL_MS, () => {
-      if (!this.isOn) return;
-      const asked =
+      if (!this.isEnabled) return;
+      const response =
         after === undefined
-          ? rolls.read(SERVICE, READER)
-          : rolls.waitForChange(SERVICE, READER, { after, waitMs: WAIT_MS });
-      asked.then(
+          ? catalogCache.read(SERVICE, READER)
+          : catalogCache.waitForChange(SERVICE, READER, { after, waitMs: WAIT_MS });
+      response.then(
         ({ revision, clusterEpoch, instances, lastChangeRevision }) => {
           after = lastChangeRevision;
           world.count('polls answered');
-          this.#shown.push({ revision, clusterEpoch, roll: rollOf(instances), member });
+          this.#results.push({
+            revision,
+            clusterEpoch,
+            instanceList: formatInstanceList(instances),
+            member,
+          });
         },
         (error) => {
           if (!isRollcallError(error)) throw error;

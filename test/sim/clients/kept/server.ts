@@ -10,10 +10,10 @@ import { formatEpochToken } from '../../../../src/model/cluster-epoch.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
-import { timeOf } from '../../clock.js';
+import { createProcessTime } from '../../clock.js';
 import type { SimCluster, SimProgram } from '../../parts.js';
 import { SimProcess } from '../../process.js';
-import type { Life } from '../../sim-member.js';
+import type { Boot } from '../../sim-member.js';
 import type { SeededRandom } from '../../world.js';
 import { type Caller, type ClientNet, clientNetOf } from '../net/client-net.js';
 import { SimChannel } from '../sdk/channel.js';
@@ -24,15 +24,15 @@ const TIMEOUT_MS = 1_000;
 const { Catalog } = services;
 
 /** Caller identity for calls that a member makes on its own behalf. */
-export const OWN_CALLER = {
+export const INTERNAL_CALLER = {
   principal: { identities: ['ip:10.0.0.7'] },
   address: '10.0.0.7',
   timeoutMs: TIMEOUT_MS,
 };
 
-export type MemberCall = (context: CallContext, life: Life) => Promise<void>;
+export type MemberCall = (context: CallContext, boot: Boot) => Promise<void>;
 
-export interface ServerTerms {
+export interface TtlServerOptions {
   readonly service: string;
   readonly address: string;
   readonly ttlMs: number;
@@ -43,9 +43,9 @@ export interface ServerTerms {
   probe?(call: MemberCall): void;
 }
 
-export class KeptServer implements SimProgram {
+export class TtlServer implements SimProgram {
   readonly name: string;
-  readonly #terms: ServerTerms;
+  readonly #options: TtlServerOptions;
   readonly #cluster: SimCluster;
   readonly #random: SeededRandom;
   readonly #net: ClientNet;
@@ -55,33 +55,33 @@ export class KeptServer implements SimProgram {
   readonly #recorder: ClientRecorder;
   readonly #sessions = new Map<number, SessionRecorder>();
   /** Cluster epoch of the most recent response. */
-  #history: string | undefined;
+  #clusterEpoch: string | undefined;
   #port = 80;
   /**
    * True while a deregistration is unconfirmed. The request may still reach a member and end a
    * session that the server has opened since.
    */
-  #isLeaving = false;
+  #isDeregistering = false;
   isGone = false;
 
-  constructor(cluster: SimCluster, name: string, random: SeededRandom, terms: ServerTerms) {
+  constructor(cluster: SimCluster, name: string, random: SeededRandom, options: TtlServerOptions) {
     const { world } = cluster;
     this.name = name;
-    this.#terms = terms;
+    this.#options = options;
     this.#cluster = cluster;
     this.#random = random;
     this.#net = clientNetOf(cluster);
     this.#process = new SimProcess(world);
     const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
-    this.#time = timeOf(this.#process, clock);
+    this.#time = createProcessTime(this.#process, clock);
     this.#caller = { name, process: this.#process, peer: `10.0.0.${random.below(200) + 1}:9999` };
-    this.#recorder = cluster.recorder.client(name, () => this.#history);
+    this.#recorder = cluster.recorder.client(name, () => this.#clusterEpoch);
   }
 
   start(): void {
-    const act = (): void => void (this.#terms.isCutOff() ? this.#probe() : this.#act());
-    this.#process.run(act);
-    this.#process.every(this.#terms.ttlMs / 3, act);
+    const tick = (): void => void (this.#options.isCutOff() ? this.#probe() : this.#tick());
+    this.#process.run(tick);
+    this.#process.every(this.#options.ttlMs / 3, tick);
   }
 
   die(): void {
@@ -102,13 +102,18 @@ export class KeptServer implements SimProgram {
    * Sends a heartbeat. Occasionally changes the port first, or deregisters until the next
    * heartbeat.
    */
-  async #act(): Promise<void> {
-    const chance = this.#terms.isSteady ? undefined : this.#random.below(20);
-    if (chance === 0) this.#port++;
-    const terms = { net: this.#net, caller: this.#caller, time: this.#time, tap: noStream };
-    const channel = new SimChannel(this.#random.pick(this.#net.endpoints), terms);
+  async #tick(): Promise<void> {
+    const draw = this.#options.isSteady ? undefined : this.#random.below(20);
+    if (draw === 0) this.#port++;
+    const channelOptions = {
+      net: this.#net,
+      caller: this.#caller,
+      time: this.#time,
+      tap: noStream,
+    };
+    const channel = new SimChannel(this.#random.pick(this.#net.endpoints), channelOptions);
     try {
-      await (chance === 1 ? this.#leave(channel) : this.#keep(channel));
+      await (draw === 1 ? this.#deregister(channel) : this.#renew(channel));
     } catch (error) {
       if (!isRollcallError(error)) throw error;
       this.#cluster.world.note(`${this.name} ${error.code}`);
@@ -117,21 +122,21 @@ export class KeptServer implements SimProgram {
     }
   }
 
-  async #keep(channel: SimChannel): Promise<void> {
+  async #renew(channel: SimChannel): Promise<void> {
     const { world } = this.#cluster;
     const sentMs = world.nowMs();
-    const place = { address: this.#terms.address, port: this.#port, takeover: true };
-    const said = {
-      service: this.#terms.service,
+    const endpoint = { address: this.#options.address, port: this.#port, takeover: true };
+    const request = {
+      service: this.#options.service,
       id: this.name,
-      ...place,
-      ttlMs: this.#terms.ttlMs,
+      ...endpoint,
+      ttlMs: this.#options.ttlMs,
     };
-    const { instance } = await channel.callUnary(Catalog.RegisterTtl, said, {
+    const { instance } = await channel.callUnary(Catalog.RegisterTtl, request, {
       timeoutMs: TIMEOUT_MS,
     });
     world.count('kept registrations heard');
-    this.#heard(
+    this.#recordHeartbeat(
       instance!.incarnation,
       sentMs,
       channel.history && formatEpochToken(channel.history),
@@ -139,48 +144,53 @@ export class KeptServer implements SimProgram {
   }
 
   #probe(): void {
-    const { service, ttlMs, probe } = this.#terms;
+    const { service, ttlMs, probe } = this.#options;
     const { history, world } = this.#cluster;
     const sentMs = world.nowMs();
     const path = instancePath(service, this.name);
     probe?.(async (context, { member }) => {
       // A member probes only registered instances. Otherwise it would renew an unrecorded session.
       if (member.core.tree.get(path) === undefined) return;
-      const named = { service, id: this.name };
-      await new TtlRegistrations(context).reportTimeout(named, OWN_CALLER, ttlMs);
+      const instanceRef = { service, id: this.name };
+      await new TtlRegistrations(context).reportTimeout(instanceRef, INTERNAL_CALLER, ttlMs);
       const node = member.core.tree.get(path);
-      if (node !== undefined) this.#heard(node.stat.incarnation, sentMs, history);
+      if (node !== undefined) this.#recordHeartbeat(node.stat.incarnation, sentMs, history);
     });
   }
 
-  async #leave(channel: SimChannel): Promise<void> {
-    for (const session of this.#sessions.values()) session.closeAsked();
-    this.#isLeaving = true;
+  async #deregister(channel: SimChannel): Promise<void> {
+    for (const session of this.#sessions.values()) session.recordCloseRequest();
+    this.#isDeregistering = true;
     await channel.callUnary(
       Catalog.DeregisterTtl,
-      { service: this.#terms.service, id: this.name },
+      { service: this.#options.service, id: this.name },
       { timeoutMs: TIMEOUT_MS },
     );
-    this.#isLeaving = false;
+    this.#isDeregistering = false;
   }
 
   /**
    * Records an acknowledged heartbeat. Looks up the owning session in the members' state, and does
    * nothing if it has already ended.
    */
-  #heard(incarnation: number, sentMs: number, history: string | undefined): void {
+  #recordHeartbeat(incarnation: number, sentMs: number, clusterEpoch: string | undefined): void {
     // Session IDs start over in a new cluster epoch.
-    if (history !== this.#history) this.#sessions.clear();
-    this.#history = history;
-    const path = instancePath(this.#terms.service, this.name);
+    if (clusterEpoch !== this.#clusterEpoch) this.#sessions.clear();
+    this.#clusterEpoch = clusterEpoch;
+    const path = instancePath(this.#options.service, this.name);
     const nodes = this.#cluster.members.flatMap(({ member }) => member?.core.tree.get(path) ?? []);
     const session = nodes.find(({ stat }) => stat.incarnation === incarnation)?.stat.owner;
     if (session === undefined) return;
-    const known = this.#sessions.get(session);
-    if (known !== undefined) return known.touched(sentMs);
-    const terms = { session, timeoutMs: this.#terms.ttlMs, graceMs: 0, history: this.#history };
-    const record = this.#recorder.session(terms, sentMs);
-    if (this.#isLeaving) record.closeAsked();
+    const existing = this.#sessions.get(session);
+    if (existing !== undefined) return existing.touched(sentMs);
+    const sessionParams = {
+      session,
+      timeoutMs: this.#options.ttlMs,
+      graceMs: 0,
+      history: this.#clusterEpoch,
+    };
+    const record = this.#recorder.session(sessionParams, sentMs);
+    if (this.#isDeregistering) record.recordCloseRequest();
     this.#sessions.set(session, record);
   }
 }

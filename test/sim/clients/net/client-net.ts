@@ -4,30 +4,30 @@
  */
 import type { SimCluster } from '../../parts.js';
 import type { SimProcess } from '../../process.js';
-import type { Life, SimMember } from '../../sim-member.js';
+import type { Boot, SimMember } from '../../sim-member.js';
 import type { SeededRandom } from '../../world.js';
-import { GrpcDoor, type Keepalive } from '../sdk/door.js';
+import { type Keepalive, SimGrpcListener } from '../sdk/door.js';
 import type { MemberEnd } from '../sdk/member-end.js';
-import { ZooKeeperDoor } from '../zookeeper/door.js';
+import { ZooKeeperListener } from '../zookeeper/door.js';
 import type { SocketEnd } from '../zookeeper/socket-end.js';
-import type { MemberDoor, MemberSide } from './door.js';
+import type { MemberListener, MemberSide } from './door.js';
 import { type ClientEnd, Link } from './link.js';
-import { Way } from './way.js';
+import { Route } from './way.js';
 
 export interface Path {
-  readonly out: Way;
-  readonly back: Way;
+  readonly out: Route;
+  readonly back: Route;
 }
 
 interface Host {
   /** The member on this host. It changes when the cluster is replaced. */
   member: SimMember;
-  life: Life | undefined;
-  grpc: GrpcDoor | undefined;
+  boot: Boot | undefined;
+  grpc: SimGrpcListener | undefined;
   /** Created when the first ZooKeeper client connects, since most runs have none. */
-  zookeeper: ZooKeeperDoor | undefined;
+  zookeeper: ZooKeeperListener | undefined;
   /** True while the host is powered off. */
-  isDark: boolean;
+  isPoweredOff: boolean;
 }
 
 export interface Caller {
@@ -52,20 +52,20 @@ export class ClientNet {
   readonly #paths = new Map<string, Path>();
   #links: Link<MemberSide>[] = [];
   /** True while fault injection is active, during which client machines may also be paused. */
-  isDisturbed = false;
+  isInjectingFaults = false;
   /** Time until which a client may remain paused, even after all other faults have ended. */
-  stillUntilMs = 0;
+  pausedUntilMs = 0;
 
   constructor(cluster: SimCluster) {
     this.cluster = cluster;
     this.#random = cluster.world.stream('client net');
     this.#keepalive = this.#random.pick(KEEPALIVES);
-    const host = () => {
-      for (const member of cluster.members) this.#host(member);
+    const addAllHosts = () => {
+      for (const member of cluster.members) this.#addHost(member);
     };
-    host();
-    cluster.onReplaced(host);
-    cluster.onAdded((member) => this.#host(member));
+    addAllHosts();
+    cluster.onReplaced(addAllHosts);
+    cluster.onAdded((member) => this.#addHost(member));
   }
 
   get endpoints(): readonly string[] {
@@ -83,32 +83,37 @@ export class ClientNet {
   }
 
   /** Returns the paths to all members from the client that `path` belongs to. */
-  pathsBeside(path: Path): readonly Path[] {
-    const key = [...this.#paths].find(([, each]) => each === path)?.[0].split('>')[0];
-    return [...this.#paths].filter(([each]) => each.startsWith(`${key}>`)).map(([, each]) => each);
+  pathsOfSameClient(path: Path): readonly Path[] {
+    const key = [...this.#paths].find(([, candidate]) => candidate === path)?.[0].split('>')[0];
+    return [...this.#paths]
+      .filter(([candidate]) => candidate.startsWith(`${key}>`))
+      .map(([, candidate]) => candidate);
   }
 
   get links(): readonly Link<MemberSide>[] {
-    this.#links = this.#links.filter(({ isOver }) => !isOver);
+    this.#links = this.#links.filter(({ isClosed }) => !isClosed);
     return this.#links;
   }
 
   /** The protocol listeners of each running member. */
-  get doors(): readonly (readonly Pick<GrpcDoor, 'moveAll'>[])[] {
-    const up = [...this.#hosts.values()].filter(({ grpc }) => grpc !== undefined);
-    return up.map(({ grpc, zookeeper }) => [
+  get listeners(): readonly (readonly Pick<SimGrpcListener, 'redirectAllClients'>[])[] {
+    const runningHosts = [...this.#hosts.values()].filter(({ grpc }) => grpc !== undefined);
+    return runningHosts.map(({ grpc, zookeeper }) => [
       grpc!,
       ...(zookeeper === undefined ? [] : [zookeeper]),
     ]);
   }
 
   dial(caller: Caller, endpoint: string, end: ClientEnd): Link<MemberEnd> {
-    return this.#dial(caller, endpoint, { end, doorOf: ({ grpc }) => grpc });
+    return this.#dial(caller, endpoint, { end, getListener: ({ grpc }) => grpc });
   }
 
   /** Connects to the ZooKeeper port on the endpoint's host. */
   dialZooKeeper(caller: Caller, endpoint: string, end: ClientEnd): Link<SocketEnd> {
-    return this.#dial(caller, endpoint, { end, doorOf: (host) => this.#zookeeperOf(host) });
+    return this.#dial(caller, endpoint, {
+      end,
+      getListener: (host) => this.#getZooKeeperListener(host),
+    });
   }
 
   /** Removes the network paths of a client that has exited. */
@@ -119,55 +124,59 @@ export class ClientNet {
   #dial<E extends MemberSide>(
     caller: Caller,
     endpoint: string,
-    to: { readonly end: ClientEnd; readonly doorOf: (host: Host) => MemberDoor<E> | undefined },
+    target: {
+      readonly end: ClientEnd;
+      readonly getListener: (host: Host) => MemberListener<E> | undefined;
+    },
   ): Link<E> {
     const { world } = this.cluster;
     const { process, peer } = caller;
-    const { end, doorOf } = to;
+    const { end, getListener } = target;
     const host = this.#hosts.get(endpoint);
     const listener = () =>
-      (host && doorOf(host)) ?? (host?.isDark === true ? ('dark' as const) : ('refused' as const));
+      (host && getListener(host)) ??
+      (host?.isPoweredOff === true ? ('dark' as const) : ('refused' as const));
     const link = new Link({ world, process, peer, listener, end, ...this.#path(caller, endpoint) });
     this.#links.push(link as Link<MemberSide>);
     return link;
   }
 
-  #host(member: SimMember): void {
-    const empty = { life: undefined, grpc: undefined, zookeeper: undefined };
+  #addHost(member: SimMember): void {
+    const empty = { boot: undefined, grpc: undefined, zookeeper: undefined };
     const endpoint = `${member.name}:1`;
-    const host: Host = this.#hosts.get(endpoint) ?? { member, ...empty, isDark: false };
+    const host: Host = this.#hosts.get(endpoint) ?? { member, ...empty, isPoweredOff: false };
     // A joining member with the same name has no listeners yet. The existing ones belong to its
     // predecessor.
-    if (host.life === undefined) host.member = member;
+    if (host.boot === undefined) host.member = member;
     this.#hosts.set(endpoint, host);
-    member.onDoors((life) => {
+    member.onServing((boot) => {
       host.member = member;
-      this.#open(host, life);
+      this.#open(host, boot);
     });
-    member.onDeath((how) => {
+    member.onDeath((cause) => {
       if (host.member !== member) return;
-      host.grpc?.died(how);
-      host.zookeeper?.died(how);
+      host.grpc?.died(cause);
+      host.zookeeper?.died(cause);
       Object.assign(host, empty);
-      host.isDark = how === 'power';
+      host.isPoweredOff = cause === 'power';
     });
   }
 
-  #open(host: Host, life: Life): void {
+  #open(host: Host, boot: Boot): void {
     const [world, random, keepalive] = [this.cluster.world, this.#random, this.#keepalive];
-    const { member: service, process } = life;
-    host.isDark = false;
-    host.life = life;
-    host.grpc = new GrpcDoor({ world, random, keepalive, service, process });
+    const { member: service, process } = boot;
+    host.isPoweredOff = false;
+    host.boot = boot;
+    host.grpc = new SimGrpcListener({ world, random, keepalive, service, process });
     host.zookeeper = undefined;
   }
 
-  #zookeeperOf(host: Host): ZooKeeperDoor | undefined {
-    if (host.life === undefined || host.zookeeper !== undefined) return host.zookeeper;
+  #getZooKeeperListener(host: Host): ZooKeeperListener | undefined {
+    if (host.boot === undefined || host.zookeeper !== undefined) return host.zookeeper;
     const { world } = this.cluster;
     const random = world.stream(`passwords ${host.member.name} ${world.nowMs()}`);
-    const { member: service, process } = host.life;
-    host.zookeeper = new ZooKeeperDoor({ world, random, service, process });
+    const { member: service, process } = host.boot;
+    host.zookeeper = new ZooKeeperListener({ world, random, service, process });
     return host.zookeeper;
   }
 
@@ -176,7 +185,7 @@ export class ClientNet {
     let path = this.#paths.get(key);
     if (path === undefined) {
       const { world } = this.cluster;
-      path = { out: new Way(world, this.#random), back: new Way(world, this.#random) };
+      path = { out: new Route(world, this.#random), back: new Route(world, this.#random) };
       this.#paths.set(key, path);
     }
     return path;

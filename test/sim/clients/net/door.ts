@@ -7,12 +7,12 @@
 import type { Logger } from '../../../../src/lib/environment.js';
 import type { ProtocolEnvironment } from '../../../../src/protocols/environment.js';
 import type { Service } from '../../../../src/server/service.js';
-import { timeOf } from '../../clock.js';
+import { createProcessTime } from '../../clock.js';
 import type { SimProcess } from '../../process.js';
 import type { SeededRandom, World } from '../../world.js';
 import type { Link, LinkEnd } from './link.js';
 
-export interface DoorTerms {
+export interface ListenerOptions {
   readonly world: World;
   readonly random: SeededRandom;
   readonly service: Service;
@@ -21,7 +21,7 @@ export interface DoorTerms {
 
 /** The member's end of a connection. */
 export interface MemberSide {
-  ended(how: LinkEnd): void;
+  ended(cause: LinkEnd): void;
 }
 
 export const METRICS = {
@@ -38,7 +38,7 @@ export const METRICS = {
  * Logger that throws on errors. Production isolates such a fault to one call, but it is still a
  * bug, so it fails the simulation.
  */
-export const FAULTS: Logger = {
+export const THROWING_LOGGER: Logger = {
   debug: () => {},
   info: () => {},
   warn: () => {},
@@ -47,17 +47,17 @@ export const FAULTS: Logger = {
   },
 };
 
-export abstract class MemberDoor<E extends MemberSide> {
+export abstract class MemberListener<E extends MemberSide> {
   readonly process: SimProcess;
-  readonly ports: ProtocolEnvironment;
+  readonly environment: ProtocolEnvironment;
   readonly #links = new Set<Link<E>>();
   isDead = false;
 
-  constructor({ world, random, process }: DoorTerms) {
+  constructor({ world, random, process }: ListenerOptions) {
     this.process = process;
     const entropy = (count: number) => Uint8Array.from({ length: count }, () => random.below(256));
     const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
-    this.ports = { ...timeOf(process, clock), entropy };
+    this.environment = { ...createProcessTime(process, clock), entropy };
   }
 
   accept(link: Link<E>): E {
@@ -69,14 +69,14 @@ export abstract class MemberDoor<E extends MemberSide> {
     this.#links.delete(link);
   }
 
-  died(how: 'kill' | 'power'): void {
+  died(cause: 'kill' | 'power'): void {
     this.isDead = true;
-    for (const link of this.#links) link.memberDied(how);
+    for (const link of this.#links) link.memberDied(cause);
     this.#links.clear();
   }
 
   /** Redirects all clients to other members, as when the member shuts down. */
-  abstract moveAll(): void;
+  abstract redirectAllClients(): void;
 
   protected abstract open(link: Link<E>): E;
 }

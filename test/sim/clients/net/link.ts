@@ -5,15 +5,15 @@
  */
 import type { SimProcess } from '../../process.js';
 import type { World } from '../../world.js';
-import type { MemberDoor, MemberSide } from './door.js';
+import type { MemberListener, MemberSide } from './door.js';
 import { Pipe } from './pipe.js';
-import type { Way } from './way.js';
+import type { Route } from './way.js';
 
 /** Size of a control packet such as settings, ping or close. */
 const SMALL_BYTES = 64;
 
 /** Delay after which TCP retries an unanswered connection attempt. */
-const KNOCK_MS = 1_000;
+const SYN_RETRY_MS = 1_000;
 
 /** How a connection ended, as its member's side sees it. */
 export type LinkEnd = 'peer' | 'silence' | 'own';
@@ -26,61 +26,61 @@ export interface ClientEnd {
   cut(): void;
 }
 
-export interface LinkTerms<E extends MemberSide> {
+export interface LinkOptions<E extends MemberSide> {
   readonly world: World;
   readonly process: SimProcess;
   readonly peer: string;
-  readonly out: Way;
-  readonly back: Way;
+  readonly out: Route;
+  readonly back: Route;
   /**
    * Returns the current listener, `refused` if nothing listens on the port, or `dark` if the host
    * is powered off.
    */
-  readonly listener: () => MemberDoor<E> | 'refused' | 'dark';
+  readonly listener: () => MemberListener<E> | 'refused' | 'dark';
   readonly end: ClientEnd;
 }
 
 export class Link<E extends MemberSide> {
   readonly peer: string;
-  readonly #terms: LinkTerms<E>;
+  readonly #options: LinkOptions<E>;
   readonly #up: Pipe;
   readonly #down: Pipe;
-  #door: MemberDoor<E> | undefined;
+  #listener: MemberListener<E> | undefined;
   #member: E | undefined;
-  #isClientOver = false;
-  #isMemberOver = false;
+  #isClientClosed = false;
+  #isMemberClosed = false;
 
-  constructor(terms: LinkTerms<E>) {
-    const { world, out, back, process } = terms;
-    this.#terms = terms;
-    this.peer = terms.peer;
-    this.#up = new Pipe({ world, way: out, deliver: (task) => this.#reachMember(task) });
-    this.#down = new Pipe({ world, way: back, deliver: (task) => process.run(task) });
+  constructor(options: LinkOptions<E>) {
+    const { world, out, back, process } = options;
+    this.#options = options;
+    this.peer = options.peer;
+    this.#up = new Pipe({ world, route: out, deliver: (task) => this.#reachMember(task) });
+    this.#down = new Pipe({ world, route: back, deliver: (task) => process.run(task) });
     this.#up.send(SMALL_BYTES, () => undefined);
   }
 
   // ---- The client's side ----
 
-  toMember(bytes: number, task: (member: E) => void, taken?: () => void): void {
-    if (this.#isClientOver) return;
+  toMember(bytes: number, task: (member: E) => void, onSent?: () => void): void {
+    if (this.#isClientClosed) return;
     const arrive = () => {
-      if (!this.#isMemberOver && this.#member !== undefined) task(this.#member);
+      if (!this.#isMemberClosed && this.#member !== undefined) task(this.#member);
     };
-    this.#up.send(SMALL_BYTES + bytes, arrive, taken);
+    this.#up.send(SMALL_BYTES + bytes, arrive, onSent);
   }
 
   pingMember(): () => boolean {
-    let isAnswered = false;
-    const answered = () => {
-      isAnswered = true;
+    let isAcked = false;
+    const onAck = () => {
+      isAcked = true;
     };
-    this.toMember(0, () => this.toClient(0, answered));
-    return () => isAnswered;
+    this.toMember(0, () => this.toClient(0, onAck));
+    return () => isAcked;
   }
 
   /** Number of packets queued at the client. */
   get unsent(): number {
-    return this.#up.waiting;
+    return this.#up.queuedCount;
   }
 
   /**
@@ -88,30 +88,30 @@ export class Link<E extends MemberSide> {
    * unless the route is blocked.
    */
   closeByClient(): void {
-    if (this.#isClientOver) return;
+    if (this.#isClientClosed) return;
     this.#up.send(SMALL_BYTES, () => this.#endMember('peer'));
-    this.#isClientOver = true;
+    this.#isClientClosed = true;
   }
 
   /** Simulates the loss of the client's machine. The member is not notified. */
   vanish(): void {
-    this.#isClientOver = true;
+    this.#isClientClosed = true;
   }
 
   // ---- The member's side ----
 
-  toClient(bytes: number, task: () => void, taken?: () => void): void {
-    if (this.#isMemberOver) return;
+  toClient(bytes: number, task: () => void, onSent?: () => void): void {
+    if (this.#isMemberClosed) return;
     const arrive = () => {
-      if (!this.#isClientOver) task();
+      if (!this.#isClientClosed) task();
     };
-    this.#down.send(SMALL_BYTES + bytes, arrive, taken);
+    this.#down.send(SMALL_BYTES + bytes, arrive, onSent);
   }
 
   /** Closes the member's side. The cause is `silence` if a keepalive ping timed out. */
-  closeByMember(how: 'silence' | 'own'): void {
+  closeByMember(cause: 'silence' | 'own'): void {
     this.#down.send(SMALL_BYTES, () => this.#endClient());
-    this.#endMember(how);
+    this.#endMember(cause);
   }
 
   /**
@@ -119,21 +119,21 @@ export class Link<E extends MemberSide> {
    * acknowledged.
    */
   pingClient(): () => boolean {
-    let isAnswered = false;
-    const answered = () => {
-      isAnswered = true;
+    let isAcked = false;
+    const onAck = () => {
+      isAcked = true;
     };
-    this.toClient(0, () => this.toMember(0, answered));
-    return () => isAnswered;
+    this.toClient(0, () => this.toMember(0, onAck));
+    return () => isAcked;
   }
 
   /**
    * Handles the member's death. If its process was killed, the OS closes the connection; after a
    * power loss, the client is not notified.
    */
-  memberDied(how: 'kill' | 'power'): void {
-    if (how === 'kill') this.#down.send(SMALL_BYTES, () => this.#endClient());
-    this.#isMemberOver = true;
+  memberDied(cause: 'kill' | 'power'): void {
+    if (cause === 'kill') this.#down.send(SMALL_BYTES, () => this.#endClient());
+    this.#isMemberClosed = true;
     this.#member = undefined;
   }
 
@@ -144,18 +144,18 @@ export class Link<E extends MemberSide> {
    * lost.
    */
   reset(): void {
-    const { world, process, out, back } = this.#terms;
-    this.#terms.end.cut();
+    const { world, process, out, back } = this.#options;
+    this.#options.end.cut();
     this.#up.cut();
     this.#down.cut();
     world.schedule(back.delayMs(), () => process.run(() => this.#endClient()));
-    const door = this.#door;
-    if (door === undefined) return;
-    world.schedule(out.delayMs(), () => door.process.run(() => this.#endMember('peer')));
+    const memberListener = this.#listener;
+    if (memberListener === undefined) return;
+    world.schedule(out.delayMs(), () => memberListener.process.run(() => this.#endMember('peer')));
   }
 
-  get isOver(): boolean {
-    return this.#isClientOver || this.#isMemberOver;
+  get isClosed(): boolean {
+    return this.#isClientClosed || this.#isMemberClosed;
   }
 
   /**
@@ -163,53 +163,53 @@ export class Link<E extends MemberSide> {
    * packets go to that same listener.
    */
   #reachMember(task: () => void): void {
-    const door = this.#door ?? this.#knock();
-    if (door === undefined) return;
-    if (door.isDead) return this.#refuse();
-    door.process.run(task);
+    const memberListener = this.#listener ?? this.#connect();
+    if (memberListener === undefined) return;
+    if (memberListener.isDead) return this.#refuseConnection();
+    memberListener.process.run(task);
   }
 
-  #knock(): MemberDoor<E> | undefined {
-    const door = this.#terms.listener();
-    if (door === 'dark') {
+  #connect(): MemberListener<E> | undefined {
+    const memberListener = this.#options.listener();
+    if (memberListener === 'dark') {
       // Retry until the host responds, as TCP does.
-      this.#terms.world.schedule(KNOCK_MS, () => {
-        if (!this.#isClientOver) this.#up.send(SMALL_BYTES, () => undefined);
+      this.#options.world.schedule(SYN_RETRY_MS, () => {
+        if (!this.#isClientClosed) this.#up.send(SMALL_BYTES, () => undefined);
       });
       return undefined;
     }
-    if (door === 'refused') {
-      this.#refuse();
+    if (memberListener === 'refused') {
+      this.#refuseConnection();
       return undefined;
     }
-    this.#door = door;
-    door.process.run(() => this.#accept(door));
-    return door;
+    this.#listener = memberListener;
+    memberListener.process.run(() => this.#accept(memberListener));
+    return memberListener;
   }
 
-  #accept(door: MemberDoor<E>): void {
-    this.#member = door.accept(this);
-    this.toClient(0, () => this.#terms.end.connected());
+  #accept(memberListener: MemberListener<E>): void {
+    this.#member = memberListener.accept(this);
+    this.toClient(0, () => this.#options.end.connected());
   }
 
   /** Refuses a packet that no listener accepts. A powered-off host sends no reset. */
-  #refuse(): void {
-    const { world, process, back, listener } = this.#terms;
+  #refuseConnection(): void {
+    const { world, process, back, listener } = this.#options;
     if (listener() === 'dark') return;
     world.schedule(back.delayMs(), () => process.run(() => this.#endClient()));
   }
 
-  #endMember(how: LinkEnd): void {
-    if (this.#isMemberOver) return;
-    this.#isMemberOver = true;
+  #endMember(cause: LinkEnd): void {
+    if (this.#isMemberClosed) return;
+    this.#isMemberClosed = true;
     const member = this.#member;
     this.#member = undefined;
-    member?.ended(how);
+    member?.ended(cause);
   }
 
   #endClient(): void {
-    if (this.#isClientOver) return;
-    this.#isClientOver = true;
-    this.#terms.end.lost();
+    if (this.#isClientClosed) return;
+    this.#isClientClosed = true;
+    this.#options.end.lost();
   }
 }

@@ -8,15 +8,15 @@ import { type ClientNet, clientNetOf, type Path } from './client-net.js';
 
 type Fault = (random: SeededRandom, net: ClientNet, world: SimCluster['world']) => void;
 
-const SILENT_MS_MAX = 3_000;
+const BLOCK_MS_MAX = 3_000;
 
 const FAULTS: readonly (readonly [string, Fault])[] = [
   ['client way blocked', (random, net, world) => block(random, net, world, ['out'])],
   ['client way back blocked', (random, net, world) => block(random, net, world, ['back'])],
   ['client cut off', (random, net, world) => block(random, net, world, ['out', 'back'])],
-  ['connection reset', (random, net) => some(random, net.links)?.reset()],
-  ['clients sent elsewhere', (random, net) => moveAll(random, net)],
-  ['client way slow', (random, net) => slow(random, net)],
+  ['connection reset', (random, net) => pickOrUndefined(random, net.links)?.reset()],
+  ['clients sent elsewhere', (random, net) => redirectClients(random, net)],
+  ['client way slow', (random, net) => slowDown(random, net)],
 ];
 
 export function createClientFaults(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {
@@ -26,16 +26,16 @@ export function createClientFaults(cluster: SimCluster, random: SeededRandom): N
   const everyMs = 100 + random.below(1_200);
   return {
     start: () => {
-      net.isDisturbed = true;
+      net.isInjectingFaults = true;
       const stop = cluster.world.every(everyMs, () => {
         if (faults.length === 0) return;
-        const [what, fault] = random.pick(faults);
-        cluster.world.count(what);
+        const [faultName, fault] = random.pick(faults);
+        cluster.world.count(faultName);
         fault(random, net, cluster.world);
       });
       return () => {
         stop();
-        net.isDisturbed = false;
+        net.isInjectingFaults = false;
         for (const path of net.paths) heal(path);
       };
     },
@@ -47,38 +47,39 @@ function block(
   random: SeededRandom,
   net: ClientNet,
   world: SimCluster['world'],
-  ways: readonly (keyof Path)[],
+  directions: readonly (keyof Path)[],
 ): void {
-  const one = some(random, net.paths);
-  if (one === undefined) return;
-  const paths = random.below(3) === 0 ? net.pathsBeside(one) : [one];
-  for (const path of paths) for (const way of ways) path[way].block();
-  world.schedule(random.below(SILENT_MS_MAX), () => {
-    for (const path of paths) for (const way of ways) path[way].open();
+  const chosenPath = pickOrUndefined(random, net.paths);
+  if (chosenPath === undefined) return;
+  const paths = random.below(3) === 0 ? net.pathsOfSameClient(chosenPath) : [chosenPath];
+  for (const path of paths) for (const direction of directions) path[direction].block();
+  world.schedule(random.below(BLOCK_MS_MAX), () => {
+    for (const path of paths) for (const direction of directions) path[direction].open();
   });
 }
 
-function moveAll(random: SeededRandom, net: ClientNet): void {
-  for (const door of some(random, net.doors) ?? []) door.moveAll();
+function redirectClients(random: SeededRandom, net: ClientNet): void {
+  for (const listener of pickOrUndefined(random, net.listeners) ?? [])
+    listener.redirectAllClients();
 }
 
-function slow(random: SeededRandom, net: ClientNet): void {
-  const path = some(random, net.paths);
+function slowDown(random: SeededRandom, net: ClientNet): void {
+  const path = pickOrUndefined(random, net.paths);
   if (path === undefined) return;
-  for (const way of [path.out, path.back]) {
-    way.delayMsMax = random.pick([1, 20, 150]);
-    way.bytesPerMs = random.pick([Number.POSITIVE_INFINITY, 50, 4]);
+  for (const route of [path.out, path.back]) {
+    route.delayMsMax = random.pick([1, 20, 150]);
+    route.bytesPerMs = random.pick([Number.POSITIVE_INFINITY, 50, 4]);
   }
 }
 
 function heal({ out, back }: Path): void {
-  for (const way of [out, back]) {
-    way.open();
-    way.delayMsMax = 1;
-    way.bytesPerMs = Number.POSITIVE_INFINITY;
+  for (const route of [out, back]) {
+    route.open();
+    route.delayMsMax = 1;
+    route.bytesPerMs = Number.POSITIVE_INFINITY;
   }
 }
 
-function some<T>(random: SeededRandom, items: readonly T[]): T | undefined {
+function pickOrUndefined<T>(random: SeededRandom, items: readonly T[]): T | undefined {
   return items.length === 0 ? undefined : random.pick(items);
 }

@@ -11,20 +11,20 @@ export interface Pauses {
   readonly forMsMax: number;
 }
 
-const STANDS_STILL_MS_MAX = 3_500;
+const PAUSE_MS_MAX = 3_500;
 /**
  * Minimum time between two pauses. It exceeds every call timeout, so a call whose deadline is
  * checked is paused at most once.
  */
-const RUNS_MS_MIN = 1_500;
+const PAUSE_GAP_MS_MIN = 1_500;
 
 /** Returns a random pause schedule for a quarter of the machines, and undefined for the rest. */
 export function drawPauses(random: SeededRandom): Pauses | undefined {
   if (random.below(4) > 0) return undefined;
-  return { everyMs: 1_500 + random.below(3_000), forMsMax: STANDS_STILL_MS_MAX };
+  return { everyMs: 1_500 + random.below(3_000), forMsMax: PAUSE_MS_MAX };
 }
 
-export function standStill(
+export function schedulePauses(
   cluster: SimCluster,
   { everyMs, forMsMax }: Pauses,
   machine: { readonly random: SeededRandom; readonly isGone: boolean; pause(forMs: number): void },
@@ -34,11 +34,11 @@ export function standStill(
   let notBeforeMs = 0;
   world.every(everyMs, () => {
     const nowMs = world.nowMs();
-    if (!net.isDisturbed || machine.isGone || nowMs < notBeforeMs) return;
+    if (!net.isInjectingFaults || machine.isGone || nowMs < notBeforeMs) return;
     world.count('client stood still');
     const forMs = machine.random.below(forMsMax);
-    notBeforeMs = nowMs + forMs + RUNS_MS_MIN;
-    net.stillUntilMs = Math.max(net.stillUntilMs, nowMs + forMs);
+    notBeforeMs = nowMs + forMs + PAUSE_GAP_MS_MIN;
+    net.pausedUntilMs = Math.max(net.pausedUntilMs, nowMs + forMs);
     machine.pause(forMs);
   });
 }

@@ -4,7 +4,7 @@
  * the rest queues at the sender, which is notified when a packet is sent.
  */
 import type { World } from '../../world.js';
-import type { Way } from './way.js';
+import type { Route } from './way.js';
 
 /**
  * Flow-control window: the bytes that HTTP/2 and both kernels buffer for a receiver that does not
@@ -12,15 +12,15 @@ import type { Way } from './way.js';
  */
 const WINDOW_BYTES = 256 * 1024;
 
-interface Parcel {
+interface Packet {
   readonly bytes: number;
   readonly task: () => void;
-  readonly taken: (() => void) | undefined;
+  readonly onSent: (() => void) | undefined;
 }
 
-export interface PipeTerms {
+export interface PipeOptions {
   readonly world: World;
-  readonly way: Way;
+  readonly route: Route;
   /**
    * Called when a packet arrives. Runs the task in the receiving process, or drops it if that
    * process is gone.
@@ -29,85 +29,85 @@ export interface PipeTerms {
 }
 
 export class Pipe {
-  readonly #terms: PipeTerms;
+  readonly #options: PipeOptions;
   /** Packets that have not been sent yet. */
-  #queue: Parcel[] = [];
+  #queue: Packet[] = [];
   /** Packets that were in flight when the route was blocked. */
-  #held: Parcel[] = [];
-  #unread = 0;
+  #stalled: Packet[] = [];
+  #bytesInFlight = 0;
   #freeAtMs = 0;
-  #arrivesMs = 0;
-  #isPumpDue = false;
+  #lastArrivalMs = 0;
+  #isPumpScheduled = false;
   #isCut = false;
 
-  constructor(terms: PipeTerms) {
-    this.#terms = terms;
+  constructor(options: PipeOptions) {
+    this.#options = options;
   }
 
   /** Number of packets queued at the sender. */
-  get waiting(): number {
+  get queuedCount(): number {
     return this.#queue.length;
   }
 
-  send(bytes: number, task: () => void, taken?: () => void): void {
+  send(bytes: number, task: () => void, onSent?: () => void): void {
     if (this.#isCut) return;
-    this.#queue.push({ bytes, task, taken });
-    if (!this.#isPumpDue) this.#pump();
+    this.#queue.push({ bytes, task, onSent });
+    if (!this.#isPumpScheduled) this.#pump();
   }
 
   /** Cuts the pipe: drops all packets, and delivers nothing from now on. */
   cut(): void {
     this.#isCut = true;
     this.#queue = [];
-    this.#held = [];
+    this.#stalled = [];
   }
 
   #pump(): void {
-    const { world, way } = this.#terms;
-    this.#isPumpDue = false;
-    while (this.#queue.length > 0 && this.#unread < WINDOW_BYTES) {
+    const { world, route } = this.#options;
+    this.#isPumpScheduled = false;
+    while (this.#queue.length > 0 && this.#bytesInFlight < WINDOW_BYTES) {
       const nowMs = world.nowMs();
-      if (way.isBlocked) return this.#pumpLater((wake) => way.whenOpen(wake));
+      if (route.isBlocked) return this.#pumpLater((wake) => route.whenOpen(wake));
       const waitMs = this.#freeAtMs - nowMs;
       if (waitMs > 0) return this.#pumpLater((wake) => world.schedule(waitMs, wake));
-      this.#depart(this.#queue.shift()!, nowMs);
+      this.#transmit(this.#queue.shift()!, nowMs);
     }
   }
 
-  #pumpLater(arrange: (wake: () => void) => void): void {
-    this.#isPumpDue = true;
-    arrange(() => this.#pump());
+  #pumpLater(schedule: (wake: () => void) => void): void {
+    this.#isPumpScheduled = true;
+    schedule(() => this.#pump());
   }
 
-  #depart(parcel: Parcel, nowMs: number): void {
-    const { world, way } = this.#terms;
-    this.#unread += parcel.bytes;
-    this.#freeAtMs = nowMs + parcel.bytes / way.bytesPerMs;
-    this.#arrivesMs = Math.max(this.#arrivesMs, this.#freeAtMs + way.delayMs());
-    if (parcel.taken !== undefined) queueMicrotask(parcel.taken);
-    world.schedule(this.#arrivesMs - nowMs, () => this.#arrive(parcel));
+  #transmit(packet: Packet, nowMs: number): void {
+    const { world, route } = this.#options;
+    this.#bytesInFlight += packet.bytes;
+    this.#freeAtMs = nowMs + packet.bytes / route.bytesPerMs;
+    this.#lastArrivalMs = Math.max(this.#lastArrivalMs, this.#freeAtMs + route.delayMs());
+    if (packet.onSent !== undefined) queueMicrotask(packet.onSent);
+    world.schedule(this.#lastArrivalMs - nowMs, () => this.#arrive(packet));
   }
 
-  #arrive(parcel: Parcel): void {
-    const { way } = this.#terms;
+  #arrive(packet: Packet): void {
+    const { route } = this.#options;
     if (this.#isCut) return;
-    if (this.#held.length === 0 && !way.isBlocked) return this.#deliver(parcel);
-    if (this.#held.push(parcel) === 1) way.whenOpen(() => this.#release());
+    if (this.#stalled.length === 0 && !route.isBlocked) return this.#deliver(packet);
+    if (this.#stalled.push(packet) === 1) route.whenOpen(() => this.#release());
   }
 
   #release(): void {
-    const { way } = this.#terms;
-    if (way.isBlocked) return way.whenOpen(() => this.#release());
-    const held = this.#held;
-    this.#held = [];
-    for (const parcel of held) this.#deliver(parcel);
+    const { route } = this.#options;
+    if (route.isBlocked) return route.whenOpen(() => this.#release());
+    const stalled = this.#stalled;
+    this.#stalled = [];
+    for (const packet of stalled) this.#deliver(packet);
   }
 
-  #deliver({ bytes, task }: Parcel): void {
+  #deliver({ bytes, task }: Packet): void {
     if (this.#isCut) return;
-    this.#terms.deliver(() => {
-      this.#unread -= bytes;
-      if (!this.#isPumpDue) this.#pump();
+    this.#options.deliver(() => {
+      this.#bytesInFlight -= bytes;
+      if (!this.#isPumpScheduled) this.#pump();
       task();
     });
   }

@@ -8,10 +8,10 @@ import type { SeededRandom, World } from '../../world.js';
 /** Maximum delay before TCP retransmits after the route is restored. */
 const RESEND_MS_MAX = 200;
 
-export class Way {
+export class Route {
   readonly #world: World;
   readonly #random: SeededRandom;
-  readonly #waiting = new Set<() => void>();
+  readonly #waiters = new Set<() => void>();
   #isBlocked = false;
   /** Maximum latency. The minimum is 0.1 ms. */
   delayMsMax = 1;
@@ -37,13 +37,13 @@ export class Way {
   open(): void {
     if (!this.#isBlocked) return;
     this.#isBlocked = false;
-    for (const wake of [...this.#waiting])
+    for (const wake of [...this.#waiters])
       this.#world.schedule(this.#random.below(RESEND_MS_MAX), wake);
-    this.#waiting.clear();
+    this.#waiters.clear();
   }
 
   /** Calls `wake` once, a random retransmission delay after the route is opened. */
   whenOpen(wake: () => void): void {
-    this.#waiting.add(wake);
+    this.#waiters.add(wake);
   }
 }

@@ -24,12 +24,12 @@ export interface Claim {
 }
 
 /** The client's current knowledge, on which generated commands can depend. */
-export interface Known {
+export interface ClientKnowledge {
   readonly claim: Claim | undefined;
   /** Last known versions of the nodes that the client has read or written. */
   readonly versions: ReadonlyMap<string, number>;
   /** Session IDs of the other clients. */
-  readonly others: readonly number[];
+  readonly otherSessions: readonly number[];
 }
 
 export const LOG = '/log';
@@ -43,9 +43,9 @@ export const SHARED = ['/a', '/b'];
 const IDS = ['a', 'b', 'c'];
 const NAMES = ['k0', 'k1', 'k2', 'k3', 'k4'];
 const SERVICE = 'web';
-const BY = { actor: 'sim', reason: 'chance' };
+const AUDIT_INFO = { actor: 'sim', reason: 'chance' };
 /** Actors of transactions, selected by the last character of the written marker. */
-const PEOPLE = [undefined, { actor: 'ann', reason: 'chance' }, { actor: 'bob', reason: '' }];
+const ACTORS = [undefined, { actor: 'ann', reason: 'chance' }, { actor: 'bob', reason: '' }];
 /** ACL permission masks: everything except write, everything except delete, and everything. */
 const PERMISSIONS = [29, 23, 31];
 const NODE = {
@@ -56,146 +56,160 @@ const NODE = {
   acl: [],
 } as const;
 
-export class Changes {
-  readonly #own: string;
+export class CommandGenerator {
+  readonly #ownPath: string;
   readonly #port: number;
   readonly #random: SeededRandom;
 
   constructor(name: string, port: number, random: SeededRandom) {
-    this.#own = `${OWN}/${name}`;
+    this.#ownPath = `${OWN}/${name}`;
     this.#port = port;
     this.#random = random;
   }
 
   /** Returns the client's first command, which creates the node that only this client writes. */
-  own(mark: string): CommandBody {
-    return { ...NODE, path: this.#own, data: bytes(mark) };
+  createOwnNode(marker: string): CommandBody {
+    return { ...NODE, path: this.#ownPath, data: bytes(marker) };
   }
 
-  draw(mark: string, known: Known): CommandBody {
-    const chance = this.#random.below(1_000);
-    if (chance < 2) return { kind: 'closeSession' };
-    if (chance < 20) return this.#operate(known);
-    if (chance < 220) return this.#onRoll(mark, known.claim);
-    if (chance < 350) return this.#set(this.#own, mark, -1);
-    if (chance < 500) return this.#sequential(mark);
-    if (chance < 900) return this.#shared(mark, known);
-    return this.#transact(mark, known);
+  draw(marker: string, knowledge: ClientKnowledge): CommandBody {
+    const dice = this.#random.below(1_000);
+    if (dice < 2) return { kind: 'closeSession' };
+    if (dice < 20) return this.#drawOperatorCommand(knowledge);
+    if (dice < 220) return this.#drawCatalogCommand(marker, knowledge.claim);
+    if (dice < 350) return this.#set(this.#ownPath, marker, -1);
+    if (dice < 500) return this.#drawSequentialCreate(marker);
+    if (dice < 900) return this.#drawSharedOperation(marker, knowledge);
+    return this.#transact(marker, knowledge);
   }
 
   /** Returns a random command that needs no session. */
-  outside(mark: string, known: Known): CommandBody {
-    return this.#random.below(3) === 0 ? this.#transact(mark, known) : this.#shared(mark, known);
+  drawSessionless(marker: string, knowledge: ClientKnowledge): CommandBody {
+    return this.#random.below(3) === 0
+      ? this.#transact(marker, knowledge)
+      : this.#drawSharedOperation(marker, knowledge);
   }
 
-  #sequential(mark: string): Create {
+  #drawSequentialCreate(marker: string): Create {
     const isEphemeral = this.#random.below(2) === 0;
     const path = `${isEphemeral ? EPH : LOG}/n-`;
     const nodeKind = isEphemeral ? 'ephemeral' : 'persistent';
-    return { ...NODE, path, data: bytes(mark), nodeKind, sequential: true };
+    return { ...NODE, path, data: bytes(marker), nodeKind, sequential: true };
   }
 
   #path(): string {
     return `${this.#random.pick(SHARED)}/${this.#random.pick(NAMES)}`;
   }
 
-  #shared(mark: string, { versions }: Known): TreeOperation {
+  #drawSharedOperation(marker: string, { versions }: ClientKnowledge): TreeOperation {
     const path = this.#path();
     const version = this.#version(path, versions);
-    const chance = this.#random.below(10);
-    if (chance < 4) return this.#set(path, mark, version);
-    if (chance < 6) return { kind: 'delete', path, version };
-    return this.#create(path, mark);
+    const dice = this.#random.below(10);
+    if (dice < 4) return this.#set(path, marker, version);
+    if (dice < 6) return { kind: 'delete', path, version };
+    return this.#create(path, marker);
   }
 
   /**
    * Returns a random create. Containers may get children or stay empty; TTL nodes expire on their
    * own.
    */
-  #create(path: string, mark: string): Create {
-    const plain = { ...NODE, path, data: bytes(mark) };
-    const chance = this.#random.below(10);
-    if (chance === 0) return { ...plain, nodeKind: 'container' };
-    if (chance === 1) return { ...plain, nodeKind: 'ttl', ttlMs: 1_000 };
-    if (chance === 2) return { ...plain, path: `${path}/x` };
+  #create(path: string, marker: string): Create {
+    const plain = { ...NODE, path, data: bytes(marker) };
+    const dice = this.#random.below(10);
+    if (dice === 0) return { ...plain, nodeKind: 'container' };
+    if (dice === 1) return { ...plain, nodeKind: 'ttl', ttlMs: 1_000 };
+    if (dice === 2) return { ...plain, path: `${path}/x` };
     return plain;
   }
 
-  #set(path: string, mark: string, version: number): TreeOperation {
-    return { kind: 'set', path, data: bytes(mark), version };
+  #set(path: string, marker: string, version: number): TreeOperation {
+    return { kind: 'set', path, data: bytes(marker), version };
   }
 
-  #version(path: string, versions: Known['versions']): number {
+  #version(path: string, versions: ClientKnowledge['versions']): number {
     return this.#random.below(2) === 0 ? -1 : (versions.get(path) ?? 0);
   }
 
-  #transact(mark: string, known: Known): CommandBody {
-    const guards = this.#random.below(2) === 0 ? [] : [this.#guard(known)];
+  #transact(marker: string, knowledge: ClientKnowledge): CommandBody {
+    const guards = this.#random.below(2) === 0 ? [] : [this.#guard(knowledge)];
     const count = 1 + this.#random.below(3);
-    const operations = Array.from({ length: count }, () => this.#step(mark, known));
+    const operations = Array.from({ length: count }, () =>
+      this.#drawTransactOperation(marker, knowledge),
+    );
     return {
       kind: 'transact',
       guards,
       operations,
-      by: PEOPLE[mark.charCodeAt(mark.length - 1) % PEOPLE.length],
+      by: ACTORS[marker.charCodeAt(marker.length - 1) % ACTORS.length],
     };
   }
 
-  #step(mark: string, known: Known): TransactOperation {
-    if (this.#random.below(5) > 0) return this.#shared(mark, known);
+  #drawTransactOperation(marker: string, knowledge: ClientKnowledge): TransactOperation {
+    if (this.#random.below(5) > 0) return this.#drawSharedOperation(marker, knowledge);
     const path = this.#path();
-    return { kind: 'check', path, version: this.#version(path, known.versions) };
+    return { kind: 'check', path, version: this.#version(path, knowledge.versions) };
   }
 
-  #guard({ versions }: Known): Guard {
+  #guard({ versions }: ClientKnowledge): Guard {
     const path = this.#path();
     const version = versions.get(path);
-    const isVersion = version !== undefined && this.#random.below(2) === 0;
-    return isVersion ? { path, version } : { path, exists: this.#random.below(2) === 0 };
+    const isVersionGuard = version !== undefined && this.#random.below(2) === 0;
+    return isVersionGuard ? { path, version } : { path, exists: this.#random.below(2) === 0 };
   }
 
-  #onRoll(mark: string, claim: Claim | undefined): CommandBody {
-    const chance = this.#random.below(10);
+  #drawCatalogCommand(marker: string, claim: Claim | undefined): CommandBody {
+    const dice = this.#random.below(10);
     const service = SERVICE;
-    if (claim !== undefined && chance < 7)
-      return { kind: 'updateInstance', service, ...claim, data: this.#data(claim.id, mark) };
-    if (claim !== undefined && chance < 8)
+    if (claim !== undefined && dice < 7)
+      return { kind: 'updateInstance', service, ...claim, data: this.#data(claim.id, marker) };
+    if (claim !== undefined && dice < 8)
       return { kind: 'deregister', service, ...claim, actor: '', reason: '' };
     const id = IDS[this.#port % IDS.length]!;
-    const at = { address: '10.0.0.1', port: this.#port, isStatic: false };
+    const endpoint = { address: '10.0.0.1', port: this.#port, isStatic: false };
     const takeover = this.#random.below(6) === 0;
-    return { kind: 'register', service, id, ...at, takeover, data: this.#data(id, mark) };
+    return { kind: 'register', service, id, ...endpoint, takeover, data: this.#data(id, marker) };
   }
 
-  #data(id: string, mark: string): Uint8Array {
-    const place = { service: SERVICE, id, address: '10.0.0.1', port: this.#port };
-    return encodeInstance(spec({ ...place, tags: { mark } }));
+  #data(id: string, marker: string): Uint8Array {
+    const instance = { service: SERVICE, id, address: '10.0.0.1', port: this.#port };
+    return encodeInstance(spec({ ...instance, tags: { mark: marker } }));
   }
 
-  #operate({ others }: Known): CommandBody {
+  #drawOperatorCommand({ otherSessions }: ClientKnowledge): CommandBody {
     const random = this.#random;
-    const chance = random.below(12);
-    if (chance === 0 && others.length > 0)
-      return { kind: 'revokeSession', session: asSessionId(random.pick(others)), ...BY };
-    if (chance < 3) return this.#settings();
-    if (chance < 5) return this.#quota();
-    if (chance < 6) return { kind: 'deleteTree', path: this.#path() };
-    if (chance < 8) return this.#acl();
+    const dice = random.below(12);
+    if (dice === 0 && otherSessions.length > 0)
+      return {
+        kind: 'revokeSession',
+        session: asSessionId(random.pick(otherSessions)),
+        ...AUDIT_INFO,
+      };
+    if (dice < 3) return this.#settings();
+    if (dice < 5) return this.#quota();
+    if (dice < 6) return { kind: 'deleteTree', path: this.#path() };
+    if (dice < 8) return this.#acl();
     const action = random.pick(['drain', 'lift', 'deregister', 'lift'] as const);
-    const of = { service: SERVICE, id: random.pick(IDS), until: 0 };
-    return { kind: 'setOverride', ...of, action, actor: BY.actor, reason: BY.reason };
+    const target = { service: SERVICE, id: random.pick(IDS), until: 0 };
+    return {
+      kind: 'setOverride',
+      ...target,
+      action,
+      actor: AUDIT_INFO.actor,
+      reason: AUDIT_INFO.reason,
+    };
   }
 
   #settings(): CommandBody {
     const minimumHealthy = this.#random.below(100);
     const data = encodeSettings({ policy: '', minimumHealthy, fields: {} });
-    return { kind: 'setSettings', service: SERVICE, data, version: -1, ...BY };
+    return { kind: 'setSettings', service: SERVICE, data, version: -1, ...AUDIT_INFO };
   }
 
   #quota(): CommandBody {
     const nodes = this.#random.pick([0, 0, 4]);
     const limits = { nodes, bytes: 0 };
-    return { kind: 'setQuota', path: this.#random.pick(SHARED), limits, ...BY };
+    return { kind: 'setQuota', path: this.#random.pick(SHARED), limits, ...AUDIT_INFO };
   }
 
   /** Returns a random ACL change. The read and admin permissions always stay open to everyone. */

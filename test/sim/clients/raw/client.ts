@@ -12,12 +12,12 @@ import type { Delivery } from '../../../../src/server/service.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
 import type { SimCluster, SimProgram } from '../../parts.js';
 import type { SeededRandom } from '../../world.js';
-import { Changes, type Claim, claimAfter } from './changes.js';
-import { differencesOf } from './ending.js';
+import { type Claim, CommandGenerator, claimAfter } from './changes.js';
+import { checkFinalState } from './ending.js';
 import { Link, type Reply } from './link.js';
 import { Reads } from './reads.js';
 import { Watches } from './watches.js';
-import { Writes, type Written } from './writes.js';
+import { type TrackedWrite, Writes } from './writes.js';
 
 export interface RawClientOptions {
   readonly name: string;
@@ -33,32 +33,32 @@ export interface RawClientOptions {
   /** Port of the client's instance. A restarted server reuses its port. */
   readonly port: number;
   /** Returns the session IDs of the other clients. */
-  readonly others: () => readonly number[];
+  readonly otherSessions: () => readonly number[];
 }
 
-const SILENCE_MS = 700;
-const OPEN_MAX = 20;
+const MEMBER_TIMEOUT_MS = 700;
+const PENDING_WRITES_MAX = 20;
 /**
  * One in this many busy ticks reads from another member, over a connection that stays open for
  * `SIDE_READ_MS`.
  */
-const GLANCES = 20;
-const GLANCE_MS = 2_500;
+const SIDE_READ_ONE_IN = 20;
+const SIDE_READ_MS = 2_500;
 /**
  * One in this many busy ticks starts a sleep. `TOUCH_TRANSIT_MS` is the time that a touch and its
  * report to the leader may take beyond two session ticks.
  */
-const SLEEPS = 100;
-const ON_THE_WAY_MS = 60;
+const SLEEP_ONE_IN = 100;
+const TOUCH_TRANSIT_MS = 60;
 /** Probabilities per 400 busy ticks. Ticks are 20 to 50 ms apart. */
-const CHANCES = { leave: 1, watch: 8, late: 4, twice: 10 };
+const CHANCES = { leave: 1, watch: 8, onLateReply: 4, twice: 10 };
 
 export class RawClient implements SimProgram {
   readonly name: string;
   readonly options: RawClientOptions;
   readonly #recorder: ClientRecorder;
-  readonly #changes: Changes;
-  readonly #habits: SeededRandom;
+  readonly #changes: CommandGenerator;
+  readonly #behaviorRandom: SeededRandom;
   readonly #writes: Writes;
   readonly #reads: Reads;
   readonly #watches: Watches;
@@ -74,18 +74,18 @@ export class RawClient implements SimProgram {
   readonly #closedBeforeMs: number[] = [];
   #link: Link | undefined;
   /** The previous connection, which the member may not know to be abandoned. */
-  #old: Link | undefined;
+  #previousLink: Link | undefined;
   #isAttached = false;
   #attachSentMs = 0;
   /** Attach epoch of the current connection, or of the last one while detached. */
   #epoch = 0;
   #claim: Claim | undefined;
-  #seen = 0;
+  #highestSeenRevision = 0;
   #touchedAtMs = 0;
   #sleepsUntilMs = 0;
   #isClosing = false;
   #isDraining = false;
-  #isOver = false;
+  #isSessionEnded = false;
   #isDead = false;
 
   constructor(options: RawClientOptions) {
@@ -95,32 +95,32 @@ export class RawClient implements SimProgram {
     // This client only knows one cluster epoch, and dies when the cluster is replaced.
     const { history } = cluster;
     this.#recorder = cluster.recorder.client(name, () => history);
-    this.#changes = new Changes(name, port, random);
-    this.#habits = cluster.world.stream(`habits of ${name}`);
+    this.#changes = new CommandGenerator(name, port, random);
+    this.#behaviorRandom = cluster.world.stream(`habits of ${name}`);
     this.#secretHash = Uint8Array.from({ length: 32 }, () => random.below(256));
     const common = {
       name,
       random,
       recorder: this.#recorder,
       versions: this.#versions,
-      count: (what: string) => cluster.world.count(what),
-      problem: (text: string) => cluster.problem(`${name}: ${text}`),
+      count: (counter: string) => cluster.world.count(counter),
+      reportViolation: (text: string) => cluster.problem(`${name}: ${text}`),
       nowMs: () => cluster.world.nowMs(),
       session: () => this.#session ?? 0,
-      seen: () => Math.max(this.#seen, this.#watches.revision),
-      shown: (revision: number) => this.#shown(revision),
+      getSeenRevision: () => Math.max(this.#highestSeenRevision, this.#watches.revision),
+      shown: (revision: number) => this.#observeRevision(revision),
     };
     this.#writes = new Writes({
       ...common,
-      done: (written, outcome) => this.#done(written, outcome),
-      turnedAway: (code) => this.#turnedAway(code),
+      onApplied: (write, outcome) => this.#onWriteDone(write, outcome),
+      onRejected: (code) => this.#onRejected(code),
     });
     this.#reads = new Reads(common);
-    this.#watches = new Watches({ ...common, failed: () => this.#leave() });
+    this.#watches = new Watches({ ...common, onFailure: () => this.#disconnect() });
   }
 
   get isGone(): boolean {
-    return this.#isOver || this.#isDead;
+    return this.#isSessionEnded || this.#isDead;
   }
 
   get session(): number | undefined {
@@ -129,7 +129,7 @@ export class RawClient implements SimProgram {
 
   start(): void {
     const { random, cluster } = this.options;
-    cluster.world.every(20 + random.below(30), () => this.#act());
+    cluster.world.every(20 + random.below(30), () => this.#tick());
   }
 
   die(): void {
@@ -137,7 +137,7 @@ export class RawClient implements SimProgram {
     this.#recorder.died();
     this.#record?.died();
     this.#isDead = true;
-    this.#leave();
+    this.#disconnect();
   }
 
   drain(): void {
@@ -147,21 +147,25 @@ export class RawClient implements SimProgram {
   problems(): readonly string[] {
     if (this.isGone) return [];
     const { name } = this;
-    const found = differencesOf(this.options.cluster, this.#session, this.#watches.whole);
-    const open = this.#writes.open.length;
-    if (open > 0) found.push(`I21: ${open} writes received no response`);
-    return found.map((text) => `${name}: ${text}`);
+    const violations = checkFinalState(
+      this.options.cluster,
+      this.#session,
+      this.#watches.snapshotWatches,
+    );
+    const open = this.#writes.unacknowledged.length;
+    if (open > 0) violations.push(`I21: ${open} writes received no response`);
+    return violations.map((text) => `${name}: ${text}`);
   }
 
   #nowMs(): number {
     return this.options.cluster.world.nowMs();
   }
 
-  #chance(of: number): boolean {
-    return this.options.random.below(400) < of;
+  #hasChance(weight: number): boolean {
+    return this.options.random.below(400) < weight;
   }
 
-  #act(): void {
+  #tick(): void {
     if (this.isGone) return;
     const { isQuiet, timeoutMs } = this.options;
     this.#writes.tick();
@@ -169,13 +173,14 @@ export class RawClient implements SimProgram {
     if (this.#nowMs() < this.#sleepsUntilMs) return;
     const link = this.#link;
     if (this.#sleepsUntilMs > 0) return this.#wake(link);
-    const silenceMs = isQuiet ? timeoutMs / 2 : SILENCE_MS;
-    if (link === undefined || this.#nowMs() - link.heardAtMs > silenceMs) return this.#connect();
+    const silenceMs = isQuiet ? timeoutMs / 2 : MEMBER_TIMEOUT_MS;
+    if (link === undefined || this.#nowMs() - link.lastReceivedAtMs > silenceMs)
+      return this.#connect();
     if (!this.#isAttached) return;
-    if (this.#isDraining) return this.#touchInTime(link, SILENCE_MS);
-    if (this.#chance(CHANCES.leave)) return this.#leave();
-    if (isQuiet) this.#beQuiet(link);
-    else this.#work(link);
+    if (this.#isDraining) return this.#touchIfDue(link, MEMBER_TIMEOUT_MS);
+    if (this.#hasChance(CHANCES.leave)) return this.#disconnect();
+    if (isQuiet) this.#runQuietTick(link);
+    else this.#runBusyTick(link);
   }
 
   /**
@@ -184,11 +189,11 @@ export class RawClient implements SimProgram {
    */
   #sleep(link: Link): void {
     const { timeoutMs, cluster } = this.options;
-    if (this.#habits.below(SLEEPS) > 0) return;
+    if (this.#behaviorRandom.below(SLEEP_ONE_IN) > 0) return;
     const tickMs = link.member.tuning.sessionTickMs;
     this.#touch(link);
     this.#sleepsUntilMs =
-      this.#nowMs() + timeoutMs + this.#habits.below(2 * tickMs + ON_THE_WAY_MS);
+      this.#nowMs() + timeoutMs + this.#behaviorRandom.below(2 * tickMs + TOUCH_TRANSIT_MS);
     cluster.world.count('client silent for its timeout');
   }
 
@@ -197,22 +202,22 @@ export class RawClient implements SimProgram {
     if (link !== undefined && this.#isAttached && !this.#isDraining) this.#pipeline(link);
   }
 
-  #beQuiet(link: Link): void {
+  #runQuietTick(link: Link): void {
     if (this.options.random.below(100) === 0) this.#pipeline(link);
-    this.#touchInTime(link, this.options.timeoutMs);
+    this.#touchIfDue(link, this.options.timeoutMs);
   }
 
-  #work(link: Link): void {
+  #runBusyTick(link: Link): void {
     const { random, isSlow } = this.options;
-    const chance = random.below(10);
-    if (random.below(20) === 0) link.acknowledge(this.#writes.firstOpen);
+    const dice = random.below(10);
+    if (random.below(20) === 0) link.acknowledge(this.#writes.firstUnacknowledgedSeq);
     if (isSlow && random.below(20) === 0) link.stall();
-    if (this.#chance(CHANCES.watch)) this.#watches.change(link, this.#session!);
-    if (this.#chance(CHANCES.late)) this.#askLate();
-    this.#glance();
-    if (chance < 3) this.#touch(link);
-    else if (chance < 6) this.#pipeline(link);
-    else if (chance < 8) link.ask(this.#reads.draw());
+    if (this.#hasChance(CHANCES.watch)) this.#watches.addOrRemoveRandomWatch(link, this.#session!);
+    if (this.#hasChance(CHANCES.onLateReply)) this.#sendOnStaleConnection();
+    this.#readFromOtherMember();
+    if (dice < 3) this.#touch(link);
+    else if (dice < 6) this.#pipeline(link);
+    else if (dice < 8) link.send(this.#reads.draw());
     this.#sleep(link);
   }
 
@@ -220,82 +225,88 @@ export class RawClient implements SimProgram {
    * Occasionally reads from another member over a short-lived connection, like a program with
    * several connections.
    */
-  #glance(): void {
+  #readFromOtherMember(): void {
     const { cluster } = this.options;
-    const random = this.#habits;
-    const others = cluster.members.filter((one) => one.isServing && one !== this.#link?.member);
-    if (others.length === 0 || random.below(GLANCES) > 0) return;
-    const nothing = { tell: () => {}, late: () => {} };
+    const random = this.#behaviorRandom;
+    const otherMembers = cluster.members.filter(
+      (member) => member.isServing && member !== this.#link?.member,
+    );
+    if (otherMembers.length === 0 || random.below(SIDE_READ_ONE_IN) > 0) return;
+    const noopHandlers = { onDelivery: () => {}, onLateReply: () => {} };
     const link = new Link({
       world: cluster.world,
       random,
-      member: random.pick(others),
-      ...nothing,
+      member: random.pick(otherMembers),
+      ...noopHandlers,
     });
-    link.ask(this.#reads.glance());
-    cluster.world.schedule(GLANCE_MS, () => link.close());
+    link.send(this.#reads.drawSideRead());
+    cluster.world.schedule(SIDE_READ_MS, () => link.close());
   }
 
   #connect(): void {
     const { cluster, random } = this.options;
-    this.#leave();
-    const up = cluster.members.filter(({ isServing }) => isServing);
-    if (up.length === 0) return;
+    this.#disconnect();
+    const servingMembers = cluster.members.filter(({ isServing }) => isServing);
+    if (servingMembers.length === 0) return;
     const link: Link = new Link({
       world: cluster.world,
       random,
-      member: random.pick(up),
-      tell: (delivery) => this.#told(delivery),
-      late: (reply) => this.#checkLate(reply),
+      member: random.pick(servingMembers),
+      onDelivery: (delivery) => this.#onDelivery(delivery),
+      onLateReply: (reply) => this.#checkLate(reply),
     });
     this.#link = link;
     this.#watches.detach();
-    this.#askForSession(link);
+    this.#requestSession(link);
     // Simulate a lost response: the session may have been opened without the client knowing.
     if (this.#session === undefined && random.below(4) === 0)
       cluster.world.schedule(random.below(60), () => {
-        if (this.#link === link && !this.#isAttached) this.#leave();
+        if (this.#link === link && !this.#isAttached) this.#disconnect();
       });
   }
 
-  #askForSession(link: Link): void {
+  #requestSession(link: Link): void {
     const base = { timeoutMs: 5_000, secretHash: this.#secretHash };
     const { timeoutMs, graceMs } = this.options;
     const session = this.#session;
     this.#attachSentMs = this.#nowMs();
-    const waiting = (reply: Reply | undefined) => this.#answered(link, reply);
-    if (session !== undefined) link.ask([{ ...base, type: 'attachSession', session }, waiting]);
+    const onReply = (reply: Reply | undefined) => this.#onSessionReply(link, reply);
+    if (session !== undefined) link.send([{ ...base, type: 'attachSession', session }, onReply]);
     else {
-      const wanted = { requestedTimeoutMs: timeoutMs, graceMs, label: 'sim' };
-      link.ask([{ ...base, ...wanted, type: 'openSession' }, waiting]);
+      const sessionOptions = { requestedTimeoutMs: timeoutMs, graceMs, label: 'sim' };
+      link.send([{ ...base, ...sessionOptions, type: 'openSession' }, onReply]);
     }
   }
 
-  #answered(link: Link, reply: Reply | undefined): void {
+  #onSessionReply(link: Link, reply: Reply | undefined): void {
     if (reply === undefined) return;
-    if (reply.type !== 'outcome') return this.#leave();
+    if (reply.type !== 'outcome') return this.#disconnect();
     const { outcome } = reply;
-    if (outcome.type === 'refused') return this.#ended(outcome.code);
-    if (outcome.type === 'attached') this.#attached(link, outcome);
+    if (outcome.type === 'refused') return this.#onSessionEnded(outcome.code);
+    if (outcome.type === 'attached') this.#onAttached(link, outcome);
   }
 
-  #attached(link: Link, { session, epoch, timeoutMs, graceMs }: SessionAttached): void {
+  #onAttached(link: Link, { session, epoch, timeoutMs, graceMs }: SessionAttached): void {
     if (this.#record === undefined) {
-      const terms = { session, timeoutMs, graceMs };
-      this.#record = this.#recorder.session(terms, this.#attachSentMs);
+      const sessionParams = { session, timeoutMs, graceMs };
+      this.#record = this.#recorder.session(sessionParams, this.#attachSentMs);
       for (const atMs of this.#closedBeforeMs) this.#record.closed(0, atMs);
-      this.#watches.begin(session);
+      this.#watches.startPermanentWatches(session);
     } else this.#record.touched(this.#attachSentMs);
     this.#session = session;
     this.#epoch = epoch;
     this.#isAttached = true;
     this.#watches.attach(link);
-    if (this.#writes.nextSeq === 1) this.#begin(link, this.#changes.own(`${this.name}:1`));
-    else link.ask(...this.#writes.open.map((written) => this.#writes.asked(written, link)));
+    if (this.#writes.nextSeq === 1)
+      this.#begin(link, this.#changes.createOwnNode(`${this.name}:1`));
+    else
+      link.send(
+        ...this.#writes.unacknowledged.map((write) => this.#writes.createRequest(write, link)),
+      );
   }
 
   /** Closes the connection, or abandons it without closing, as a crashed machine does. */
-  #leave(): void {
+  #disconnect(): void {
     const link = this.#link;
     const wasAttached = this.#isAttached;
     this.#link = undefined;
@@ -304,7 +315,7 @@ export class RawClient implements SimProgram {
     this.#watches.leave();
     if (link === undefined) return;
     if (this.options.random.below(2) > 0) {
-      this.#old = wasAttached ? link : undefined;
+      this.#previousLink = wasAttached ? link : undefined;
       return link.vanish();
     }
     if (this.#record === undefined) this.#closedBeforeMs.push(this.#nowMs());
@@ -319,53 +330,59 @@ export class RawClient implements SimProgram {
     link.submit({ type: 'touch', number });
   }
 
-  #touchInTime(link: Link, everyMs: number): void {
+  #touchIfDue(link: Link, everyMs: number): void {
     if (this.#nowMs() - this.#touchedAtMs >= everyMs / 3) this.#touch(link);
   }
 
   /** Pipelines a few writes and reads, all of which must be executed in order. */
   #pipeline(link: Link): void {
     const { random } = this.options;
-    for (let left = 1 + random.below(4); left > 0; left--) {
-      if (this.#isClosing || this.#writes.open.length > OPEN_MAX) return;
-      if (random.below(10) === 0) this.#outside(link);
+    for (let remaining = 1 + random.below(4); remaining > 0; remaining--) {
+      if (this.#isClosing || this.#writes.unacknowledged.length > PENDING_WRITES_MAX) return;
+      if (random.below(10) === 0) this.#writeWithoutSession(link);
       else this.#begin(link, this.#draw());
-      if (random.below(2) === 0) link.ask(this.#reads.draw());
+      if (random.below(2) === 0) link.send(this.#reads.draw());
     }
   }
 
   #draw() {
     const claim = this.#claim;
-    const known = { claim, versions: this.#versions, others: this.options.others() };
-    return this.#changes.draw(`${this.name}:${this.#writes.nextSeq}`, known);
+    const knowledge = {
+      claim,
+      versions: this.#versions,
+      otherSessions: this.options.otherSessions(),
+    };
+    return this.#changes.draw(`${this.name}:${this.#writes.nextSeq}`, knowledge);
   }
 
-  #outside(link: Link): void {
-    const known = { claim: undefined, versions: this.#versions, others: [] };
-    const mark = `${this.name}:${this.#writes.nextSeq}-`;
-    const written = this.#writes.begin(this.#changes.outside(mark, known), 0, 3_000);
-    link.ask(this.#writes.asked(written, link));
+  #writeWithoutSession(link: Link): void {
+    const knowledge = { claim: undefined, versions: this.#versions, otherSessions: [] };
+    const marker = `${this.name}:${this.#writes.nextSeq}-`;
+    const write = this.#writes.begin(this.#changes.drawSessionless(marker, knowledge), 0, 3_000);
+    link.send(this.#writes.createRequest(write, link));
   }
 
-  #begin(link: Link, body: ReturnType<Changes['draw']>): void {
+  #begin(link: Link, body: ReturnType<CommandGenerator['draw']>): void {
     if (body.kind === 'closeSession') {
       this.#isClosing = true;
-      this.#record?.closeAsked();
+      this.#record?.recordCloseRequest();
     }
     const timeoutMs = this.options.random.pick([1_000, 3_000, 10_000]);
-    const written = this.#writes.begin(body, this.#session!, timeoutMs);
-    const asked = this.#writes.asked(written, link);
+    const write = this.#writes.begin(body, this.#session!, timeoutMs);
+    const request = this.#writes.createRequest(write, link);
     // The same frame may arrive twice, and must be applied only once.
-    if (this.#chance(CHANCES.twice)) link.ask(asked, asked);
-    else link.ask(asked);
+    if (this.#hasChance(CHANCES.twice)) link.send(request, request);
+    else link.send(request);
   }
 
   /**
    * Sends a write on the previous connection, which is no longer attached to the session (contract
    * S11).
    */
-  #askLate(): void {
-    this.#old?.askLate(this.#writes.late(this.#changes.own('late')));
+  #sendOnStaleConnection(): void {
+    this.#previousLink?.sendLate(
+      this.#writes.createDelayedRequest(this.#changes.createOwnNode('late')),
+    );
   }
 
   #checkLate(reply: Reply): void {
@@ -376,38 +393,38 @@ export class RawClient implements SimProgram {
     );
   }
 
-  #told(delivery: Delivery): void {
-    if (delivery.type === 'sessionEnded') return this.#ended(delivery.cause);
-    if (delivery.type !== 'touched') return this.#watches.take(delivery);
+  #onDelivery(delivery: Delivery): void {
+    if (delivery.type === 'sessionEnded') return this.#onSessionEnded(delivery.cause);
+    if (delivery.type !== 'touched') return this.#watches.handleDelivery(delivery);
     const sentMs = this.#touchSent.get(delivery.number);
     if (sentMs !== undefined) this.#record?.touched(sentMs);
   }
 
-  #ended(cause: string): void {
+  #onSessionEnded(cause: string): void {
     if (cause !== 'moved') {
-      this.#record?.told(cause);
-      this.#isOver = true;
+      this.#record?.recordEndNotification(cause);
+      this.#isSessionEnded = true;
       this.#watches.endAll();
       this.#writes.endAll();
     }
-    this.#leave();
+    this.#disconnect();
   }
 
-  #done({ seq, body, sentAtMs, revision }: Written, outcome: Outcome): void {
-    this.#shown(revision);
+  #onWriteDone({ seq, body, sentAtMs, revision }: TrackedWrite, outcome: Outcome): void {
+    this.#observeRevision(revision);
     if (seq > 0) this.#record?.touched(sentAtMs);
-    if (body.kind === 'closeSession' && outcome.type === 'done') this.#ended('closed');
+    if (body.kind === 'closeSession' && outcome.type === 'done') this.#onSessionEnded('closed');
     if (body.kind === 'set' && outcome.type === 'set')
       this.#versions.set(body.path, outcome.stat.version);
     this.#claim = claimAfter(this.#claim, body, outcome);
   }
 
-  #turnedAway(code: ErrorCode): void {
-    if (code === 'SESSION_EXPIRED') this.#ended('expired');
-    else this.#leave();
+  #onRejected(code: ErrorCode): void {
+    if (code === 'SESSION_EXPIRED') this.#onSessionEnded('expired');
+    else this.#disconnect();
   }
 
-  #shown(revision: number): void {
-    this.#seen = Math.max(this.#seen, revision);
+  #observeRevision(revision: number): void {
+    this.#highestSeenRevision = Math.max(this.#highestSeenRevision, revision);
   }
 }

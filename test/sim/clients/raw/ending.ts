@@ -6,26 +6,29 @@ import type { SessionId } from '../../../../src/model/ids.js';
 import type { SimCluster } from '../../parts.js';
 import type { RawWatch } from './watch.js';
 
-export function differencesOf(
-  { standing }: Pick<SimCluster, 'standing'>,
+export function checkFinalState(
+  { activeMembers }: Pick<SimCluster, 'activeMembers'>,
   session: SessionId | undefined,
   watches: readonly RawWatch[],
 ): string[] {
-  const tree = standing.find(({ member }) => member !== undefined)?.member?.core.tree;
+  const tree = activeMembers.find(({ member }) => member !== undefined)?.member?.core.tree;
   if (tree === undefined) return [];
   if (session === undefined || tree.session(session) === undefined)
     return ['I21: the client has no session, but was not notified that it ended'];
-  const found: string[] = [];
-  for (const { place, nodes } of watches) {
-    if (place.scope !== 'children') continue;
-    const all = { limit: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY };
-    const there = tree.children(place.path, { ...all, withData: false })?.nodes ?? [];
-    const missed = there.find(
+  const violations: string[] = [];
+  for (const { target, nodes } of watches) {
+    if (target.scope !== 'children') continue;
+    const noLimits = { limit: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY };
+    const actualNodes = tree.children(target.path, { ...noLimits, withData: false })?.nodes ?? [];
+    const missed = actualNodes.find(
       ({ path, stat }) => nodes.get(path)?.stat.modifyRevision !== stat.modifyRevision,
     );
     if (missed !== undefined)
-      found.push(`I21: the client was never notified of ${missed.path} at revision ${missed.stat.modifyRevision}`);
-    if (nodes.size > there.length) found.push(`I21: the client was not notified of a child deleted under ${place.path}`);
+      violations.push(
+        `I21: the client was never notified of ${missed.path} at revision ${missed.stat.modifyRevision}`,
+      );
+    if (nodes.size > actualNodes.length)
+      violations.push(`I21: the client was not notified of a child deleted under ${target.path}`);
   }
-  return found;
+  return violations;
 }

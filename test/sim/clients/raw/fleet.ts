@@ -11,8 +11,8 @@ export function createRawFleet(cluster: SimCluster): Fleet {
   cluster.onReplaced(() => {
     for (const client of clients) if (!client.isGone) client.die();
   });
-  const sessionsBut = (name: string) =>
-    clients.flatMap((one) => (one.name === name || !one.session ? [] : [one.session]));
+  const sessionsExcept = (name: string) =>
+    clients.flatMap((other) => (other.name === name || !other.session ? [] : [other.session]));
   return {
     name: 'raw',
     paths: [LOG, EPH, OWN, SERVICES, WEB, ...SHARED],
@@ -27,7 +27,7 @@ export function createRawFleet(cluster: SimCluster): Fleet {
         isQuiet: random.below(4) === 0,
         isSlow: random.below(3) === 0,
         port: drawPort(clients, random),
-        others: () => sessionsBut(name),
+        otherSessions: () => sessionsExcept(name),
       });
       clients.push(client);
       return client;
@@ -39,7 +39,7 @@ export function createRawFleet(cluster: SimCluster): Fleet {
  * Picks an instance port. Often reuses the port of an exited client, to simulate a server restart.
  */
 function drawPort(clients: readonly RawClient[], random: SeededRandom): number {
-  const gone = clients.filter(({ isGone }) => isGone);
-  const isRestart = gone.length > 0 && random.below(2) === 0;
-  return isRestart ? random.pick(gone).options.port : 8_000 + clients.length;
+  const exitedClients = clients.filter(({ isGone }) => isGone);
+  const isRestart = exitedClients.length > 0 && random.below(2) === 0;
+  return isRestart ? random.pick(exitedClients).options.port : 8_000 + clients.length;
 }

@@ -9,18 +9,22 @@ import type { SeededRandom, World } from '../../world.js';
 
 type WithId = Extract<Request, { readonly id: number }>;
 /** A request before it has an id on its connection. */
-export type Question = WithId extends infer R ? (R extends WithId ? Omit<R, 'id'> : never) : never;
+export type UnsentRequest = WithId extends infer R
+  ? R extends WithId
+    ? Omit<R, 'id'>
+    : never
+  : never;
 export type Reply = Extract<Delivery, { readonly type: 'outcome' | 'answer' | 'failure' }>;
-export type Waiting = (reply: Reply | undefined) => void;
+export type ReplyCallback = (reply: Reply | undefined) => void;
 
 export interface LinkOptions {
   readonly world: World;
   readonly random: SeededRandom;
   readonly member: SimMember;
   /** Receives every delivery that is not a reply to a request. */
-  readonly tell: (delivery: Delivery) => void;
+  readonly onDelivery: (delivery: Delivery) => void;
   /** Receives replies to requests that were sent after the client abandoned the connection. */
-  readonly late: (reply: Reply) => void;
+  readonly onLateReply: (reply: Reply) => void;
 }
 
 /** Time until a member notices that a client has vanished. */
@@ -30,38 +34,38 @@ const LATE_IDS = 1_000_000;
 
 export class Link {
   readonly member: SimMember;
-  heardAtMs: number;
+  lastReceivedAtMs: number;
   readonly #options: LinkOptions;
   readonly #connection: Connection;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #callbacks = new Map<number, ReplyCallback>();
   #lastId = 0;
-  #isLeft = false;
+  #isAbandoned = false;
   #unsentBytes = 0;
 
   constructor(options: LinkOptions) {
     const { world, member } = options;
     this.#options = options;
     this.member = member;
-    this.heardAtMs = world.nowMs();
+    this.lastReceivedAtMs = world.nowMs();
     this.#connection = member.connect({
       deliver: (batch) =>
         world.schedule(0, () => {
-          for (const delivery of batch) this.#take(delivery);
+          for (const delivery of batch) this.#receive(delivery);
         }),
-      unsentBytes: () => (this.#isLeft ? 0 : this.#unsentBytes),
+      unsentBytes: () => (this.#isAbandoned ? 0 : this.#unsentBytes),
     });
   }
 
-  get isLeft(): boolean {
-    return this.#isLeft;
+  get isAbandoned(): boolean {
+    return this.#isAbandoned;
   }
 
   /** Sends several requests in one frame, each with a callback for its reply. */
-  ask(...asked: readonly (readonly [question: Question, waiting: Waiting])[]): void {
-    const requests = asked.map(([question, waiting]) => {
+  send(...calls: readonly (readonly [question: UnsentRequest, waiting: ReplyCallback])[]): void {
+    const requests = calls.map(([request, onReply]) => {
       const id = ++this.#lastId;
-      this.#waiting.set(id, waiting);
-      return { ...question, id } as Request;
+      this.#callbacks.set(id, onReply);
+      return { ...request, id } as Request;
     });
     this.submit(...requests);
   }
@@ -70,8 +74,8 @@ export class Link {
    * Sends a request as if it had been delayed in the network until after the client abandoned the
    * connection.
    */
-  askLate(question: Question): void {
-    this.submit({ ...question, id: LATE_IDS + ++this.#lastId } as Request);
+  sendLate(request: UnsentRequest): void {
+    this.submit({ ...request, id: LATE_IDS + ++this.#lastId } as Request);
   }
 
   submit(...requests: readonly Request[]): void {
@@ -87,7 +91,7 @@ export class Link {
     const { world, random } = this.#options;
     this.#unsentBytes = Number.POSITIVE_INFINITY;
     world.schedule(random.below(500), () => {
-      if (this.#isLeft) return;
+      if (this.#isAbandoned) return;
       this.#unsentBytes = 0;
       this.#connection.use((attachment) => attachment.drained());
     });
@@ -95,7 +99,7 @@ export class Link {
 
   /** Closes the connection from the client's side, which the member sees immediately. */
   close(): void {
-    this.#leave();
+    this.#abandon();
     this.#connection.use((attachment) => attachment.close('peerClosed'));
   }
 
@@ -104,36 +108,36 @@ export class Link {
    * delay.
    */
   vanish(): void {
-    this.#leave();
+    this.#abandon();
     const { world } = this.#options;
     world.schedule(VANISHED_MS, () =>
       this.#connection.use((attachment) => attachment.close('local')),
     );
   }
 
-  #leave(): void {
-    if (this.#isLeft) return;
-    this.#isLeft = true;
-    const waiting = [...this.#waiting.values()];
-    this.#waiting.clear();
-    for (const one of waiting) one(undefined);
+  #abandon(): void {
+    if (this.#isAbandoned) return;
+    this.#isAbandoned = true;
+    const callbacks = [...this.#callbacks.values()];
+    this.#callbacks.clear();
+    for (const callback of callbacks) callback(undefined);
   }
 
-  #take(delivery: Delivery): void {
-    const isReply = isAnswer(delivery);
-    if (this.#isLeft) {
-      if (isReply && delivery.id > LATE_IDS) this.#options.late(delivery);
+  #receive(delivery: Delivery): void {
+    const isReply = isReplyDelivery(delivery);
+    if (this.#isAbandoned) {
+      if (isReply && delivery.id > LATE_IDS) this.#options.onLateReply(delivery);
       return;
     }
-    this.heardAtMs = this.#options.world.nowMs();
-    if (!isReply) return this.#options.tell(delivery);
-    const waiting = this.#waiting.get(delivery.id);
-    this.#waiting.delete(delivery.id);
-    waiting?.(delivery);
+    this.lastReceivedAtMs = this.#options.world.nowMs();
+    if (!isReply) return this.#options.onDelivery(delivery);
+    const onReply = this.#callbacks.get(delivery.id);
+    this.#callbacks.delete(delivery.id);
+    onReply?.(delivery);
   }
 }
 
-function isAnswer(delivery: Delivery): delivery is Reply {
+function isReplyDelivery(delivery: Delivery): delivery is Reply {
   const { type } = delivery;
   return type === 'outcome' || type === 'answer' || type === 'failure';
 }

@@ -9,17 +9,17 @@ import { asRevision } from '../../../../src/model/ids.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import type { Delivery, WatchScope } from '../../../../src/server/service.js';
 import type { WatchRecorder } from '../../checkers/watch-recorder.js';
-import type { Question } from './link.js';
+import type { UnsentRequest } from './link.js';
 
 type Snapshot = Extract<Delivery, { readonly type: 'snapshot' }>;
 
-export interface WatchPlace {
+export interface WatchTarget {
   readonly path: string;
   readonly scope: Exclude<WatchScope, 'names'>;
   readonly start: 'now' | 'snapshot' | number;
 }
 
-interface Scan {
+interface PartialSnapshot {
   readonly nodes: Map<string, TreeNode>;
   isComplete: boolean;
   marked: boolean;
@@ -28,7 +28,7 @@ interface Scan {
 export class RawWatch {
   /** Identifies the watch on every connection. */
   readonly id: number;
-  readonly place: WatchPlace;
+  readonly target: WatchTarget;
   /** The revision up to which all events have been delivered. */
   revision: number;
   isEnded = false;
@@ -42,18 +42,18 @@ export class RawWatch {
    * For a watch that starts at `now`: the revision that its client had already seen. Events up to
    * it are suppressed, even if the member lags.
    */
-  #quietTo = 0;
+  #suppressThrough = 0;
   #needsSnapshot: boolean;
-  hasShown = false;
-  #hasBegun = false;
+  hasDeliveredSnapshot = false;
+  #hasEverStarted = false;
   /** Whether the member has confirmed the watch on the current connection. */
   #isStarted = false;
-  #scan: Scan | undefined;
+  #partialSnapshot: PartialSnapshot | undefined;
 
-  constructor(id: number, place: WatchPlace, record: WatchRecorder) {
-    const { start } = place;
+  constructor(id: number, target: WatchTarget, record: WatchRecorder) {
+    const { start } = target;
     this.id = id;
-    this.place = place;
+    this.target = target;
     this.#record = record;
     this.#needsSnapshot = start === 'snapshot';
     this.revision = typeof start === 'number' ? start : 0;
@@ -63,13 +63,14 @@ export class RawWatch {
    * Builds the request that starts or resumes the watch on a member. `seenRevision` is the newest
    * revision that the client has observed.
    */
-  question(seen: number): Question {
-    const { path, scope, start } = this.place;
+  createRequest(seenRevision: number): UnsentRequest {
+    const { path, scope, start } = this.target;
     const base = { type: 'watch', timeoutMs: 5_000, watch: this.id, path, scope } as const;
-    if (this.#hasBegun) this.#record.resumed(this.#needsSnapshot ? 0 : this.revision);
+    if (this.#hasEverStarted) this.#record.resumed(this.#needsSnapshot ? 0 : this.revision);
     if (this.#needsSnapshot) return { ...base, start: 'snapshot' };
-    if (start !== 'now' || this.#hasBegun) return { ...base, start: asRevision(this.revision) };
-    this.#quietTo = seen;
+    if (start !== 'now' || this.#hasEverStarted)
+      return { ...base, start: asRevision(this.revision) };
+    this.#suppressThrough = seenRevision;
     return { ...base, start: 'now' };
   }
 
@@ -84,53 +85,59 @@ export class RawWatch {
    * Called when the client leaves a connection. Discards a partial snapshot, and waits for the
    * watch to start on the next connection.
    */
-  left(): void {
+  onConnectionLeft(): void {
     this.#isStarted = false;
-    this.#scan = undefined;
+    this.#partialSnapshot = undefined;
   }
 
   /** Called when the member confirms that the watch has started at this revision. */
-  started(revision: number): void {
+  onStarted(revision: number): void {
     this.#isStarted = true;
-    const isNow = this.place.start === 'now' && !this.#hasBegun;
-    this.#hasBegun = true;
-    if (isNow) this.revision = Math.max(this.#quietTo, revision);
+    const isNow = this.target.start === 'now' && !this.#hasEverStarted;
+    this.#hasEverStarted = true;
+    if (isNow) this.revision = Math.max(this.#suppressThrough, revision);
   }
 
-  hear(batch: EventBatch): void {
+  onEvents(batch: EventBatch): void {
     if (this.isEnded) return;
-    if (this.#scan !== undefined) return this.#merge(this.#scan, batch);
-    if (batch.revision <= this.#quietTo) return;
+    if (this.#partialSnapshot !== undefined) return this.#merge(this.#partialSnapshot, batch);
+    if (batch.revision <= this.#suppressThrough) return;
     this.revision = Math.max(this.revision, batch.revision);
     this.#apply(this.nodes, batch);
     this.#record.events(batch);
   }
 
-  show({ nodes, revision, complete, resync, isForeign, restarted }: Snapshot): void {
+  onSnapshot({ nodes, revision, complete, resync, isForeign, restarted }: Snapshot): void {
     if (this.isEnded) return;
-    if (isForeign) this.#startOver();
-    if (this.#scan === undefined || this.#scan.isComplete || restarted)
-      this.#scan = { nodes: new Map(), isComplete: false, marked: false };
-    for (const node of nodes) this.#scan.nodes.set(node.path, node);
-    this.#scan.isComplete = complete;
-    this.#scan.marked ||= resync;
-    this.#showWhenCaughtUp(this.#scan, revision);
+    if (isForeign) this.#resetForForeignCluster();
+    if (this.#partialSnapshot === undefined || this.#partialSnapshot.isComplete || restarted)
+      this.#partialSnapshot = { nodes: new Map(), isComplete: false, marked: false };
+    for (const node of nodes) this.#partialSnapshot.nodes.set(node.path, node);
+    this.#partialSnapshot.isComplete = complete;
+    this.#partialSnapshot.marked ||= resync;
+    this.#deliverWhenCaughtUp(this.#partialSnapshot, revision);
   }
 
   /**
    * Resets the watch when this cluster never had the revision to resume from. The next snapshot is
    * then accepted, however old it is.
    */
-  #startOver(): void {
+  #resetForForeignCluster(): void {
     this.revision = 0;
     this.#needsSnapshot = true;
-    this.hasShown = true;
+    this.hasDeliveredSnapshot = true;
   }
 
   bookmark(revision: number): void {
     if (this.isEnded || !this.#isStarted) return;
-    if (this.#scan !== undefined) this.#showWhenCaughtUp(this.#scan, revision);
-    if (this.#scan !== undefined || this.#needsSnapshot || revision <= this.#quietTo) return;
+    if (this.#partialSnapshot !== undefined)
+      this.#deliverWhenCaughtUp(this.#partialSnapshot, revision);
+    if (
+      this.#partialSnapshot !== undefined ||
+      this.#needsSnapshot ||
+      revision <= this.#suppressThrough
+    )
+      return;
     this.revision = Math.max(this.revision, revision);
     this.#record.bookmark(revision);
   }
@@ -139,10 +146,10 @@ export class RawWatch {
     if (!this.isEnded && this.#isStarted) this.#record.stale();
   }
 
-  end(how: Parameters<WatchRecorder['end']>[0]): void {
+  end(reason: Parameters<WatchRecorder['end']>[0]): void {
     if (this.isEnded) return;
     this.isEnded = true;
-    this.#record.end(how);
+    this.#record.end(reason);
   }
 
   abandon(): void {
@@ -153,24 +160,24 @@ export class RawWatch {
    * Merges events into a snapshot that is still being received, or that has not caught up with the
    * revision delivered earlier.
    */
-  #merge(scan: Scan, batch: EventBatch): void {
-    this.#apply(scan.nodes, batch);
-    this.#showWhenCaughtUp(scan, batch.revision);
+  #merge(snapshot: PartialSnapshot, batch: EventBatch): void {
+    this.#apply(snapshot.nodes, batch);
+    this.#deliverWhenCaughtUp(snapshot, batch.revision);
   }
 
   /**
    * Delivers a complete snapshot once it has reached the last delivered revision. Until then,
    * events from a lagging member are merged without being delivered.
    */
-  #showWhenCaughtUp(scan: Scan, revision: number): void {
-    if (!scan.isComplete || revision < this.revision) return;
-    const resync = scan.marked || this.hasShown;
-    this.#scan = undefined;
+  #deliverWhenCaughtUp(snapshot: PartialSnapshot, revision: number): void {
+    if (!snapshot.isComplete || revision < this.revision) return;
+    const resync = snapshot.marked || this.hasDeliveredSnapshot;
+    this.#partialSnapshot = undefined;
     this.#needsSnapshot = false;
-    this.hasShown = true;
+    this.hasDeliveredSnapshot = true;
     this.revision = revision;
-    this.nodes = scan.nodes;
-    this.#record.snapshot({ revision, nodes: [...scan.nodes.values()], resync });
+    this.nodes = snapshot.nodes;
+    this.#record.snapshot({ revision, nodes: [...snapshot.nodes.values()], resync });
   }
 
   #apply(nodes: Map<string, TreeNode>, { events }: EventBatch): void {

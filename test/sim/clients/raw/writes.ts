@@ -9,36 +9,36 @@ import type { ErrorCode } from '../../../../src/model/errors.js';
 import type { Outcome, RejectedOutcome } from '../../../../src/model/outcome.js';
 import type { RecordedResult } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
-import type { Link, Question, Reply, Waiting } from './link.js';
+import type { Link, Reply, ReplyCallback, UnsentRequest } from './link.js';
 
 /** A write, and what is known about its result. */
-export interface Written {
+export interface TrackedWrite {
   readonly seq: number;
   readonly body: CommandBody;
   readonly sentAtMs: number;
   readonly deadlineMs: number;
-  readonly question: Question;
-  readonly record: { end(seen: RecordedResult): void };
+  readonly request: UnsentRequest;
+  readonly record: { end(result: RecordedResult): void };
   /** Whether the application has received a result, which may be a timeout. */
-  isTold: boolean;
+  isCompleted: boolean;
   /** The write's outcome, or undefined while it is unacknowledged. */
   outcome: Outcome | undefined;
   revision: number;
 }
 
-export interface WritesHost {
+export interface WritesDeps {
   readonly recorder: ClientRecorder;
   nowMs(): number;
-  count(what: string): void;
-  problem(text: string): void;
+  count(counterName: string): void;
+  reportViolation(text: string): void;
   /** Called when a write has been applied. */
-  done(written: Written, outcome: Outcome): void;
+  onApplied(write: TrackedWrite, outcome: Outcome): void;
   /** Called when a write was rejected without being applied. It is resent on a new connection. */
-  turnedAway(code: ErrorCode): void;
+  onRejected(code: ErrorCode): void;
 }
 
 /** Error codes after which a session's write is still unacknowledged and must be resent. */
-const TURNED_AWAY: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const RESEND_ERROR_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'SESSION_EXPIRED',
   'MOVED',
   'SEQ_GAP',
@@ -48,35 +48,35 @@ const TURNED_AWAY: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  * Returns whether a rejected write must be resent. An error about the target session of a revoke is
  * a final result instead.
  */
-function isTurnedAway(body: CommandBody, { code, detail }: RejectedOutcome): boolean {
-  const isOfAnother = body.kind === 'revokeSession' && detail !== '';
-  return TURNED_AWAY.has(code) && !isOfAnother;
+function needsResend(body: CommandBody, { code, detail }: RejectedOutcome): boolean {
+  const isAboutOtherSession = body.kind === 'revokeSession' && detail !== '';
+  return RESEND_ERROR_CODES.has(code) && !isAboutOtherSession;
 }
 
 /** Error codes that a client which follows the protocol never receives. */
-const NEVER: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const PROTOCOL_VIOLATION_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'SEQ_REUSED',
   'RESULT_DROPPED',
   'WRONG_SECRET',
   'NO_SESSION',
   'INVALID_ARGUMENT',
 ]);
-const WAITS_MS = 3_000;
+const REQUEST_TIMEOUT_MS = 3_000;
 
 export class Writes {
-  readonly #host: WritesHost;
-  readonly #open: Written[] = [];
+  readonly #deps: WritesDeps;
+  readonly #unacknowledged: TrackedWrite[] = [];
   /** The writes, in a session or not, whose caller has not received a result yet. */
-  readonly #waiting = new Set<Written>();
+  readonly #waiting = new Set<TrackedWrite>();
   #lastSeq = 0;
 
-  constructor(host: WritesHost) {
-    this.#host = host;
+  constructor(deps: WritesDeps) {
+    this.#deps = deps;
   }
 
   /** The session's unacknowledged writes, in sequence order. */
-  get open(): readonly Written[] {
-    return this.#open;
+  get unacknowledged(): readonly TrackedWrite[] {
+    return this.#unacknowledged;
   }
 
   get nextSeq(): number {
@@ -84,105 +84,113 @@ export class Writes {
   }
 
   /** The lowest sequence number without an outcome. All writes below it have been acknowledged. */
-  get firstOpen(): number {
-    return this.#open[0]?.seq ?? this.nextSeq;
+  get firstUnacknowledgedSeq(): number {
+    return this.#unacknowledged[0]?.seq ?? this.nextSeq;
   }
 
   /**
    * Starts a write. With `session` 0, it is outside any session, and a lost connection leaves its
    * outcome unknown.
    */
-  begin(body: CommandBody, session: number, timeoutMs: number): Written {
-    const { recorder, nowMs, count } = this.#host;
+  begin(body: CommandBody, session: number, timeoutMs: number): TrackedWrite {
+    const { recorder, nowMs, count } = this.#deps;
     const seq = session === 0 ? 0 : ++this.#lastSeq;
-    const asked = { type: 'change', body } as const;
+    const operation = { type: 'change', body } as const;
     const sentAtMs = nowMs();
-    const base = { type: 'write', timeoutMs: WAITS_MS, kind: body.kind } as const;
-    const written: Written = {
+    const base = { type: 'write', timeoutMs: REQUEST_TIMEOUT_MS, kind: body.kind } as const;
+    const write: TrackedWrite = {
       seq,
       body,
       sentAtMs,
       deadlineMs: sentAtMs + timeoutMs,
-      question: { ...base, body: encodeBody(body), seq },
-      record: recorder.begin(asked, { session, seq, timeoutMs }),
-      isTold: false,
+      request: { ...base, body: encodeBody(body), seq },
+      record: recorder.begin(operation, { session, seq, timeoutMs }),
+      isCompleted: false,
       outcome: undefined,
       revision: 0,
     };
-    if (seq > 0) this.#open.push(written);
-    this.#waiting.add(written);
+    if (seq > 0) this.#unacknowledged.push(write);
+    this.#waiting.add(write);
     count('operations');
-    return written;
+    return write;
   }
 
   /** Returns the request to send on a connection, and the handler for its reply. */
-  asked(written: Written, link: Link): readonly [Question, Waiting] {
-    return [written.question, (reply) => this.#replied(written, reply, link)];
+  createRequest(write: TrackedWrite, link: Link): readonly [UnsentRequest, ReplyCallback] {
+    return [write.request, (reply) => this.#handleReply(write, reply, link)];
   }
 
   /**
    * Builds a request that simulates a long-delayed write, with a sequence number that the session
    * has not used yet.
    */
-  late(body: CommandBody): Question {
-    const base = { type: 'write', timeoutMs: WAITS_MS, kind: body.kind } as const;
+  createDelayedRequest(body: CommandBody): UnsentRequest {
+    const base = { type: 'write', timeoutMs: REQUEST_TIMEOUT_MS, kind: body.kind } as const;
     return { ...base, body: encodeBody(body), seq: this.nextSeq };
   }
 
   /** Fails every write whose deadline has passed with TIMEOUT. */
   tick(): void {
-    const nowMs = this.#host.nowMs();
-    for (const written of this.#waiting)
-      if (nowMs >= written.deadlineMs)
-        this.#tell(written, { type: 'failure', code: 'TIMEOUT', outcome: 'unknown' });
+    const nowMs = this.#deps.nowMs();
+    for (const write of this.#waiting)
+      if (nowMs >= write.deadlineMs)
+        this.#complete(write, { type: 'failure', code: 'TIMEOUT', outcome: 'unknown' });
   }
 
   /** Fails all unacknowledged writes after the session has ended. Their outcome stays unknown. */
   endAll(): void {
-    for (const written of this.#open)
-      this.#tell(written, { type: 'failure', code: 'SESSION_EXPIRED', outcome: 'unknown' });
+    for (const write of this.#unacknowledged)
+      this.#complete(write, { type: 'failure', code: 'SESSION_EXPIRED', outcome: 'unknown' });
   }
 
-  #replied(written: Written, reply: Reply | undefined, link: Link): void {
-    if (reply?.type === 'outcome') return this.#outcome(written, reply, link);
-    if (written.seq === 0) return this.#failedOutside(written, reply);
-    if (reply?.type === 'failure') this.#host.turnedAway(reply.code);
+  #handleReply(write: TrackedWrite, reply: Reply | undefined, link: Link): void {
+    if (reply?.type === 'outcome') return this.#handleOutcome(write, reply, link);
+    if (write.seq === 0) return this.#failSessionlessWrite(write, reply);
+    if (reply?.type === 'failure') this.#deps.onRejected(reply.code);
   }
 
-  #failedOutside(written: Written, reply: Reply | undefined): void {
+  #failSessionlessWrite(write: TrackedWrite, reply: Reply | undefined): void {
     const { code, outcome } =
       reply?.type === 'failure' ? reply : ({ code: 'CLOSED', outcome: 'unknown' } as const);
-    this.#tell(written, { type: 'failure', code, outcome });
+    this.#complete(write, { type: 'failure', code, outcome });
   }
 
-  #outcome(written: Written, reply: Reply & { readonly type: 'outcome' }, link: Link): void {
+  #handleOutcome(
+    write: TrackedWrite,
+    reply: Reply & { readonly type: 'outcome' },
+    link: Link,
+  ): void {
     const { outcome, revision } = reply;
     if (outcome.type === 'refused') {
-      if (written.seq > 0 && isTurnedAway(written.body, outcome))
-        return link.isLeft ? undefined : this.#host.turnedAway(outcome.code);
-      if (NEVER.has(outcome.code))
-        this.#host.problem(`${written.body.kind} with seq ${written.seq} was rejected: ${outcome.code}`);
+      if (write.seq > 0 && needsResend(write.body, outcome))
+        return link.isAbandoned ? undefined : this.#deps.onRejected(outcome.code);
+      if (PROTOCOL_VIOLATION_CODES.has(outcome.code))
+        this.#deps.reportViolation(
+          `${write.body.kind} with seq ${write.seq} was rejected: ${outcome.code}`,
+        );
     }
-    if (written.outcome !== undefined) return this.#again(written, outcome, revision);
-    written.outcome = outcome;
-    written.revision = revision;
-    const at = this.#open.indexOf(written);
-    if (at >= 0) this.#open.splice(at, 1);
-    this.#tell(written, { type: 'outcome', outcome, revision });
-    this.#host.done(written, outcome);
+    if (write.outcome !== undefined) return this.#checkDuplicateResponse(write, outcome, revision);
+    write.outcome = outcome;
+    write.revision = revision;
+    const index = this.#unacknowledged.indexOf(write);
+    if (index >= 0) this.#unacknowledged.splice(index, 1);
+    this.#complete(write, { type: 'outcome', outcome, revision });
+    this.#deps.onApplied(write, outcome);
   }
 
   /** Checks that the response to a resent write equals the first response (contract C6). */
-  #again(written: Written, outcome: Outcome, revision: number): void {
-    const { seq } = written;
-    if (revision !== written.revision || outcome.type !== written.outcome!.type)
-      this.#host.problem(`seq ${seq} got two different responses: at revisions ${written.revision} and ${revision}`);
+  #checkDuplicateResponse(write: TrackedWrite, outcome: Outcome, revision: number): void {
+    const { seq } = write;
+    if (revision !== write.revision || outcome.type !== write.outcome!.type)
+      this.#deps.reportViolation(
+        `seq ${seq} got two different responses: at revisions ${write.revision} and ${revision}`,
+      );
   }
 
-  #tell(written: Written, seen: RecordedResult): void {
-    if (written.isTold) return;
-    written.isTold = true;
-    this.#waiting.delete(written);
-    written.record.end(seen);
+  #complete(write: TrackedWrite, result: RecordedResult): void {
+    if (write.isCompleted) return;
+    write.isCompleted = true;
+    this.#waiting.delete(write);
+    write.record.end(result);
   }
 }

@@ -12,13 +12,13 @@ import type { Link } from '../net/link.js';
 import type { MemberEnd } from './member-end.js';
 
 /** Call statuses with the same codes and messages as in grpc-js. */
-export const DROPPED = { code: 14, details: 'Connection dropped' };
-const LATE = { code: 4, details: 'Deadline exceeded' };
+export const CONNECTION_DROPPED = { code: 14, details: 'Connection dropped' };
+const DEADLINE_EXCEEDED = { code: 4, details: 'Deadline exceeded' };
 const CANCELLED = { code: 1, details: 'Cancelled on client' };
 
-export type Outcome = Pick<CallStatus, 'code' | 'details'> & {
+export type CallResult = Pick<CallStatus, 'code' | 'details'> & {
   readonly metadata?: CallStatus['metadata'];
-  readonly answer?: Buffer | undefined;
+  readonly response?: Buffer | undefined;
   /** The response headers, which arrive before the response message. */
   readonly headers?: Metadata | undefined;
 };
@@ -30,19 +30,19 @@ interface Question<Request, Response> extends UnaryCallOptions {
   readonly time: Time;
 }
 
-export class AskedCall<Request, Response> {
-  readonly #question: Question<Request, Response>;
-  readonly #settle: (outcome: Outcome) => void;
+export class UnaryCall<Request, Response> {
+  readonly #options: Question<Request, Response>;
+  readonly #settle: (outcome: CallResult) => void;
   readonly #stopWaiting: () => void;
-  #answer: Buffer | undefined;
+  #response: Buffer | undefined;
   #link: Link<MemberEnd> | undefined;
 
   /** `onSettled` may be called more than once; only the first call counts. */
-  constructor(question: Question<Request, Response>, settled: (outcome: Outcome) => void) {
-    const { time, timeoutMs, signal } = question;
-    this.#question = question;
-    this.#settle = settled;
-    const stopTimer = time.after(timeoutMs, () => this.#cancel(LATE));
+  constructor(options: Question<Request, Response>, onSettled: (outcome: CallResult) => void) {
+    const { time, timeoutMs, signal } = options;
+    this.#options = options;
+    this.#settle = onSettled;
+    const stopTimer = time.after(timeoutMs, () => this.#cancel(DEADLINE_EXCEEDED));
     const cancel = (): void => this.#cancel(CANCELLED);
     signal?.addEventListener('abort', cancel);
     this.#stopWaiting = () => {
@@ -52,13 +52,13 @@ export class AskedCall<Request, Response> {
   }
 
   begin(link: Link<MemberEnd>): void {
-    const { id, method, request, timeoutMs, history = '' } = this.#question;
+    const { id, method, request, timeoutMs, history = '' } = this.#options;
     const { path } = method;
     const bytes = method.requestSerialize(request);
     this.#link = link;
     const end = {
-      message: (answer: Buffer) => {
-        this.#answer = answer;
+      message: (response: Buffer) => {
+        this.#response = response;
       },
       ended: (status: CallStatus | undefined, headers: Metadata | undefined) =>
         this.#end(status, headers),
@@ -73,18 +73,18 @@ export class AskedCall<Request, Response> {
 
   lost(): void {
     this.#stopWaiting();
-    this.#settle(DROPPED);
+    this.#settle(CONNECTION_DROPPED);
   }
 
   #end(status: CallStatus | undefined, headers: Metadata | undefined): void {
     this.#stopWaiting();
-    this.#settle(status ?? { code: 0, details: '', answer: this.#answer, headers });
+    this.#settle(status ?? { code: 0, details: '', response: this.#response, headers });
   }
 
-  #cancel(why: Outcome): void {
-    const { id } = this.#question;
+  #cancel(status: CallResult): void {
+    const { id } = this.#options;
     this.#stopWaiting();
     this.#link?.toMember(0, (member) => member.cancel(id));
-    this.#settle(why);
+    this.#settle(status);
   }
 }

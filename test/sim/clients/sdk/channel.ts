@@ -16,15 +16,15 @@ import { RollcallError } from '../../../../src/model/errors.js';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import type { Caller, ClientNet } from '../net/client-net.js';
 import type { Link } from '../net/link.js';
-import { AskedCall, type Outcome } from './asked-call.js';
-import { ClientStream, END_MS_MAX } from './client-stream.js';
+import { type CallResult, UnaryCall } from './asked-call.js';
+import { CLOSE_TIMEOUT_MS, ClientStream } from './client-stream.js';
 import type { MemberEnd } from './member-end.js';
 import type { StreamTap } from './tap.js';
 
 /** The same keepalive settings as in the grpc-js channel. */
 const KEEPALIVE = { everyMs: 30_000, timeoutMs: 20_000 };
 
-export interface ChannelTerms {
+export interface SimChannelDeps {
   readonly net: ClientNet;
   readonly caller: Caller;
   readonly time: Time;
@@ -40,22 +40,22 @@ interface Call {
 
 export class SimChannel implements Channel {
   readonly endpoint: string;
-  readonly #terms: ChannelTerms;
+  readonly #deps: SimChannelDeps;
   readonly #link: Link<MemberEnd>;
   readonly #calls = new Map<number, Call>();
   #watchers: ConnectionWatcher[] = [];
   #state: 'connecting' | 'connected' | 'failed' | 'closed' = 'connecting';
   #nextId = 1;
-  readonly #told = new EpochTracker();
+  readonly #epochTracker = new EpochTracker();
   #stopPings: () => void = () => undefined;
 
-  constructor(endpoint: string, terms: ChannelTerms) {
+  constructor(endpoint: string, deps: SimChannelDeps) {
     this.endpoint = endpoint;
-    this.#terms = terms;
-    this.#link = terms.net.dial(terms.caller, endpoint, {
-      connected: () => this.#connected(),
-      lost: () => this.#lost(),
-      cut: () => this.#cut(),
+    this.#deps = deps;
+    this.#link = deps.net.dial(deps.caller, endpoint, {
+      connected: () => this.#onConnected(),
+      lost: () => this.#onLost(),
+      cut: () => this.#onCut(),
     });
   }
 
@@ -64,7 +64,7 @@ export class SimChannel implements Channel {
   }
 
   get history(): ClusterEpoch | undefined {
-    return this.#told.lastEpoch;
+    return this.#epochTracker.lastEpoch;
   }
 
   connect(watcher: ConnectionWatcher): void {
@@ -73,7 +73,7 @@ export class SimChannel implements Channel {
 
   open(handler: StreamHandler, history: string): ChannelStream {
     const id = this.#nextId++;
-    const { time, tap, net } = this.#terms;
+    const { time, tap, net } = this.#deps;
     const stream = new ClientStream({
       id,
       endpoint: this.endpoint,
@@ -81,9 +81,9 @@ export class SimChannel implements Channel {
       time,
       tap: tap(),
       history,
-      told: this.#told,
-      problem: net.cluster.problem,
-      over: () => this.#over(id),
+      epochTracker: this.#epochTracker,
+      reportViolation: net.cluster.problem,
+      onFinished: () => this.#removeCall(id),
     });
     this.#add(id, stream);
     return stream;
@@ -92,17 +92,17 @@ export class SimChannel implements Channel {
   callUnary<Request, Response>(
     method: Method<Request, Response>,
     request: Outgoing<Request>,
-    terms: UnaryCallOptions,
+    options: UnaryCallOptions,
   ): Promise<Response> {
     const id = this.#nextId++;
     return new Promise((resolve, reject) => {
-      const call = new AskedCall(
-        { id, method, request, ...terms, time: this.#terms.time },
-        (how) => {
-          if (!this.#over(id)) return;
-          this.#told.recordFromMetadata(how.metadata ?? how.headers);
-          if (how.answer !== undefined) resolve(method.responseDeserialize(how.answer));
-          else reject(this.#failure(how));
+      const call = new UnaryCall(
+        { id, method, request, ...options, time: this.#deps.time },
+        (result) => {
+          if (!this.#removeCall(id)) return;
+          this.#epochTracker.recordFromMetadata(result.metadata ?? result.headers);
+          if (result.response !== undefined) resolve(method.responseDeserialize(result.response));
+          else reject(this.#toError(result));
         },
       );
       this.#add(id, call as Call);
@@ -115,7 +115,7 @@ export class SimChannel implements Channel {
     this.#stopPings();
     for (const call of this.#calls.values()) if (call instanceof ClientStream) call.close();
     if (this.#calls.size === 0) return this.#link.closeByClient();
-    this.#terms.time.after(END_MS_MAX, () => {
+    this.#deps.time.after(CLOSE_TIMEOUT_MS, () => {
       for (const call of [...this.#calls.values()]) call.lost();
       this.#link.closeByClient();
     });
@@ -125,26 +125,26 @@ export class SimChannel implements Channel {
    * Called when the client's process dies. With `exit` the member sees the connection close; with
    * `vanish` it sees nothing.
    */
-  abandon(how: 'exit' | 'vanish'): void {
-    if (how === 'vanish') return this.#link.vanish();
-    this.#cut();
+  abandon(mode: 'exit' | 'vanish'): void {
+    if (mode === 'vanish') return this.#link.vanish();
+    this.#onCut();
     this.#link.closeByClient();
   }
 
   #add(id: number, call: Call): void {
     this.#calls.set(id, call);
     if (this.#state === 'connected') call.begin(this.#link);
-    else if (this.#state !== 'connecting') this.#terms.time.after(0, () => call.lost());
+    else if (this.#state !== 'connecting') this.#deps.time.after(0, () => call.lost());
   }
 
   /** Removes a finished call. Returns false if it had already finished. */
-  #over(id: number): boolean {
+  #removeCall(id: number): boolean {
     const wasOpen = this.#calls.delete(id);
     if (this.#state === 'closed' && this.#calls.size === 0) this.#link.closeByClient();
     return wasOpen;
   }
 
-  #connected(): void {
+  #onConnected(): void {
     if (this.#state !== 'connecting') return;
     this.#state = 'connected';
     this.#keepAlive();
@@ -156,23 +156,23 @@ export class SimChannel implements Channel {
    * Notifies the streams' taps that the connection was cut. The member may notice that before the
    * client process does.
    */
-  #cut(): void {
+  #onCut(): void {
     for (const call of this.#calls.values()) if (call instanceof ClientStream) call.cut();
   }
 
   #keepAlive(): void {
-    const { process } = this.#terms.caller;
+    const { process } = this.#deps.caller;
     this.#stopPings = process.every(KEEPALIVE.everyMs, () => {
-      const isAnswered = this.#link.pingMember();
+      const wasAcked = this.#link.pingMember();
       process.after(KEEPALIVE.timeoutMs, () => {
-        if (isAnswered() || this.#state !== 'connected') return;
+        if (wasAcked() || this.#state !== 'connected') return;
         this.#link.closeByClient();
-        this.#lost();
+        this.#onLost();
       });
     });
   }
 
-  #lost(): void {
+  #onLost(): void {
     const { endpoint } = this;
     const wasConnected = this.#state === 'connected';
     const wasClosed = this.#state === 'closed';
@@ -180,12 +180,12 @@ export class SimChannel implements Channel {
     if (!wasClosed) this.#state = 'failed';
     for (const call of [...this.#calls.values()]) call.lost();
     if (wasClosed) return;
-    const why = wasConnected ? 'connection lost' : 'connection refused';
-    const error = new RollcallError('UNAVAILABLE', `${endpoint}: ${why}`, { endpoint });
+    const reason = wasConnected ? 'connection lost' : 'connection refused';
+    const error = new RollcallError('UNAVAILABLE', `${endpoint}: ${reason}`, { endpoint });
     for (const watcher of this.#watchers) watcher.onFailed(error);
   }
 
-  #failure(status: Outcome): RollcallError {
+  #toError(status: CallResult): RollcallError {
     if (this.#state !== 'connecting' && this.#state !== 'failed')
       return toStreamError(status as never, this.endpoint);
     const { endpoint } = this;

@@ -14,9 +14,9 @@ import type { Time } from '../../../../src/lib/environment.js';
 import type { CallStatus } from '../../../../src/protocols/grpc/status.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../../src/rpc/message-types.js';
-import type { Problem } from '../../parts.js';
+import type { ReportViolation } from '../../parts.js';
 import type { Link } from '../net/link.js';
-import { DROPPED } from './asked-call.js';
+import { CONNECTION_DROPPED } from './asked-call.js';
 import type { MemberEnd } from './member-end.js';
 import type { StreamTap } from './tap.js';
 
@@ -24,39 +24,39 @@ import type { StreamTap } from './tap.js';
  * How long to wait for the member to confirm a half-close before cancelling the stream, as over
  * grpc-js.
  */
-export const END_MS_MAX = 500;
+export const CLOSE_TIMEOUT_MS = 500;
 /** Number of unflushed messages at which `send` signals backpressure. */
-const FRAMES_WAITING_MAX = 16;
+const HIGH_WATER_MARK = 16;
 
-interface StreamTerms {
+interface ClientStreamDeps {
   readonly id: number;
   readonly endpoint: string;
   readonly handler: StreamHandler;
   readonly time: Time;
   readonly tap: StreamTap;
-  readonly over: () => void;
+  readonly onFinished: () => void;
   /** The cluster epoch that the client expects this stream to be served by. */
   readonly history: string;
-  readonly told: EpochTracker;
-  readonly problem: Problem;
+  readonly epochTracker: EpochTracker;
+  readonly reportViolation: ReportViolation;
 }
 
 export class ClientStream implements ChannelStream {
-  readonly #terms: StreamTerms;
+  readonly #deps: ClientStreamDeps;
   #link: Link<MemberEnd> | undefined;
   /** Encoded messages that were sent before the connection was established. */
-  #early: Buffer[] = [];
-  #waiting = 0;
+  #queuedBeforeConnect: Buffer[] = [];
+  #unflushedCount = 0;
   #isFull = false;
   #isClosed = false;
-  #isOver = false;
+  #isFinished = false;
 
-  constructor(terms: StreamTerms) {
-    this.#terms = terms;
+  constructor(deps: ClientStreamDeps) {
+    this.#deps = deps;
   }
 
   begin(link: Link<MemberEnd>): void {
-    const { id, handler, tap, history, told, problem } = this.#terms;
+    const { id, handler, tap, history, epochTracker, reportViolation } = this.#deps;
     const { path, responseDeserialize } = services.Sessions.Stream;
     this.#link = link;
     const end = {
@@ -64,82 +64,84 @@ export class ClientStream implements ChannelStream {
         if (this.#isClosed) return;
         const frame = responseDeserialize(bytes);
         if (history !== '' && frame.clusterEpoch !== '' && frame.clusterEpoch !== history)
-          problem(`H2: a stream that expected cluster epoch ${clusterEpoch} is served by ${frame.clusterEpoch}`);
+          reportViolation(
+            `H2: a stream that expected cluster epoch ${clusterEpoch} is served by ${frame.clusterEpoch}`,
+          );
         tap.received(frame);
-        told.record(frame.clusterEpoch);
+        epochTracker.record(frame.clusterEpoch);
         handler.onFrame(frame);
       },
-      ended: (status: CallStatus | undefined) => this.#ended(status),
+      ended: (status: CallStatus | undefined) => this.#onEnded(status),
     };
-    const begun = {
+    const callInit = {
       path,
       timeoutMs: Number.POSITIVE_INFINITY,
       metadata: createEpochMetadata(history),
       end,
     };
-    link.toMember(0, (member) => member.begin(id, begun));
-    for (const bytes of this.#early.splice(0)) this.#write(link, bytes);
+    link.toMember(0, (member) => member.begin(id, callInit));
+    for (const bytes of this.#queuedBeforeConnect.splice(0)) this.#write(link, bytes);
     if (this.#isClosed) this.#halfClose(link);
   }
 
   send(frame: Outgoing<wire.StreamRequest>): boolean {
     if (this.#isClosed) return true;
-    this.#terms.tap.sent(frame);
+    this.#deps.tap.sent(frame);
     const bytes = services.Sessions.Stream.requestSerialize(frame);
-    this.#waiting++;
-    if (this.#link === undefined) this.#early.push(bytes);
+    this.#unflushedCount++;
+    if (this.#link === undefined) this.#queuedBeforeConnect.push(bytes);
     else this.#write(this.#link, bytes);
-    this.#isFull = this.#waiting >= FRAMES_WAITING_MAX;
+    this.#isFull = this.#unflushedCount >= HIGH_WATER_MARK;
     return !this.#isFull;
   }
 
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#terms.tap.closed();
-    if (this.#link === undefined) return this.#over();
+    this.#deps.tap.closed();
+    if (this.#link === undefined) return this.#finish();
     this.#halfClose(this.#link);
   }
 
   lost(): void {
-    this.#ended(DROPPED as CallStatus);
+    this.#onEnded(CONNECTION_DROPPED as CallStatus);
   }
 
   cut(): void {
-    this.#terms.tap.lost();
+    this.#deps.tap.lost();
   }
 
   #write(link: Link<MemberEnd>, bytes: Buffer): void {
-    const { id } = this.#terms;
+    const { id } = this.#deps;
     link.toMember(
       bytes.length,
       (member) => member.message(id, bytes),
-      () => this.#taken(),
+      () => this.#onFlushed(),
     );
   }
 
-  #taken(): void {
-    this.#waiting--;
-    if (!this.#isFull || this.#waiting > 0 || this.#isClosed) return;
+  #onFlushed(): void {
+    this.#unflushedCount--;
+    if (!this.#isFull || this.#unflushedCount > 0 || this.#isClosed) return;
     this.#isFull = false;
-    this.#terms.handler.onDrain();
+    this.#deps.handler.onDrain();
   }
 
   /** Half-closes the stream, and cancels it if the member does not confirm in time. */
   #halfClose(link: Link<MemberEnd>): void {
-    const { id, time } = this.#terms;
+    const { id, time } = this.#deps;
     link.toMember(0, (member) => member.halfClose(id));
-    time.after(END_MS_MAX, () => {
-      if (this.#isOver) return;
+    time.after(CLOSE_TIMEOUT_MS, () => {
+      if (this.#isFinished) return;
       link.toMember(0, (member) => member.cancel(id));
-      this.#over();
+      this.#finish();
     });
   }
 
-  #ended(status: CallStatus | undefined): void {
-    const { endpoint, handler, tap, told } = this.#terms;
-    told.recordFromMetadata(status?.metadata);
-    this.#over();
+  #onEnded(status: CallStatus | undefined): void {
+    const { endpoint, handler, tap, epochTracker } = this.#deps;
+    epochTracker.recordFromMetadata(status?.metadata);
+    this.#finish();
     if (this.#isClosed) return;
     this.#isClosed = true;
     tap.lost();
@@ -148,9 +150,9 @@ export class ClientStream implements ChannelStream {
     );
   }
 
-  #over(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#terms.over();
+  #finish(): void {
+    if (this.#isFinished) return;
+    this.#isFinished = true;
+    this.#deps.onFinished();
   }
 }

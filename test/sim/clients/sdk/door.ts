@@ -6,7 +6,7 @@ import { createContext, type GrpcContext } from '../../../../src/protocols/grpc/
 import { createServiceBindings } from '../../../../src/protocols/grpc/services.js';
 import { shuttingDownError } from '../../../../src/protocols/grpc/status.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
-import { type DoorTerms, FAULTS, METRICS, MemberDoor } from '../net/door.js';
+import { type ListenerOptions, METRICS, MemberListener, THROWING_LOGGER } from '../net/door.js';
 import type { Link } from '../net/link.js';
 import { MemberEnd } from './member-end.js';
 
@@ -17,30 +17,35 @@ export interface Keepalive {
 
 export type Handler = (call: unknown, reply?: unknown) => void;
 
-export interface Handled {
+export interface MethodEntry {
   readonly method: Method<unknown, unknown>;
   readonly handler: Handler;
 }
 
-export class GrpcDoor extends MemberDoor<MemberEnd> {
+export class SimGrpcListener extends MemberListener<MemberEnd> {
   readonly #context: GrpcContext;
-  readonly #methods = new Map<string, Handled>();
+  readonly #methods = new Map<string, MethodEntry>();
   readonly #keepalive: Keepalive;
 
-  constructor(terms: DoorTerms & { readonly keepalive: Keepalive }) {
-    super(terms);
-    const { service, keepalive } = terms;
+  constructor(options: ListenerOptions & { readonly keepalive: Keepalive }) {
+    super(options);
+    const { service, keepalive } = options;
     this.#keepalive = keepalive;
-    this.#context = createContext({ service, metrics: METRICS, logger: FAULTS, deps: this.ports });
+    this.#context = createContext({
+      service,
+      metrics: METRICS,
+      logger: THROWING_LOGGER,
+      deps: this.environment,
+    });
     for (const { definition, handlers } of createServiceBindings(this.#context))
-      this.#add(definition, handlers);
+      this.#registerService(definition, handlers);
   }
 
-  method(path: string): Handled {
+  method(path: string): MethodEntry {
     return this.#methods.get(path)!;
   }
 
-  moveAll(): void {
+  redirectAllClients(): void {
     this.process.run(() => {
       for (const call of [...this.#context.longCalls]) call.fail(shuttingDownError());
     });
@@ -54,16 +59,18 @@ export class GrpcDoor extends MemberDoor<MemberEnd> {
   #keepAlive(link: Link<MemberEnd>): () => void {
     const { everyMs, timeoutMs } = this.#keepalive;
     return this.process.every(everyMs, () => {
-      const isAnswered = link.pingClient();
+      const wasAcked = link.pingClient();
       this.process.after(timeoutMs, () => {
-        if (!isAnswered() && !link.isOver) link.closeByMember('silence');
+        if (!wasAcked() && !link.isClosed) link.closeByMember('silence');
       });
     });
   }
 
-  #add(definition: object, handlers: object): void {
+  #registerService(definition: object, handlers: object): void {
     const byName = handlers as Record<string, Handler>;
-    for (const [name, method] of Object.entries(definition as Record<string, Handled['method']>))
+    for (const [name, method] of Object.entries(
+      definition as Record<string, MethodEntry['method']>,
+    ))
       this.#methods.set(method.path, { method, handler: byName[name]! });
   }
 }

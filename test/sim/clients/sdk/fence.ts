@@ -5,7 +5,7 @@
  * unless that other process was paused (contract S13, I19).
  */
 import type { GrantRecorder } from '../../checkers/recorder.js';
-import type { Problem } from '../../parts.js';
+import type { ReportViolation } from '../../parts.js';
 import type { Machine } from './machine.js';
 
 export interface Grant {
@@ -21,58 +21,65 @@ export interface Grant {
   readonly record: GrantRecorder | undefined;
 }
 
-interface Known extends Grant {
+interface RecordedGrant extends Grant {
   /** The machine's total pause time at the moment of the grant. */
-  readonly stoodStillMs: number;
+  readonly pausedMsAtGrant: number;
 }
 
 export class Fence {
-  readonly #problem: Problem;
-  readonly #grants = new Map<string, Known[]>();
+  readonly #reportViolation: ReportViolation;
+  readonly #grants = new Map<string, RecordedGrant[]>();
   /** The highest fencing token used so far, by cluster epoch and path. */
-  readonly #highest = new Map<string, number>();
+  readonly #highestTokens = new Map<string, number>();
   grants = 0;
   /** Number of uses rejected because of a stale fencing token. */
-  refused = 0;
+  rejectedUses = 0;
 
-  constructor(problem: Problem) {
-    this.#problem = problem;
+  constructor(reportViolation: ReportViolation) {
+    this.#reportViolation = reportViolation;
   }
 
-  granted(path: string, grant: Grant): void {
-    const place = placeOf(path, grant);
-    const known = this.#grants.get(place) ?? [];
-    for (const earlier of known) this.#compare(path, earlier, grant);
-    this.#grants.set(place, [...known, { ...grant, stoodStillMs: grant.machine.pausedForMs }]);
+  recordGrant(path: string, grant: Grant): void {
+    const key = getResourceKey(path, grant);
+    const earlierGrants = this.#grants.get(key) ?? [];
+    for (const earlier of earlierGrants) this.#compare(path, earlier, grant);
+    this.#grants.set(key, [
+      ...earlierGrants,
+      { ...grant, pausedMsAtGrant: grant.machine.pausedForMs },
+    ]);
     this.grants++;
   }
 
   /** Uses the resource with a grant's token. Returns whether the resource accepted it. */
   use(path: string, grant: Grant): boolean {
     const { token, signal, machine, record } = grant;
-    const place = placeOf(path, grant);
-    const highest = this.#highest.get(place) ?? 0;
+    const key = getResourceKey(path, grant);
+    const highest = this.#highestTokens.get(key) ?? 0;
     record?.used(token >= highest);
     if (token < highest) {
-      this.refused++;
+      this.rejectedUses++;
       return false;
     }
-    if (signal.aborted) this.#problem(`I19 ${machine.name} uses ${path} after its lock signal was aborted`);
-    this.#highest.set(place, token);
+    if (signal.aborted)
+      this.#reportViolation(`I19 ${machine.name} uses ${path} after its lock signal was aborted`);
+    this.#highestTokens.set(key, token);
     return true;
   }
 
-  #compare(path: string, earlier: Known, { machine, token }: Grant): void {
-    const who = `${machine.name} was granted ${path} with ${token}`;
-    const stoodStill = (one: Known) => one.machine.pausedForMs > one.stoodStillMs;
+  #compare(path: string, earlier: RecordedGrant, { machine, token }: Grant): void {
+    const description = `${machine.name} was granted ${path} with ${token}`;
+    const wasPausedSince = (holder: RecordedGrant) =>
+      holder.machine.pausedForMs > holder.pausedMsAtGrant;
     if (machine.pausedForMs > 0 && token < earlier.token) return;
     if (token <= earlier.token)
-      this.#problem(`I19 ${who}, after ${earlier.token} had been granted`);
-    if (earlier.signal.aborted || earlier.machine.isDead || stoodStill(earlier)) return;
-    this.#problem(`S13 ${who} while ${earlier.machine.name} holds it with ${earlier.token}`);
+      this.#reportViolation(`I19 ${description}, after ${earlier.token} had been granted`);
+    if (earlier.signal.aborted || earlier.machine.isDead || wasPausedSince(earlier)) return;
+    this.#reportViolation(
+      `S13 ${description} while ${earlier.machine.name} holds it with ${earlier.token}`,
+    );
   }
 }
 
-function placeOf(path: string, { history }: Grant): string {
+function getResourceKey(path: string, { history }: Grant): string {
   return `${history} ${path}`;
 }

@@ -7,69 +7,74 @@ import { createIdGenerator } from '../../../../src/client/recipes/ids.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
-import { told, type Work } from './program.js';
+import { logSdkError, type Workload } from './program.js';
 
 /**
  * How far ahead a generator reserves time. It is short enough that generator numbers are reassigned
  * within a run.
  */
 const AHEAD_MS = 700;
-const log = { debug() {}, info() {}, warn() {}, error() {} };
+const noopLogger = { debug() {}, info() {}, warn() {}, error() {} };
 
-export class IdUser implements Work {
+export class IdUser implements Workload {
   readonly #machine: Machine;
   readonly #random: SeededRandom;
   /** The IDs that all machines have generated, each prefixed with its cluster epoch. */
-  readonly #made: Set<string>;
+  readonly #generatedIds: Set<string>;
   #ids: Ids<bigint | number> | undefined;
-  #isAsking = false;
-  #last = 0n;
+  #isOpening = false;
+  #lastId = 0n;
 
-  constructor(machine: Machine, random: SeededRandom, made: Set<string>) {
+  constructor(machine: Machine, random: SeededRandom, generatedIds: Set<string>) {
     this.#machine = machine;
     this.#random = random;
-    this.#made = made;
+    this.#generatedIds = generatedIds;
   }
 
-  act(): void {
+  tick(): void {
     if (this.#ids === undefined) {
-      if (!this.#isAsking && this.#random.below(4) === 0) this.#begin();
+      if (!this.#isOpening && this.#random.below(4) === 0) this.#openGenerator();
     } else if (this.#random.below(12) === 0) this.drain();
-    else for (let i = this.#random.below(3); i > 0; i--) this.#make(this.#ids);
+    else for (let i = this.#random.below(3); i > 0; i--) this.#generateId(this.#ids);
   }
 
   drain(): void {
     const ids = this.#ids;
     this.#ids = undefined;
-    this.#last = 0n;
-    ids?.close().catch(told(this.#machine, 'closes its ids'));
+    this.#lastId = 0n;
+    ids?.close().catch(logSdkError(this.#machine, 'closes its ids'));
   }
 
-  problems(): readonly string[] {
+  getViolations(): readonly string[] {
     return [];
   }
 
-  #begin(): void {
+  #openGenerator(): void {
     const { client, time, name: who } = this.#machine;
-    this.#isAsking = true;
-    createIdGenerator({ client, time, log, owner: who, leaseMs: AHEAD_MS, epochMs: 0 }, 'rows')
+    this.#isOpening = true;
+    createIdGenerator(
+      { client, time, log: noopLogger, owner: who, leaseMs: AHEAD_MS, epochMs: 0 },
+      'rows',
+    )
       .then((ids) => {
         this.#ids = ids;
       })
-      .catch(told(this.#machine, 'asks for ids'))
+      .catch(logSdkError(this.#machine, 'asks for ids'))
       .finally(() => {
-        this.#isAsking = false;
+        this.#isOpening = false;
       });
   }
 
-  #make(ids: Ids<bigint | number>): void {
+  #generateId(ids: Ids<bigint | number>): void {
     try {
       const id = BigInt(ids.next());
       const key = `${this.#machine.history} ${id}`;
-      if (this.#made.has(key)) this.#machine.problem(`generated the duplicate id ${id}`);
-      if (id <= this.#last) this.#machine.problem(`generated the id ${id} after the higher id ${this.#last}`);
-      this.#made.add(key);
-      this.#last = id;
+      if (this.#generatedIds.has(key))
+        this.#machine.reportViolation(`generated the duplicate id ${id}`);
+      if (id <= this.#lastId)
+        this.#machine.reportViolation(`generated the id ${id} after the higher id ${this.#lastId}`);
+      this.#generatedIds.add(key);
+      this.#lastId = id;
     } catch (error) {
       // UNAVAILABLE is expected if the cluster has been unreachable for longer than the generator's
       // reservation.

@@ -2,7 +2,7 @@
  * The simulator's fleet of programs that use the production SDK through the production gRPC
  * handlers. Each program's kind, and whether its machine pauses, is chosen at random.
  */
-import { erasOf } from '../../checkers/steps.js';
+import { listEras } from '../../checkers/steps.js';
 import type { Fleet, SimCluster, StepCheck } from '../../parts.js';
 import type { SeededRandom } from '../../world.js';
 import { clientNetOf } from '../net/client-net.js';
@@ -11,13 +11,13 @@ import { Fence } from './fence.js';
 import { IdUser } from './id-user.js';
 import { LockUser } from './lock-user.js';
 import type { Machine } from './machine.js';
-import { Holders, PermitUser } from './permit-user.js';
-import { type CreateWork, SdkProgram, type Work } from './program.js';
-import { RollServer } from './roll-server.js';
-import { RollViewer } from './roll-view.js';
-import { type Answers, RolloutUser } from './rollout-user.js';
+import { PermitHolders, PermitUser } from './permit-user.js';
+import { SdkProgram, type Workload, type WorkloadFactory } from './program.js';
+import { RegisteringServer } from './roll-server.js';
+import { DiscoveryViewer } from './roll-view.js';
+import { type ResponseCounts, RolloutUser } from './rollout-user.js';
 import { SlowReader } from './slow-reader.js';
-import { SplitUser, Users } from './split-user.js';
+import { SplitAssignments, SplitUser } from './split-user.js';
 import { TreeWorker } from './tree-worker.js';
 
 export const KINDS = ['worker', 'lock', 'server', 'viewer', 'slow'] as const;
@@ -32,7 +32,7 @@ const PATHS = [
   '/services/sdk',
   '/services/rolled',
 ];
-const DRAWN: readonly Kind[] = [
+const WEIGHTED_KINDS: readonly Kind[] = [
   'worker',
   'worker',
   'lock',
@@ -49,93 +49,96 @@ export class SdkFleet implements Fleet {
   readonly checks: readonly StepCheck[];
   readonly fence: Fence;
   readonly #cluster: SimCluster;
-  readonly #holders = new Holders();
+  readonly #holders = new PermitHolders();
   readonly #ids = new Set<string>();
-  readonly answers: Answers = new Map();
-  readonly #users = new Users();
-  readonly #viewers: { readonly name: string; readonly viewer: RollViewer }[] = [];
+  readonly responseCounts: ResponseCounts = new Map();
+  readonly #users = new SplitAssignments();
+  readonly #viewers: { readonly name: string; readonly viewer: DiscoveryViewer }[] = [];
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster;
     clientNetOf(cluster);
     this.fence = new Fence(cluster.problem);
-    this.checks = [{ step: () => undefined, final: () => this.#judge() }];
+    this.checks = [{ step: () => undefined, final: () => this.#checkViewers() }];
   }
 
   create(name: string, random: SeededRandom): SdkProgram {
-    return this.createOf(random.pick(DRAWN), name, { random, pauses: drawPauses(random) });
+    return this.createOfKind(random.pick(WEIGHTED_KINDS), name, {
+      random,
+      pauses: drawPauses(random),
+    });
   }
 
-  createOf(
+  createOfKind(
     kind: Kind,
     name: string,
     { random, pauses }: { readonly random: SeededRandom; readonly pauses: Pauses | undefined },
   ): SdkProgram {
     const everyMs = 80 + random.below(200);
-    const create = this.#workOf(kind, pauses);
+    const create = this.#getWorkloadFactory(kind, pauses);
     const cluster = this.#cluster;
     return new SdkProgram({ cluster, name: `${name}-${kind}`, random, create, everyMs, pauses });
   }
 
-  #workOf(kind: Kind, pauses: Pauses | undefined): CreateWork {
-    const standsStillMs = pauses?.forMsMax ?? 0;
+  #getWorkloadFactory(kind: Kind, pauses: Pauses | undefined): WorkloadFactory {
+    const maxPauseMs = pauses?.forMsMax ?? 0;
     switch (kind) {
       case 'worker':
         return (machine) => {
-          const kept = this.#cluster.world.stream(`revisions kept by ${machine.name}`);
+          const revisionRandom = this.#cluster.world.stream(`revisions kept by ${machine.name}`);
           const random = this.#cluster.world.stream(`ids of ${machine.name}`);
           const ids = new IdUser(machine, random, this.#ids);
-          return together(new TreeWorker(machine, { kept, standsStillMs }), ids);
+          return combineWorkloads(new TreeWorker(machine, { revisionRandom, maxPauseMs }), ids);
         };
       case 'lock':
         return (machine) => {
           const random = this.#cluster.world.stream(`permits of ${machine.name}`);
           const permits = new PermitUser(machine, random, this.#holders);
-          return together(new LockUser(machine, this.fence, pauses !== undefined), permits);
+          return combineWorkloads(new LockUser(machine, this.fence, pauses !== undefined), permits);
         };
       case 'server':
-        return (machine) => new RollServer(machine);
+        return (machine) => new RegisteringServer(machine);
       case 'viewer':
         return (machine) => {
           const { world } = this.#cluster;
           const rollouts = new RolloutUser(
             machine,
             world.stream(`rollouts of ${machine.name}`),
-            this.answers,
+            this.responseCounts,
           );
           const users = new SplitUser(
             machine,
             world.stream(`users of ${machine.name}`),
             this.#users,
           );
-          return together(this.#createViewer(machine), rollouts, users);
+          return combineWorkloads(this.#createViewer(machine), rollouts, users);
         };
       default:
         return (machine) => new SlowReader(machine);
     }
   }
 
-  #createViewer(machine: Machine): RollViewer {
-    const viewer = new RollViewer(machine);
+  #createViewer(machine: Machine): DiscoveryViewer {
+    const viewer = new DiscoveryViewer(machine);
     this.#viewers.push({ name: machine.name, viewer });
     return viewer;
   }
 
-  #judge(): void {
-    const eras = erasOf(this.#cluster);
+  #checkViewers(): void {
+    const eras = listEras(this.#cluster);
     for (const { name, viewer } of this.#viewers)
-      for (const text of viewer.judge(eras)) this.#cluster.problem(`${name} ${text}`);
+      for (const text of viewer.check(eras)) this.#cluster.problem(`${name} ${text}`);
   }
 }
 
-function together(...works: readonly Work[]): Work {
+function combineWorkloads(...workloads: readonly Workload[]): Workload {
   return {
-    act: () => {
-      for (const work of works) work.act();
+    tick: () => {
+      for (const workload of workloads) workload.tick();
     },
     drain: () => {
-      for (const work of works) work.drain();
+      for (const workload of workloads) workload.drain();
     },
-    problems: () => works.flatMap((work) => work.problems()),
+    getViolations: () => workloads.flatMap((workload) => workload.getViolations()),
   };
 }

@@ -5,70 +5,71 @@
 import type { HeldLock, Leadership } from '../../../../src/client/index.js';
 import type { Fence, Grant } from './fence.js';
 import type { Machine } from './machine.js';
-import { told, type Work } from './program.js';
+import { logSdkError, type Workload } from './program.js';
 
 const LOCKS = ['/sdk/locks/one', '/sdk/locks/two'];
 const ELECTION = '/sdk/election';
 
-interface Holding extends Grant {
+interface HeldGrant extends Grant {
   readonly path: string;
   readonly isElection: boolean;
   readonly held: HeldLock | Leadership;
   readonly untilMs: number;
 }
 
-export class LockUser implements Work {
+export class LockUser implements Workload {
   readonly #machine: Machine;
   readonly #fence: Fence;
-  readonly #standsStill: boolean;
-  #holding: Holding | undefined;
-  #isAsking = false;
+  readonly #mayPause: boolean;
+  #heldGrant: HeldGrant | undefined;
+  #isAcquiring = false;
   #isDraining = false;
   /** Number of releases in progress. */
-  #leaving = 0;
+  #pendingReleases = 0;
 
-  constructor(machine: Machine, fence: Fence, standsStill: boolean) {
+  constructor(machine: Machine, fence: Fence, mayPause: boolean) {
     this.#machine = machine;
-    this.#standsStill = standsStill;
+    this.#mayPause = mayPause;
     this.#fence = fence;
     if (machine.random.below(2) === 0) this.#observe();
   }
 
-  act(): void {
+  tick(): void {
     const { random, time } = this.#machine;
-    const holding = this.#holding;
-    if (holding !== undefined) {
-      if (time.nowMs() >= holding.untilMs || holding.signal.aborted) this.#giveBack(holding);
-      else this.#use(holding);
-    } else if (!this.#isAsking && random.below(3) > 0) this.#ask();
+    const grant = this.#heldGrant;
+    if (grant !== undefined) {
+      if (time.nowMs() >= grant.untilMs || grant.signal.aborted) this.#release(grant);
+      else this.#use(grant);
+    } else if (!this.#isAcquiring && random.below(3) > 0) this.#startAcquire();
   }
 
   drain(): void {
     this.#isDraining = true;
-    if (this.#holding !== undefined) this.#giveBack(this.#holding);
+    if (this.#heldGrant !== undefined) this.#release(this.#heldGrant);
   }
 
-  problems(): readonly string[] {
-    const found: string[] = [];
-    if (this.#isAsking) found.push('is still waiting for a lock at the end of the run');
-    if (this.#leaving > 0) found.push('is still releasing a lock at the end of the run');
-    return found;
+  getViolations(): readonly string[] {
+    const violations: string[] = [];
+    if (this.#isAcquiring) violations.push('is still waiting for a lock at the end of the run');
+    if (this.#pendingReleases > 0)
+      violations.push('is still releasing a lock at the end of the run');
+    return violations;
   }
 
-  #ask(): void {
+  #startAcquire(): void {
     const { random } = this.#machine;
-    this.#isAsking = true;
+    this.#isAcquiring = true;
     const timeoutMs = random.pick([0, 400, 1_000]);
     const isElection = random.below(3) === 0;
     const path = isElection ? ELECTION : random.pick(LOCKS);
-    this.#asked(path, isElection, timeoutMs)
-      .catch(told(this.#machine, path))
+    this.#acquire(path, isElection, timeoutMs)
+      .catch(logSdkError(this.#machine, path))
       .finally(() => {
-        this.#isAsking = false;
+        this.#isAcquiring = false;
       });
   }
 
-  async #asked(path: string, isElection: boolean, timeoutMs: number): Promise<void> {
+  async #acquire(path: string, isElection: boolean, timeoutMs: number): Promise<void> {
     const { client, name, random, time } = this.#machine;
     const held = isElection
       ? await client.election(path).campaign(name, { timeoutMs })
@@ -81,54 +82,57 @@ export class LockUser implements Work {
     // grant.
     const record = signal.aborted ? undefined : this.#record(path, { token, signal });
     const { history } = machine;
-    const holding = { path, machine, history, token, signal, isElection, held, untilMs, record };
-    if (!signal.aborted) this.#fence.granted(path, holding);
-    this.#holding = holding;
-    if (this.#isDraining) this.#giveBack(holding);
+    const grant = { path, machine, history, token, signal, isElection, held, untilMs, record };
+    if (!signal.aborted) this.#fence.recordGrant(path, grant);
+    this.#heldGrant = grant;
+    if (this.#isDraining) this.#release(grant);
   }
 
   #record(path: string, { token, signal }: Pick<Grant, 'token' | 'signal'>) {
-    if (this.#standsStill) return undefined;
+    if (this.#mayPause) return undefined;
     const record = this.#machine.recorder.grant(path, [token]);
     signal.addEventListener('abort', () => record.lost(), { once: true });
     return record;
   }
 
-  #use(holding: Holding): void {
-    const wasTaken = this.#fence.use(holding.path, holding);
-    this.#machine.note(`used ${holding.path} ${wasTaken}`);
-    if (holding.isElection && this.#machine.random.below(4) === 0)
-      (holding.held as Leadership)
+  #use(grant: HeldGrant): void {
+    const wasAccepted = this.#fence.use(grant.path, grant);
+    this.#machine.note(`used ${grant.path} ${wasAccepted}`);
+    if (grant.isElection && this.#machine.random.below(4) === 0)
+      (grant.held as Leadership)
         .set(`${this.#machine.name} again`, { timeoutMs: 500 })
-        .catch(quietly(this.#machine, holding));
+        .catch(ignoreErrorsAfterLoss(this.#machine, grant));
   }
 
-  #giveBack({ held, path, record }: Holding): void {
+  #release({ held, path, record }: HeldGrant): void {
     record?.released();
-    this.#holding = undefined;
-    this.#leaving++;
-    const given = 'resign' in held ? held.resign() : held.release();
-    given.catch(told(this.#machine, `gives back ${path}`)).finally(() => {
-      this.#leaving--;
+    this.#heldGrant = undefined;
+    this.#pendingReleases++;
+    const releasePromise = 'resign' in held ? held.resign() : held.release();
+    releasePromise.catch(logSdkError(this.#machine, `gives back ${path}`)).finally(() => {
+      this.#pendingReleases--;
     });
   }
 
   /** Observes the election, and checks that an older leader is never seen after a newer one. */
   #observe(): void {
     const machine = this.#machine;
-    let newest = 0;
+    let newestToken = 0;
     let { history } = machine;
-    const seen = async (): Promise<void> => {
+    const observeLeaders = async (): Promise<void> => {
       for await (const leader of machine.client.election(ELECTION).observe()) {
-        if (history !== machine.history) newest = 0;
+        if (history !== machine.history) newestToken = 0;
         history = machine.history;
-        const token = leader?.fencingToken ?? newest;
+        const token = leader?.fencingToken ?? newestToken;
         machine.note(`sees ${token} lead`);
-        if (token < newest) machine.problem(`I19 observed a leader with token ${token} after one with token ${newest}`);
-        newest = Math.max(newest, token);
+        if (token < newestToken)
+          machine.reportViolation(
+            `I19 observed a leader with token ${token} after one with token ${newestToken}`,
+          );
+        newestToken = Math.max(newestToken, token);
       }
     };
-    seen().catch(told(machine, 'observe'));
+    observeLeaders().catch(logSdkError(machine, 'observe'));
   }
 }
 
@@ -136,9 +140,9 @@ export class LockUser implements Work {
  * Returns an error handler that ignores errors after leadership is lost, because a deposed leader
  * throws its signal's abort reason.
  */
-function quietly(machine: Machine, { signal }: Holding): (error: unknown) => void {
-  const tell = told(machine, 'set');
+function ignoreErrorsAfterLoss(machine: Machine, { signal }: HeldGrant): (error: unknown) => void {
+  const logError = logSdkError(machine, 'set');
   return (error) => {
-    if (!signal.aborted) tell(error);
+    if (!signal.aborted) logError(error);
   };
 }

@@ -10,7 +10,7 @@ import { resolveClientConfig } from '../../../../src/client/options.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
-import { drawRate, timeOf } from '../../clock.js';
+import { createProcessTime, drawRate } from '../../clock.js';
 import type { SimCluster } from '../../parts.js';
 import { SimProcess } from '../../process.js';
 import type { SeededRandom } from '../../world.js';
@@ -18,7 +18,7 @@ import { type Caller, type ClientNet, clientNetOf } from '../net/client-net.js';
 import { SimChannel } from './channel.js';
 import { SessionTaps } from './tap.js';
 
-export interface MachineTerms {
+export interface MachineOptions {
   readonly cluster: SimCluster;
   readonly name: string;
   readonly random: SeededRandom;
@@ -34,7 +34,7 @@ interface LogFields {
 }
 
 /** Stub for address detection. Simulated servers always register with an explicit address. */
-const NOWHERE = { addresses: () => [], findRoutesTo: async () => [] };
+const NO_NETWORK_INTERFACES = { addresses: () => [], findRoutesTo: async () => [] };
 
 export class Machine {
   readonly name: string;
@@ -45,7 +45,7 @@ export class Machine {
   readonly sessions: SessionTaps;
   readonly client: Client;
   /** The speed of this machine's clock relative to simulated time. */
-  readonly rate: number;
+  readonly clockRate: number;
   readonly #net: ClientNet;
   readonly #caller: Caller;
   readonly #cluster: SimCluster;
@@ -53,20 +53,24 @@ export class Machine {
   readonly #deathListeners: (() => void)[] = [];
   readonly #channels: SimChannel[] = [];
   #pausedForMs = 0;
-  #reachedAtMs = 0;
+  #connectedAtMs = 0;
   isDead = false;
 
-  constructor({ cluster, name, random, timeoutMs }: MachineTerms) {
+  constructor({ cluster, name, random, timeoutMs }: MachineOptions) {
     const { world } = cluster;
     this.name = name;
     this.#cluster = cluster;
     this.#world = world;
     this.random = random;
     this.process = new SimProcess(world);
-    this.rate = drawRate(random);
-    const { rate } = this;
-    const clock = { nowMs: () => world.nowMs() * rate, wallMs: () => world.wallMs(), rate };
-    this.time = timeOf(this.process, clock);
+    this.clockRate = drawRate(random);
+    const { clockRate } = this;
+    const clock = {
+      nowMs: () => world.nowMs() * clockRate,
+      wallMs: () => world.wallMs(),
+      rate: clockRate,
+    };
+    this.time = createProcessTime(this.process, clock);
     this.recorder = cluster.recorder.client(name, () => this.history);
     this.sessions = new SessionTaps(this.recorder, () => world.nowMs());
     this.#net = clientNetOf(cluster);
@@ -78,7 +82,7 @@ export class Machine {
   pause(forMs: number): void {
     if (this.process.isPaused || this.isDead) return;
     this.#pausedForMs += forMs;
-    this.sessions.standsStill(this.#world.nowMs() + forMs);
+    this.sessions.recordPause(this.#world.nowMs() + forMs);
     this.process.pause();
     this.#world.schedule(forMs, () => this.process.resume());
   }
@@ -97,20 +101,20 @@ export class Machine {
    * Kills the process. With `exit` its connections are closed; with `vanish` the whole machine
    * disappears without closing them.
    */
-  die(how: 'exit' | 'vanish'): void {
+  die(mode: 'exit' | 'vanish'): void {
     if (this.isDead) return;
     this.isDead = true;
-    for (const channel of this.#channels) channel.abandon(how);
+    for (const channel of this.#channels) channel.abandon(mode);
     this.process.kill();
     this.recorder.died();
     this.sessions.died();
-    for (const act of this.#deathListeners) act();
+    for (const callback of this.#deathListeners) callback();
     this.#net.forget(this.#caller);
   }
 
   /** When the client connected to its current member. */
-  get reachedAtMs(): number {
-    return this.#reachedAtMs;
+  get connectedAtMs(): number {
+    return this.#connectedAtMs;
   }
 
   /**
@@ -122,13 +126,13 @@ export class Machine {
     return bookmarkMs + 2 * sessionTickMs;
   }
 
-  every(ms: number, act: () => void): () => void {
-    return this.process.every(ms / this.rate, act);
+  every(ms: number, callback: () => void): () => void {
+    return this.process.every(ms / this.clockRate, callback);
   }
 
   /** Returns the time elapsed since `thenMs`, as measured by this machine's clock. */
   ageMs(thenMs: number): number {
-    return (this.#world.nowMs() - thenMs) * this.rate;
+    return (this.#world.nowMs() - thenMs) * this.clockRate;
   }
 
   /** The highest revision that any member has applied. */
@@ -144,17 +148,17 @@ export class Machine {
   /** Returns a node as the most up-to-date member has it. */
   nodeAt(path: string): TreeNode | undefined {
     const { revision } = this;
-    const up = this.#cluster.members.flatMap(({ member }) => member ?? []);
-    return up.find(({ core }) => core.tree.revision === revision)?.core.tree.get(path);
+    const runningMembers = this.#cluster.members.flatMap(({ member }) => member ?? []);
+    return runningMembers.find(({ core }) => core.tree.revision === revision)?.core.tree.get(path);
   }
 
   /** Reports an invariant violation immediately, prefixed with the machine's name. */
-  problem(text: string): void {
+  reportViolation(text: string): void {
     this.#cluster.problem(`${this.name} ${text}`);
   }
 
-  onDeath(act: () => void): void {
-    this.#deathListeners.push(act);
+  onDeath(callback: () => void): void {
+    this.#deathListeners.push(callback);
   }
 
   note(text: string): void {
@@ -164,14 +168,22 @@ export class Machine {
   #createClient(timeoutMs: number): Client {
     const { time, random, name } = this;
     const logger = this.#createLogger();
-    const terms = resolveClientConfig({ timeoutMs, label: name, logger });
-    const endpoints = new Endpoints([...this.#net.endpoints], random, terms.backoff);
+    const config = resolveClientConfig({ timeoutMs, label: name, logger });
+    const endpoints = new Endpoints([...this.#net.endpoints], random, config.backoff);
     const entropy = (count: number) =>
       Buffer.from(Array.from({ length: count }, () => random.below(256)));
     const open = (endpoint: string) => this.#open(endpoint);
     return new RollcallClient(
-      { endpoints, open, time, random, entropy, dials: new DialCounter(), machine: NOWHERE },
-      terms,
+      {
+        endpoints,
+        open,
+        time,
+        random,
+        entropy,
+        dials: new DialCounter(),
+        machine: NO_NETWORK_INTERFACES,
+      },
+      config,
     );
   }
 
@@ -184,17 +196,17 @@ export class Machine {
   }
 
   #createLogger() {
-    const tell = (fields: object, message: string): void => this.#heard(fields, message);
-    return { debug: () => undefined, info: tell, warn: tell, error: tell };
+    const log = (fields: object, message: string): void => this.#onLogLine(fields, message);
+    return { debug: () => undefined, info: log, warn: log, error: log };
   }
 
-  #heard(fields: object, message: string): void {
+  #onLogLine(fields: object, message: string): void {
     this.note(message);
     const { event, session, state } = fields as LogFields;
-    if (event === 'connection.ready') this.#reachedAtMs = this.atMs;
+    if (event === 'connection.ready') this.#connectedAtMs = this.atMs;
     if (event !== 'session.state' || session === undefined) return;
-    const recorder = this.sessions.of(session)?.recorder;
-    if (state === 'CLOSED') recorder?.closeAsked();
+    const recorder = this.sessions.findSession(session)?.recorder;
+    if (state === 'CLOSED') recorder?.recordCloseRequest();
     else recorder?.state(state!);
   }
 }

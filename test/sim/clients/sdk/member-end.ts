@@ -9,7 +9,7 @@ import { getSendBudget } from '../../../../src/protocols/grpc/wire/send-budget.j
 import type { Method } from '../../../../src/rpc/message-types.js';
 import type { MemberSide } from '../net/door.js';
 import type { Link, LinkEnd } from '../net/link.js';
-import type { GrpcDoor } from './door.js';
+import type { SimGrpcListener } from './door.js';
 import { ServerCall } from './server-call.js';
 
 /** The client-side callbacks of a call. */
@@ -19,7 +19,7 @@ export interface CallEnd {
   ended(status: CallStatus | undefined, headers: Metadata | undefined): void;
 }
 
-export interface Begun {
+export interface CallInit {
   readonly path: string;
   /** The call's timeout, measured on the member's wall clock. Infinity means no deadline. */
   readonly timeoutMs: number;
@@ -28,27 +28,28 @@ export interface Begun {
 }
 
 export class MemberEnd implements MemberSide {
-  readonly #door: GrpcDoor;
+  readonly #listener: SimGrpcListener;
   readonly #link: Link<MemberEnd>;
   readonly #stopPings: () => void;
   readonly #calls = new Map<number, ServerCall>();
 
-  constructor(door: GrpcDoor, link: Link<MemberEnd>, stopPings: () => void) {
-    this.#door = door;
+  constructor(listener: SimGrpcListener, link: Link<MemberEnd>, stopPings: () => void) {
+    this.#listener = listener;
     this.#link = link;
     this.#stopPings = stopPings;
   }
 
-  begin(id: number, { path, timeoutMs, metadata, end }: Begun): void {
-    const { method, handler } = this.#door.method(path);
-    const deadline = this.#door.ports.wallMs() + timeoutMs;
+  begin(id: number, { path, timeoutMs, metadata, end }: CallInit): void {
+    const { method, handler } = this.#listener.method(path);
+    const deadline = this.#listener.environment.wallMs() + timeoutMs;
     const call = new ServerCall({
       method,
       connection: this,
       deadline,
       peer: this.#link.peer,
       metadata,
-      write: (bytes, taken) => this.#link.toClient(bytes.length, () => end.message(bytes), taken),
+      write: (bytes, onFlushed) =>
+        this.#link.toClient(bytes.length, () => end.message(bytes), onFlushed),
       finished: (status) => {
         this.#link.toClient(0, () => {
           end.ended(status, call.headers);
@@ -58,10 +59,10 @@ export class MemberEnd implements MemberSide {
     });
     this.#calls.set(id, call);
     if (method.requestStream) handler(call);
-    else call.onRequest = () => this.#run(method, call, handler);
+    else call.onRequest = () => this.#invokeHandler(method, call, handler);
   }
 
-  #run(
+  #invokeHandler(
     method: Method<unknown, unknown>,
     call: ServerCall,
     handler: (call: unknown, reply?: unknown) => void,
@@ -94,12 +95,12 @@ export class MemberEnd implements MemberSide {
     call?.cancel('peerClosed');
   }
 
-  ended(how: LinkEnd): void {
+  ended(reason: LinkEnd): void {
     this.#stopPings();
-    this.#door.forget(this.#link);
+    this.#listener.forget(this.#link);
     const calls = [...this.#calls.values()];
     this.#calls.clear();
-    for (const call of calls) call.cancel(how === 'peer' ? 'peerClosed' : 'local');
+    for (const call of calls) call.cancel(reason === 'peer' ? 'peerClosed' : 'local');
     getSendBudget(this).close();
   }
 }

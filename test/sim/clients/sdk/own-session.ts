@@ -6,27 +6,27 @@
 import type { Session } from '../../../../src/client/index.js';
 import { RATE_ERROR } from '../../clock.js';
 import type { Machine } from './machine.js';
-import { told } from './program.js';
+import { logSdkError } from './program.js';
 
-export interface SessionWanted {
+export interface SessionConfig {
   readonly timeoutMs: number;
   readonly graceMs: number;
 }
 
 /** Tolerance for timers, which have a resolution of one millisecond. */
-const LOOK_MS = 2;
+const TIMER_TOLERANCE_MS = 2;
 
 export class ProgramSession {
   readonly #machine: Machine;
-  readonly #wanted: SessionWanted;
-  readonly #opened: (session: Session) => void;
+  readonly #config: SessionConfig;
+  readonly #onOpened: (session: Session) => void;
   #current: Session | undefined;
   #isOpening = false;
 
-  constructor(machine: Machine, wanted: SessionWanted, opened: (session: Session) => void) {
+  constructor(machine: Machine, config: SessionConfig, onOpened: (session: Session) => void) {
     this.#machine = machine;
-    this.#wanted = wanted;
-    this.#opened = opened;
+    this.#config = config;
+    this.#onOpened = onOpened;
     this.open();
   }
 
@@ -37,23 +37,23 @@ export class ProgramSession {
   get current(): Session | undefined {
     const session = this.#current;
     if (session === undefined || session.signal.aborted) return undefined;
-    this.#check(session);
+    this.#checkNotOverdue(session);
     return session;
   }
 
   open(): void {
     if (this.#isOpening || this.current !== undefined) return;
-    const { machine, wanted } = { machine: this.#machine, wanted: this.#wanted };
+    const { machine, config } = { machine: this.#machine, config: this.#config };
     this.#isOpening = true;
     machine.client
-      .session(wanted)
+      .session(config)
       .then(
         (session) => {
           machine.note(`has session ${session.id}`);
           this.#current = session;
-          this.#opened(session);
+          this.#onOpened(session);
         },
-        told(machine, 'session'),
+        logSdkError(machine, 'session'),
       )
       .finally(() => {
         this.#isOpening = false;
@@ -64,13 +64,13 @@ export class ProgramSession {
    * Reports a violation if the client still acts as the session's owner more than a timeout after
    * its last acknowledged heartbeat.
    */
-  #check({ id, timeoutMs, state }: Session): void {
-    const tapped = this.#machine.sessions.of(id);
-    if (tapped === undefined || state === 'LOST' || state === 'CLOSED') return;
-    const ageMs = this.#machine.ageMs(tapped.vouchedAtMs);
-    const limitMs = timeoutMs * (1 - RATE_ERROR) + LOOK_MS;
+  #checkNotOverdue({ id, timeoutMs, state }: Session): void {
+    const sessionTap = this.#machine.sessions.findSession(id);
+    if (sessionTap === undefined || state === 'LOST' || state === 'CLOSED') return;
+    const ageMs = this.#machine.ageMs(sessionTap.lastAckedSentMs);
+    const limitMs = timeoutMs * (1 - RATE_ERROR) + TIMER_TOLERANCE_MS;
     if (ageMs <= limitMs) return;
     const text = `acts for session ${id}, ${state}, ${ageMs.toFixed(0)} ms after its last acknowledged heartbeat`;
-    this.#machine.problem(`S13: ${text}; the session timeout is ${timeoutMs} ms`);
+    this.#machine.reportViolation(`S13: ${text}; the session timeout is ${timeoutMs} ms`);
   }
 }

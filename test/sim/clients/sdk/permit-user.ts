@@ -5,32 +5,34 @@
 import type { Permit } from '../../../../src/client/index.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
-import { told, type Work } from './program.js';
+import { logSdkError, type Workload } from './program.js';
 
-const PATH = '/sdk/locks/semaphore';
-const LIMIT = 2;
+const SEMAPHORE_PATH = '/sdk/locks/semaphore';
+const PERMIT_LIMIT = 2;
 
-interface Held {
+interface HeldPermit {
   readonly machine: Machine;
   readonly history: string | undefined;
   readonly permit: Permit;
   /** The machine's total pause time at the moment of the grant. */
-  readonly stoodStillMs: number;
+  readonly pausedMsAtGrant: number;
 }
 
 /** Tracks which clients hold a semaphore permit, as far as their applications know. */
-export class Holders {
-  #held: Held[] = [];
+export class PermitHolders {
+  #held: HeldPermit[] = [];
 
-  came(machine: Machine, permit: Permit): void {
+  recordGrant(machine: Machine, permit: Permit): void {
     const { history } = machine;
-    const others = this.#held.filter((one) => one.history === history && isCertain(one));
-    if (others.length >= LIMIT)
-      machine.problem(
-        `I19 acquired a permit for ${PATH} while it was full, held by ${others.map((one) => one.machine.name).join(', ')}`,
+    const others = this.#held.filter(
+      (holder) => holder.history === history && isCertainlyHeld(holder),
+    );
+    if (others.length >= PERMIT_LIMIT)
+      machine.reportViolation(
+        `I19 acquired a permit for ${SEMAPHORE_PATH} while it was full, held by ${others.map((holder) => holder.machine.name).join(', ')}`,
       );
-    const stoodStillMs = machine.pausedForMs;
-    this.#held = [...others, { machine, history, permit, stoodStillMs }];
+    const pausedMsAtGrant = machine.pausedForMs;
+    this.#held = [...others, { machine, history, permit, pausedMsAtGrant }];
   }
 }
 
@@ -38,62 +40,64 @@ export class Holders {
  * Returns whether a permit is certainly still held. A process that was paused may have lost its
  * permit without knowing it.
  */
-function isCertain({ machine, permit, stoodStillMs }: Held): boolean {
-  return !permit.signal.aborted && !machine.isDead && machine.pausedForMs === stoodStillMs;
+function isCertainlyHeld({ machine, permit, pausedMsAtGrant }: HeldPermit): boolean {
+  return !permit.signal.aborted && !machine.isDead && machine.pausedForMs === pausedMsAtGrant;
 }
 
-export class PermitUser implements Work {
+export class PermitUser implements Workload {
   readonly #machine: Machine;
   readonly #random: SeededRandom;
-  readonly #holders: Holders;
+  readonly #holders: PermitHolders;
   #permit: Permit | undefined;
   /** Number of acquire and release calls in progress. */
-  #underWay = 0;
+  #pendingCalls = 0;
   #isDraining = false;
 
-  constructor(machine: Machine, random: SeededRandom, holders: Holders) {
+  constructor(machine: Machine, random: SeededRandom, holders: PermitHolders) {
     this.#machine = machine;
     this.#random = random;
     this.#holders = holders;
   }
 
-  act(): void {
-    if (this.#underWay > 0 || this.#random.below(3) > 0) return;
-    if (this.#permit === undefined) this.#do('asks', () => this.#ask());
-    else this.#giveBack();
+  tick(): void {
+    if (this.#pendingCalls > 0 || this.#random.below(3) > 0) return;
+    if (this.#permit === undefined) this.#runTask('asks', () => this.#acquire());
+    else this.#release();
   }
 
   drain(): void {
     this.#isDraining = true;
-    this.#giveBack();
+    this.#release();
   }
 
-  problems(): readonly string[] {
-    return this.#underWay > 0 ? ['is still acquiring or releasing a semaphore permit at the end of the run'] : [];
+  getViolations(): readonly string[] {
+    return this.#pendingCalls > 0
+      ? ['is still acquiring or releasing a semaphore permit at the end of the run']
+      : [];
   }
 
-  #do(what: string, task: () => Promise<void>): void {
-    this.#underWay++;
+  #runTask(action: string, task: () => Promise<void>): void {
+    this.#pendingCalls++;
     task()
-      .catch(told(this.#machine, `${what} for a place`))
+      .catch(logSdkError(this.#machine, `${action} for a place`))
       .finally(() => {
-        this.#underWay--;
+        this.#pendingCalls--;
       });
   }
 
-  async #ask(): Promise<void> {
+  async #acquire(): Promise<void> {
     const timeoutMs = this.#random.pick([0, 400, 1_000]);
     const permit = await this.#machine.client
-      .semaphore(PATH, { limit: LIMIT })
+      .semaphore(SEMAPHORE_PATH, { limit: PERMIT_LIMIT })
       .acquire({ timeoutMs });
-    if (!permit.signal.aborted) this.#holders.came(this.#machine, permit);
+    if (!permit.signal.aborted) this.#holders.recordGrant(this.#machine, permit);
     this.#permit = permit;
-    if (this.#isDraining) this.#giveBack();
+    if (this.#isDraining) this.#release();
   }
 
-  #giveBack(): void {
+  #release(): void {
     const permit = this.#permit;
     this.#permit = undefined;
-    if (permit !== undefined) this.#do('gives back', () => permit.release());
+    if (permit !== undefined) this.#runTask('gives back', () => permit.release());
   }
 }

@@ -5,23 +5,23 @@
  */
 import { isRollcallError } from '../../../../src/client/index.js';
 import type { SimProgram } from '../../parts.js';
-import { type Pauses, standStill } from '../net/pauses.js';
-import { Machine, type MachineTerms } from './machine.js';
+import { type Pauses, schedulePauses } from '../net/pauses.js';
+import { Machine, type MachineOptions } from './machine.js';
 
 /** The workload that a simulated program runs. */
-export interface Work {
+export interface Workload {
   /** Performs one step of the workload. It is called periodically until the workload is drained. */
-  act(): void;
+  tick(): void;
   /** Stops starting new operations. */
   drain(): void;
   /** Returns the violations found after the faults have healed and the workload has drained. */
-  problems(): readonly string[];
+  getViolations(): readonly string[];
 }
 
-export type CreateWork = (machine: Machine) => Work;
+export type WorkloadFactory = (machine: Machine) => Workload;
 
-export interface ProgramTerms extends Omit<MachineTerms, 'timeoutMs'> {
-  readonly create: CreateWork;
+export interface ProgramOptions extends Omit<MachineOptions, 'timeoutMs'> {
+  readonly create: WorkloadFactory;
   readonly everyMs: number;
   readonly pauses: Pauses | undefined;
 }
@@ -31,14 +31,14 @@ const TIMEOUT_MS = 1_200;
 export class SdkProgram implements SimProgram {
   readonly name: string;
   readonly machine: Machine;
-  readonly #terms: ProgramTerms;
-  #work: Work | undefined;
+  readonly #options: ProgramOptions;
+  #workload: Workload | undefined;
   #isDraining = false;
 
-  constructor(terms: ProgramTerms) {
-    this.name = terms.name;
-    this.#terms = terms;
-    this.machine = new Machine({ ...terms, timeoutMs: TIMEOUT_MS });
+  constructor(options: ProgramOptions) {
+    this.name = options.name;
+    this.#options = options;
+    this.machine = new Machine({ ...options, timeoutMs: TIMEOUT_MS });
   }
 
   get isGone(): boolean {
@@ -47,15 +47,15 @@ export class SdkProgram implements SimProgram {
 
   start(): void {
     const { machine } = this;
-    const { cluster, create, everyMs, pauses } = this.#terms;
+    const { cluster, create, everyMs, pauses } = this.#options;
     machine.process.run(() => {
-      this.#work = create(machine);
+      this.#workload = create(machine);
     });
     machine.every(everyMs, () => {
-      if (!this.#isDraining) this.#work?.act();
+      if (!this.#isDraining) this.#workload?.tick();
     });
     if (pauses === undefined) return;
-    standStill(cluster, pauses, {
+    schedulePauses(cluster, pauses, {
       random: machine.random,
       get isGone() {
         return machine.isDead;
@@ -65,17 +65,17 @@ export class SdkProgram implements SimProgram {
   }
 
   die(): void {
-    this.machine.die(this.#terms.random.pick(['exit', 'vanish']));
+    this.machine.die(this.#options.random.pick(['exit', 'vanish']));
   }
 
   drain(): void {
     this.#isDraining = true;
-    this.machine.process.run(() => this.#work?.drain());
+    this.machine.process.run(() => this.#workload?.drain());
   }
 
   problems(): readonly string[] {
     if (this.isGone) return [];
-    return (this.#work?.problems() ?? []).map((text) => `${this.name} ${text}`);
+    return (this.#workload?.getViolations() ?? []).map((text) => `${this.name} ${text}`);
   }
 }
 
@@ -83,9 +83,9 @@ export class SdkProgram implements SimProgram {
  * Returns an error handler that logs a `RollcallError` to the trace. It rethrows anything else,
  * because the SDK must throw only those.
  */
-export function told(machine: Machine, what: string): (error: unknown) => void {
+export function logSdkError(machine: Machine, operation: string): (error: unknown) => void {
   return (error) => {
     if (!isRollcallError(error)) throw error;
-    machine.note(`${what} ${error.code} ${error.outcome}`);
+    machine.note(`${operation} ${error.code} ${error.outcome}`);
   };
 }

@@ -4,7 +4,7 @@ import { toEventBatch } from '../../../support/rig-recorded.js';
 import type { WatchRecorder } from '../../checkers/watch-recorder.js';
 import type { Machine } from './machine.js';
 
-export interface WatchTerms {
+export interface RecordedWatchOptions {
   /** The ID of the watch's session, or 0 for a watch outside any session. */
   readonly session: number;
   readonly path: string;
@@ -24,17 +24,21 @@ export interface RecordedWatch {
  * Starts a watch that records each event synchronously, so that the recorded order of responses and
  * events is the one that the application sees.
  */
-export function watchAtOnce(machine: Machine, tree: Tree, terms: WatchTerms): RecordedWatch {
-  const { record, watch } = begin(machine, tree, terms);
+export function watchImmediately(
+  machine: Machine,
+  tree: Tree,
+  options: RecordedWatchOptions,
+): RecordedWatch {
+  const { record, watch } = startWatch(machine, tree, options);
   let end: string | undefined;
   watch.subscribe(
-    (event) => take(record, event),
+    (event) => recordEvent(record, event),
     (error) => {
       end = error?.code ?? 'closed';
       record.end(error?.code ?? 'closed');
     },
   );
-  return { path: terms.path, watch, end: () => end };
+  return { path: options.path, watch, end: () => end };
 }
 
 /**
@@ -42,9 +46,9 @@ export function watchAtOnce(machine: Machine, tree: Tree, terms: WatchTerms): Re
  */
 export function watchSlowly(
   machine: Machine,
-  terms: WatchTerms & { readonly everyMs: () => number },
+  options: RecordedWatchOptions & { readonly everyMs: () => number },
 ): RecordedWatch {
-  const { record, watch } = begin(machine, machine.client, terms);
+  const { record, watch } = startWatch(machine, machine.client, options);
   const events = watch[Symbol.asyncIterator]();
   let end: string | undefined;
   const next = (): void => {
@@ -53,21 +57,25 @@ export function watchSlowly(
         end = 'closed';
         return record.end('closed');
       }
-      take(record, value);
-      machine.time.after(terms.everyMs(), next);
+      recordEvent(record, value);
+      machine.time.after(options.everyMs(), next);
     });
   };
   next();
-  return { path: terms.path, watch, end: () => end };
+  return { path: options.path, watch, end: () => end };
 }
 
-function begin(machine: Machine, tree: Tree, { session, path, scope, from, buffer }: WatchTerms) {
+function startWatch(
+  machine: Machine,
+  tree: Tree,
+  { session, path, scope, from, buffer }: RecordedWatchOptions,
+) {
   const record = machine.recorder.watch({ session, path, scope, start: from });
   machine.onDeath(() => record.abandon());
   return { record, watch: tree.watch(path, { scope, from, buffer }) };
 }
 
-function take(record: WatchRecorder, event: WatchEvent): void {
+function recordEvent(record: WatchRecorder, event: WatchEvent): void {
   if (event.type === 'snapshot') record.snapshot(event);
   else if (event.type === 'stale') record.stale();
   else if (event.type === 'live') record.bookmark(event.revision);

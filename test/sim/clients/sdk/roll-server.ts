@@ -4,16 +4,16 @@
  */
 import type { Registration } from '../../../../src/client/index.js';
 import type { Machine } from './machine.js';
-import { told, type Work } from './program.js';
+import { logSdkError, type Workload } from './program.js';
 
 const IDS = ['a', 'b', 'c'];
 export const SERVICE = 'sdk';
 
-export class RollServer implements Work {
+export class RegisteringServer implements Workload {
   readonly #machine: Machine;
   readonly #id: string;
   readonly #port: number;
-  readonly #terms: { readonly sessionTimeoutMs: number; readonly graceMs: number };
+  readonly #sessionOptions: { readonly sessionTimeoutMs: number; readonly graceMs: number };
   #registration: Registration | undefined;
   #isBusy = false;
 
@@ -22,42 +22,46 @@ export class RollServer implements Work {
     this.#machine = machine;
     this.#id = random.pick(IDS);
     this.#port = 8_000 + random.below(4);
-    this.#terms = {
+    this.#sessionOptions = {
       sessionTimeoutMs: random.pick([2_000, 3_000]),
       graceMs: random.pick([0, 300, 1_000]),
     };
-    this.#join();
+    this.#register();
   }
 
-  act(): void {
+  tick(): void {
     const { random } = this.#machine;
     if (this.#isBusy) return;
     const registration = this.#registration;
     if (registration === undefined || registration.signal.aborted) {
-      if (random.below(3) === 0) this.#join();
+      if (random.below(3) === 0) this.#register();
       return;
     }
-    const chance = random.below(30);
-    if (chance < 4) this.#do('set', () => registration.set({ weight: random.below(200) }, LIMIT));
-    else if (chance < 6) this.#do('state', () => registration.setState('DRAINING', LIMIT));
-    else if (chance < 8) this.#do('state', () => registration.setState('UP', LIMIT));
-    else if (chance < 9) this.#do('drain', () => registration.drain({ waitMs: 50 }));
-    else if (chance < 10) this.#do('close', () => registration.close());
+    const dice = random.below(30);
+    if (dice < 4)
+      this.#runAction('set', () => registration.set({ weight: random.below(200) }, CALL_OPTIONS));
+    else if (dice < 6)
+      this.#runAction('state', () => registration.setState('DRAINING', CALL_OPTIONS));
+    else if (dice < 8) this.#runAction('state', () => registration.setState('UP', CALL_OPTIONS));
+    else if (dice < 9) this.#runAction('drain', () => registration.drain({ waitMs: 50 }));
+    else if (dice < 10) this.#runAction('close', () => registration.close());
   }
 
   drain(): void {}
 
-  problems(): readonly string[] {
-    const found = this.#isBusy ? ['still has a registration call pending at the end of the run'] : [];
+  getViolations(): readonly string[] {
+    const violations = this.#isBusy
+      ? ['still has a registration call pending at the end of the run']
+      : [];
     const registration = this.#registration;
-    if (registration === undefined || registration.signal.aborted) return found;
-    if (registration.state !== 'REGISTERED' && !this.#isDoubtPassing(registration))
-      return [...found, `is ${registration.state} at the end of the run`];
+    if (registration === undefined || registration.signal.aborted) return violations;
+    if (registration.state !== 'REGISTERED' && !this.#isBrieflySuspended(registration))
+      return [...violations, `is ${registration.state} at the end of the run`];
     const { instance } = registration;
     const stat = this.#machine.nodeAt(`/services/${SERVICE}/${this.#id}`)?.stat;
-    if (stat?.incarnation === instance.incarnation) return found;
+    if (stat?.incarnation === instance.incarnation) return violations;
     const text = `reports incarnation ${instance.incarnation} as registered, but the catalog has ${stat?.incarnation}`;
-    return [...found, text];
+    return [...violations, text];
   }
 
   /**
@@ -65,19 +69,19 @@ export class RollServer implements Work {
    * longest tick, a touch can be acknowledged late enough to suspend the session for a moment. That
    * is a violation only if no touch has been acknowledged for longer.
    */
-  #isDoubtPassing({ state }: Registration): boolean {
+  #isBrieflySuspended({ state }: Registration): boolean {
     const { sessions } = this.#machine;
-    const vouchedAtMs = Math.max(...sessions.all.map((session) => session.vouchedAtMs));
-    return state === 'SUSPENDED' && sessions.nowMs() - vouchedAtMs < ANSWERED_WITHIN_MS;
+    const lastAckedAtMs = Math.max(...sessions.all.map((session) => session.lastAckedSentMs));
+    return state === 'SUSPENDED' && sessions.nowMs() - lastAckedAtMs < TOUCH_ROUND_TRIP_MS_MAX;
   }
 
-  #join(): void {
+  #register(): void {
     const { client, random } = this.#machine;
-    const place = { port: this.#port, address: '10.0.0.1' };
+    const target = { port: this.#port, address: '10.0.0.1' };
     const takeover = random.below(5) === 0;
-    const options = { id: this.#id, takeover, ...this.#terms, ...LIMIT };
-    this.#do('register', async () => {
-      const registration = await client.register(SERVICE, place, options);
+    const options = { id: this.#id, takeover, ...this.#sessionOptions, ...CALL_OPTIONS };
+    this.#runAction('register', async () => {
+      const registration = await client.register(SERVICE, target, options);
       this.#registration = registration;
       const note = () => this.#machine.note(`left the roll as ${registration.state}`);
       registration.signal.addEventListener('abort', note, { once: true });
@@ -85,10 +89,10 @@ export class RollServer implements Work {
     });
   }
 
-  #do(what: string, act: () => Promise<unknown>): void {
+  #runAction(actionName: string, action: () => Promise<unknown>): void {
     this.#isBusy = true;
-    act()
-      .then(() => this.#machine.note(`${what} done`), told(this.#machine, what))
+    action()
+      .then(() => this.#machine.note(`${actionName} done`), logSdkError(this.#machine, actionName))
       .finally(() => {
         this.#isBusy = false;
       });
@@ -100,5 +104,5 @@ export class RollServer implements Work {
  * third of a 300 ms grace), a 200 ms session tick each on the reporting member and the leader, the
  * network round trip, and clock drift.
  */
-const ANSWERED_WITHIN_MS = 600;
-const LIMIT = { timeoutMs: 1_000 };
+const TOUCH_ROUND_TRIP_MS_MAX = 600;
+const CALL_OPTIONS = { timeoutMs: 1_000 };

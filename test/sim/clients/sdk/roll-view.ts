@@ -10,32 +10,32 @@
 import { type Discovery, type InstanceSet, isRollcallError } from '../../../../src/client/index.js';
 import type { Era } from '../../checkers/steps.js';
 import type { Machine } from './machine.js';
-import type { Work } from './program.js';
+import type { Workload } from './program.js';
 import { SERVICE } from './roll-server.js';
-import { type Roll, RollTruth, rollOf } from './roll-truth.js';
+import { formatInstanceList, type InstanceListText, InstanceListTruth } from './roll-truth.js';
 
 /**
  * Maximum staleness of a view that is reported as live. It covers the member's last contact with
  * its leader (1.5 s), the client's last contact with its member (2.5 s), and the time until the
  * client leaves an unresponsive member.
  */
-const CALM_MS_MAX = 6_000;
+const LIVE_STALENESS_MS_MAX = 6_000;
 
-interface Shown {
+interface ViewSample {
   readonly atMs: number;
   /** The cluster epoch that the list belongs to, or undefined if no member has responded yet. */
   readonly history: string | undefined;
   readonly revision: number;
-  readonly roll: Roll;
+  readonly list: InstanceListText;
   readonly state: InstanceSet['state'];
 }
 
-export class RollViewer implements Work {
+export class DiscoveryViewer implements Workload {
   readonly #machine: Machine;
   readonly #discovery: Discovery;
-  readonly #shown: Shown[] = [];
+  readonly #notifications: ViewSample[] = [];
   /** The view's state each time that the workload polled it. */
-  readonly #looks: Shown[] = [];
+  readonly #polledSamples: ViewSample[] = [];
   picks = 0;
 
   constructor(machine: Machine) {
@@ -43,62 +43,67 @@ export class RollViewer implements Work {
     this.#machine = machine;
     const balancer = random.pick(['p2c', 'round-robin'] as const);
     this.#discovery = client.discover(SERVICE, { balancer });
-    this.#discovery.subscribe((set) => this.#show(set));
+    this.#discovery.subscribe((set) => this.#onUpdate(set));
   }
 
-  act(): void {
+  tick(): void {
     const { revision, instances, state } = this.#discovery;
-    const clusterEpoch = this.#shown.at(-1)?.history;
-    this.#looks.push(this.#look({ revision, instances, state, clusterEpoch }));
+    const clusterEpoch = this.#notifications.at(-1)?.history;
+    this.#polledSamples.push(this.#takeSample({ revision, instances, state, clusterEpoch }));
     this.#pick();
   }
 
   drain(): void {}
 
-  problems(): readonly string[] {
+  getViolations(): readonly string[] {
     const { state, instances } = this.#discovery;
-    const wanted = instances.length > 0 ? 'LIVE' : 'CONFIRMED_EMPTY';
-    if (state === wanted) return [];
+    const expectedState = instances.length > 0 ? 'LIVE' : 'CONFIRMED_EMPTY';
+    if (state === expectedState) return [];
     return [`sees ${instances.length} instances in state ${state} at the end of the run`];
   }
 
   /** Compares the recorded views with the ground truth of the cluster that each came from. */
-  judge(eras: readonly Era[]): readonly string[] {
-    return eras.flatMap((era) => this.#judgeIn(era));
+  check(eras: readonly Era[]): readonly string[] {
+    return eras.flatMap((era) => this.#checkEra(era));
   }
 
-  #judgeIn({ history, truth, endedMs }: Era): readonly string[] {
-    const roll = new RollTruth(truth, SERVICE);
-    const isOf = (shown: Shown) => (shown.history || history) === history;
-    const looks = this.#looks.filter(isOf);
-    const wrong = this.#shown.filter(isOf).flatMap((shown) => shownProblem(shown, roll) ?? []);
-    const old = looks.flatMap(
-      (look) => calmProblem(look, roll) ?? goneProblem(look, endedMs) ?? [],
+  #checkEra({ history, truth, endedMs }: Era): readonly string[] {
+    const listTruth = new InstanceListTruth(truth, SERVICE);
+    const isInEra = (sample: ViewSample) => (sample.history || history) === history;
+    const polledSamples = this.#polledSamples.filter(isInEra);
+    const wrongLists = this.#notifications
+      .filter(isInEra)
+      .flatMap((sample) => checkListMatches(sample, listTruth) ?? []);
+    const staleViews = polledSamples.flatMap(
+      (sample) =>
+        checkNotStale(sample, listTruth) ?? checkClusterStillExists(sample, endedMs) ?? [],
     );
-    const last = endedMs === undefined ? this.#lastProblem(roll, truth.to) : [];
-    return [...wrong.slice(0, 3), ...old.slice(0, 3), ...last];
+    const last = endedMs === undefined ? this.#checkFinalList(listTruth, truth.to) : [];
+    return [...wrongLists.slice(0, 3), ...staleViews.slice(0, 3), ...last];
   }
 
-  #lastProblem(roll: RollTruth, to: number): readonly string[] {
+  #checkFinalList(listTruth: InstanceListTruth, to: number): readonly string[] {
     if (this.#machine.isDead) return [];
-    const seen = this.#rollOf(this.#discovery);
-    const there = roll.at(to);
-    return seen === there ? [] : [`sees [${seen}] at the end of the run, but the catalog has [${there}]`];
+    const actual = this.#formatList(this.#discovery);
+    const expected = listTruth.at(to);
+    return actual === expected
+      ? []
+      : [`sees [${actual}] at the end of the run, but the catalog has [${expected}]`];
   }
 
-  #show(set: InstanceSet): void {
-    const shown = this.#look(set);
-    this.#machine.note(`view ${shown.state} ${shown.revision} ${shown.roll}`);
-    this.#shown.push(shown);
+  #onUpdate(set: InstanceSet): void {
+    const sample = this.#takeSample(set);
+    this.#machine.note(`view ${sample.state} ${sample.revision} ${sample.list}`);
+    this.#notifications.push(sample);
   }
 
-  #look({ revision, instances, state, clusterEpoch }: InstanceSet): Shown {
+  #takeSample({ revision, instances, state, clusterEpoch }: InstanceSet): ViewSample {
     const { atMs } = this.#machine;
-    return { atMs, history: clusterEpoch, revision, state, roll: this.#rollOf({ instances }) };
+    return { atMs, history: clusterEpoch, revision, state, list: this.#formatList({ instances }) };
   }
 
-  #rollOf({ instances }: Pick<InstanceSet, 'instances'>): Roll {
-    return rollOf(instances);
+  #formatList({ instances }: Pick<InstanceSet, 'instances'>): InstanceListText {
+    return formatInstanceList(instances);
   }
 
   #pick(): void {
@@ -106,28 +111,38 @@ export class RollViewer implements Work {
       const { id, state } = this.#discovery.pick();
       this.picks++;
       const isListed = this.#discovery.instances.some((instance) => instance.id === id);
-      if (!isListed || state !== 'UP') this.#machine.problem(`picked ${id}, which is ${state}`);
+      if (!isListed || state !== 'UP')
+        this.#machine.reportViolation(`picked ${id}, which is ${state}`);
     } catch (error) {
       if (!isRollcallError(error, 'NO_INSTANCE')) throw error;
     }
   }
 }
 
-function shownProblem({ revision, roll, state }: Shown, truth: RollTruth): string | undefined {
-  const there = truth.at(revision);
-  if (roll === there || state === 'PENDING') return undefined;
-  return `received [${roll}] in state ${state} at revision ${revision}, but the catalog had [${there}]`;
+function checkListMatches(
+  { revision, list, state }: ViewSample,
+  truth: InstanceListTruth,
+): string | undefined {
+  const expected = truth.at(revision);
+  if (list === expected || state === 'PENDING') return undefined;
+  return `received [${list}] in state ${state} at revision ${revision}, but the catalog had [${expected}]`;
 }
 
-function calmProblem({ atMs, revision, state }: Shown, truth: RollTruth): string | undefined {
+function checkNotStale(
+  { atMs, revision, state }: ViewSample,
+  truth: InstanceListTruth,
+): string | undefined {
   if (state !== 'LIVE' && state !== 'CONFIRMED_EMPTY') return undefined;
-  const known = truth.newestAt(atMs - CALM_MS_MAX);
-  if (known.revision <= revision) return undefined;
-  return `was ${state} at revision ${revision}, ${CALM_MS_MAX} ms after revision ${known.revision} was applied`;
+  const requiredVersion = truth.newestAt(atMs - LIVE_STALENESS_MS_MAX);
+  if (requiredVersion.revision <= revision) return undefined;
+  return `was ${state} at revision ${revision}, ${LIVE_STALENESS_MS_MAX} ms after revision ${requiredVersion.revision} was applied`;
 }
 
-function goneProblem({ atMs, state, revision }: Shown, endedMs = atMs): string | undefined {
+function checkClusterStillExists(
+  { atMs, state, revision }: ViewSample,
+  endedMs = atMs,
+): string | undefined {
   if (state !== 'LIVE' && state !== 'CONFIRMED_EMPTY') return undefined;
-  if (atMs - endedMs <= CALM_MS_MAX) return undefined;
+  if (atMs - endedMs <= LIVE_STALENESS_MS_MAX) return undefined;
   return `was ${state} at ${revision} of a cluster that had ended ${atMs - endedMs} ms before`;
 }

@@ -17,7 +17,7 @@ import type { Discovery } from '../../../../src/client/index.js';
 import type { Rollout } from '../../../../src/model/rollout.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
-import { told, type Work } from './program.js';
+import { logSdkError, type Workload } from './program.js';
 
 const SERVICE = 'rolled';
 const VERSIONS = ['7', '8'];
@@ -27,76 +27,85 @@ const EVERY_MS = 100;
  * Number of calls per tick. It is large enough to include a failure, after which the client reports
  * its call stats within a second.
  */
-const CALLS = 150;
-const FAILS_ONE_OF = 50;
-const USUAL = { requests: 5_000, failures: 5_000 / FAILS_ONE_OF, clientErrors: 0, medianMs: 1 };
+const CALLS_PER_TICK = 150;
+const FAILURE_ONE_IN = 50;
+const BASELINE_STATS = {
+  requests: 5_000,
+  failures: 5_000 / FAILURE_ONE_IN,
+  clientErrors: 0,
+  medianMs: 1,
+};
 
 /** Number of responses from the new version at each rollout step, summed over all callers. */
-export type Answers = Map<string, number>;
+export type ResponseCounts = Map<string, number>;
 
-export class RolloutUser implements Work {
+export class RolloutUser implements Workload {
   readonly #machine: Machine;
   readonly #random: SeededRandom;
-  readonly #answers: Answers;
+  readonly #responseCounts: ResponseCounts;
   readonly #discovery: Discovery;
-  readonly #over = new AbortController();
+  readonly #abortController = new AbortController();
   #isLeading = false;
 
-  constructor(machine: Machine, random: SeededRandom, answers: Answers) {
+  constructor(machine: Machine, random: SeededRandom, responseCounts: ResponseCounts) {
     this.#machine = machine;
     this.#random = random;
-    this.#answers = answers;
+    this.#responseCounts = responseCounts;
     const { client, name } = machine;
     this.#discovery = client.discover(SERVICE);
     for (const version of VERSIONS) {
-      const place = { port: 9_000, address: '10.0.0.1' };
+      const target = { port: 9_000, address: '10.0.0.1' };
       const options = { id: `${name}-${version}`, tags: { version }, timeoutMs: 1_000 };
-      client.register(SERVICE, place, options).catch(told(machine, `registers version ${version}`));
+      client
+        .register(SERVICE, target, options)
+        .catch(logSdkError(machine, `registers version ${version}`));
     }
   }
 
-  act(): void {
-    for (let i = 0; i < CALLS && this.#discovery.instances.length > 0; i++) this.#call();
-    if (!this.#isLeading && this.#random.below(3) === 0) this.#lead();
+  tick(): void {
+    for (let i = 0; i < CALLS_PER_TICK && this.#discovery.instances.length > 0; i++) this.#call();
+    if (!this.#isLeading && this.#random.below(3) === 0) this.#driveRollout();
   }
 
   drain(): void {
-    this.#over.abort();
+    this.#abortController.abort();
   }
 
-  problems(): readonly string[] {
+  getViolations(): readonly string[] {
     return this.#isLeading ? ['is still driving a rollout at the end of the run'] : [];
   }
 
   #call(): void {
-    const picked = this.#discovery.acquire();
+    const pickHandle = this.#discovery.acquire();
     const { settings } = this.#discovery;
     const rollout = settings && parseRollout(settings);
-    if (rollout !== undefined && picked.instance.tags.version === '8') {
+    if (rollout !== undefined && pickHandle.instance.tags.version === '8') {
       const stage = getStageKey(rollout.split);
-      this.#answers.set(stage, 1 + (this.#answers.get(stage) ?? 0));
+      this.#responseCounts.set(stage, 1 + (this.#responseCounts.get(stage) ?? 0));
     }
-    picked.report(this.#random.below(FAILS_ONE_OF) === 0 ? 'error' : 'ok', 1);
+    pickHandle.report(this.#random.below(FAILURE_ONE_IN) === 0 ? 'error' : 'ok', 1);
   }
 
-  #lead(): void {
+  #driveRollout(): void {
     const { client, time, name } = this.#machine;
     this.#isLeading = true;
-    const onProgress = (rollout: Rollout): void => this.#judge(rollout);
-    this.#begin()
-      .then(() => driveRollout({ client, time, service: SERVICE, onProgress }, this.#over.signal))
-      .then((end) => end && this.#judge(end))
-      .catch(told(this.#machine, `${name} leads a rollout`))
+    const onProgress = (rollout: Rollout): void => this.#checkProgress(rollout);
+    this.#startRollout()
+      .then(() =>
+        driveRollout({ client, time, service: SERVICE, onProgress }, this.#abortController.signal),
+      )
+      .then((finalRollout) => finalRollout && this.#checkProgress(finalRollout))
+      .catch(logSdkError(this.#machine, `${name} leads a rollout`))
       .finally(() => {
         this.#isLeading = false;
       });
   }
 
-  async #begin(): Promise<void> {
+  async #startRollout(): Promise<void> {
     const { client, time } = this.#machine;
     const { settings } = await client.admin.service(SERVICE);
-    const present = parseRollout(settings);
-    if (present !== undefined && !isRolloutFinished(present)) return;
+    const currentRollout = parseRollout(settings);
+    if (currentRollout !== undefined && !isRolloutFinished(currentRollout)) return;
     const seed = `${this.#random.below(2 ** 32)}`;
     const rollout: Rollout = {
       split: { tag: 'version', value: '8', weight: STEPS[0]!, seed },
@@ -105,27 +114,27 @@ export class RolloutUser implements Work {
       everyMs: EVERY_MS,
       since: time.wallMs(),
       reason: '',
-      baseline: initialBaseline({ ...USUAL, callers: 0 }, []),
+      baseline: initialBaseline({ ...BASELINE_STATS, callers: 0 }, []),
       limits: DEFAULT_LIMITS,
       requiresVerify: false,
     };
     const { policy, minimumHealthy, version } = settings;
-    const after = { policy, minimumHealthy, fields: toRolloutFields(rollout) };
-    await client.admin.setService(SERVICE, after, { version });
+    const newSettings = { policy, minimumHealthy, fields: toRolloutFields(rollout) };
+    await client.admin.setService(SERVICE, newSettings, { version });
   }
 
   /**
    * Checks that each completed step had enough responses. The counts of earlier steps are final by
    * now.
    */
-  #judge({ split, state }: Rollout): void {
+  #checkProgress({ split, state }: Rollout): void {
     if (state === 'returned') return;
-    const before = STEPS.filter((step) => step < split.weight || state === 'done');
-    for (const weight of before) {
-      const seen = this.#answers.get(getStageKey({ ...split, weight })) ?? 0;
-      if (seen >= RESPONSES_MIN) continue;
-      const text = `T2 the new version advanced to ${split.weight} % after only ${seen} responses at ${weight} %`;
-      this.#machine.problem(text);
+    const completedSteps = STEPS.filter((step) => step < split.weight || state === 'done');
+    for (const weight of completedSteps) {
+      const responseCount = this.#responseCounts.get(getStageKey({ ...split, weight })) ?? 0;
+      if (responseCount >= RESPONSES_MIN) continue;
+      const text = `T2 the new version advanced to ${split.weight} % after only ${responseCount} responses at ${weight} %`;
+      this.#machine.reportViolation(text);
     }
   }
 }

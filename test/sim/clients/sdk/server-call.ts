@@ -7,14 +7,14 @@ import { Metadata } from '@grpc/grpc-js';
 import type { CallStatus } from '../../../../src/protocols/grpc/status.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
 
-export interface ServerCallTerms {
+export interface ServerCallDeps {
   readonly method: Method<unknown, unknown>;
   readonly connection: object;
   readonly deadline: number;
   readonly peer: string;
   /** The request metadata that the client sent. */
   readonly metadata?: Metadata | undefined;
-  readonly write: (bytes: Buffer, taken: () => void) => void;
+  readonly write: (bytes: Buffer, onFlushed: () => void) => void;
   readonly finished: (status: CallStatus | undefined) => void;
 }
 
@@ -27,18 +27,18 @@ export class ServerCall extends EventEmitter {
   endedBy: 'peerClosed' | 'local' = 'peerClosed';
   /** Always false, because simulated clients cancel only by losing their connection. */
   readonly isCancelled = false;
-  readonly #terms: ServerCallTerms;
+  readonly #deps: ServerCallDeps;
   #isFinished = false;
   #isClosed = false;
 
-  constructor(terms: ServerCallTerms) {
+  constructor(deps: ServerCallDeps) {
     super();
-    this.#terms = terms;
+    this.#deps = deps;
     this.on('error', (status: CallStatus) => this.#finish(status));
   }
 
   get connection(): object {
-    return this.#terms.connection;
+    return this.#deps.connection;
   }
 
   get isOver(): boolean {
@@ -59,15 +59,15 @@ export class ServerCall extends EventEmitter {
   resume(): void {}
 
   getPeer(): string {
-    return this.#terms.peer;
+    return this.#deps.peer;
   }
 
   getDeadline(): number {
-    return this.#terms.deadline;
+    return this.#deps.deadline;
   }
 
   header(name: string): string | undefined {
-    return this.#terms.metadata?.get(name)[0] as string | undefined;
+    return this.#deps.metadata?.get(name)[0] as string | undefined;
   }
 
   sendHeaders(headers: Readonly<Record<string, string>>): void {
@@ -75,20 +75,20 @@ export class ServerCall extends EventEmitter {
   }
 
   message(bytes: Buffer): void {
-    const { method } = this.#terms;
+    const { method } = this.#deps;
     const message = method.requestDeserialize(bytes);
     if (method.requestStream) this.emit('data', message);
     else this.request = message;
   }
 
   halfClose(): void {
-    if (this.#terms.method.requestStream) this.emit('end');
+    if (this.#deps.method.requestStream) this.emit('end');
     else this.onRequest();
   }
 
-  write(message: Buffer, taken: () => void): boolean {
+  write(message: Buffer, onFlushed: () => void): boolean {
     if (this.isOver) return false;
-    this.#terms.write(this.#terms.method.responseSerialize(message), taken);
+    this.#deps.write(this.#deps.method.responseSerialize(message), onFlushed);
     return true;
   }
 
@@ -97,16 +97,16 @@ export class ServerCall extends EventEmitter {
   }
 
   /** Cancels the call, because either the client or the member closed the connection. */
-  cancel(by: 'peerClosed' | 'local'): void {
+  cancel(cause: 'peerClosed' | 'local'): void {
     if (this.#isClosed) return;
-    this.endedBy = by;
+    this.endedBy = cause;
     this.close();
   }
 
   #finish(status: CallStatus | undefined): void {
     if (this.isOver) return;
     this.#isFinished = true;
-    this.#terms.finished(status);
+    this.#deps.finished(status);
   }
 
   /** Closes the call after both sides have finished with it. */

@@ -4,10 +4,10 @@
  * has not received is the system's fault.
  */
 import type { Machine } from './machine.js';
-import type { Work } from './program.js';
+import type { Workload } from './program.js';
 import { watchSlowly } from './recorded-watch.js';
 
-export class SlowReader implements Work {
+export class SlowReader implements Workload {
   #isSlow = true;
 
   constructor(machine: Machine) {
@@ -16,18 +16,18 @@ export class SlowReader implements Work {
       const slowMs = 50 + random.below(600);
       const everyMs = () => (this.#isSlow ? slowMs : 0);
       const buffer = random.pick([1, 2, 8]);
-      const terms = { session: 0, path, scope: 'children', from: 'snapshot' } as const;
-      watchSlowly(machine, { ...terms, buffer, everyMs });
+      const options = { session: 0, path, scope: 'children', from: 'snapshot' } as const;
+      watchSlowly(machine, { ...options, buffer, everyMs });
     }
   }
 
-  act(): void {}
+  tick(): void {}
 
   drain(): void {
     this.#isSlow = false;
   }
 
-  problems(): readonly string[] {
+  getViolations(): readonly string[] {
     return [];
   }
 }

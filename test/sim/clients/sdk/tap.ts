@@ -17,41 +17,41 @@ export interface StreamTap {
 }
 
 /** One session of the client. */
-export interface Tapped {
+export interface TappedSession {
   readonly id: number;
   /** Cluster epoch of the session. Session IDs are only unique within one epoch. */
   readonly history: string;
   readonly timeoutMs: number;
   readonly recorder: SessionRecorder;
   /** Send time of the last acknowledged heartbeat. */
-  vouchedAtMs: number;
+  lastAckedSentMs: number;
 }
 
 export class SessionTaps {
   readonly #recorder: ClientRecorder;
   readonly #nowMs: () => number;
-  readonly #sessions: Tapped[] = [];
+  readonly #sessions: TappedSession[] = [];
   /**
    * For each session secret, the times at which a connection closed while its open request had no
    * response.
    */
-  readonly #unanswered = new Map<string, number[]>();
+  readonly #abandonedOpens = new Map<string, number[]>();
   /**
    * The client's latest pause. A session opened during the pause is only recorded after it ends.
    */
-  #standstill = { fromMs: 0, toMs: 0 };
+  #lastPause = { fromMs: 0, toMs: 0 };
 
   constructor(recorder: ClientRecorder, nowMs: () => number) {
     this.#recorder = recorder;
     this.#nowMs = nowMs;
   }
 
-  get all(): readonly Tapped[] {
+  get all(): readonly TappedSession[] {
     return this.#sessions;
   }
 
   /** Returns the most recent session with this ID. */
-  of(session: number): Tapped | undefined {
+  findSession(session: number): TappedSession | undefined {
     return this.#sessions.findLast(({ id }) => id === session);
   }
 
@@ -60,41 +60,41 @@ export class SessionTaps {
   }
 
   /** Records that the client abandoned an open request. The session may still be created. */
-  gaveUp(secret: string): void {
-    this.#unanswered.set(secret, [...(this.#unanswered.get(secret) ?? []), this.#nowMs()]);
+  recordAbandonedOpen(secret: string): void {
+    this.#abandonedOpens.set(secret, [...(this.#abandonedOpens.get(secret) ?? []), this.#nowMs()]);
   }
 
   /** Records a successful open or attach. The request also counts as a heartbeat. */
-  greeted(
+  recordHandshake(
     { session, timeoutMs, graceMs }: wire.OpenSessionResponse,
-    { sentMs, secret, history }: Greeting & { readonly history: string },
-  ): Tapped {
-    const known = this.of(session);
-    if (known?.history === history) {
-      this.vouched(known, sentMs);
-      return known;
+    { sentMs, secret, history }: Handshake & { readonly history: string },
+  ): TappedSession {
+    const existing = this.findSession(session);
+    if (existing?.history === history) {
+      this.recordHeartbeatAck(existing, sentMs);
+      return existing;
     }
     const recorder = this.#recorder.session({ session, timeoutMs, graceMs, history }, sentMs);
-    const tapped = { id: session, history, timeoutMs, recorder, vouchedAtMs: sentMs };
+    const tapped = { id: session, history, timeoutMs, recorder, lastAckedSentMs: sentMs };
     this.#sessions.push(tapped);
-    for (const atMs of this.#unanswered.get(secret) ?? []) recorder.closed(0, atMs);
-    const { fromMs, toMs } = this.#standstill;
-    if (toMs > sentMs) recorder.standsStill(toMs, fromMs);
+    for (const atMs of this.#abandonedOpens.get(secret) ?? []) recorder.closed(0, atMs);
+    const { fromMs, toMs } = this.#lastPause;
+    if (toMs > sentMs) recorder.recordPause(toMs, fromMs);
     return tapped;
   }
 
-  vouched(session: Tapped, sentMs: number): void {
+  recordHeartbeatAck(session: TappedSession, sentMs: number): void {
     session.recorder.touched(sentMs);
-    session.vouchedAtMs = Math.max(session.vouchedAtMs, sentMs);
+    session.lastAckedSentMs = Math.max(session.lastAckedSentMs, sentMs);
   }
 
   stream(): StreamTap {
     return new Tap(this);
   }
 
-  standsStill(untilMs: number): void {
-    this.#standstill = { fromMs: this.#nowMs(), toMs: untilMs };
-    for (const { recorder } of this.#sessions) recorder.standsStill(untilMs);
+  recordPause(untilMs: number): void {
+    this.#lastPause = { fromMs: this.#nowMs(), toMs: untilMs };
+    for (const { recorder } of this.#sessions) recorder.recordPause(untilMs);
   }
 
   died(): void {
@@ -103,7 +103,7 @@ export class SessionTaps {
 }
 
 /** A pending request to open or attach a session. */
-interface Greeting {
+interface Handshake {
   readonly id: number;
   readonly sentMs: number;
   /** ID of the session to attach, or 0 to open a new one. */
@@ -113,12 +113,12 @@ interface Greeting {
 
 class Tap implements StreamTap {
   readonly #taps: SessionTaps;
-  #greeting: Greeting | undefined;
-  #session: Tapped | undefined;
+  #handshake: Handshake | undefined;
+  #session: TappedSession | undefined;
   /** Cluster epoch, taken from the stream's first response. */
-  #history = '';
+  #clusterEpoch = '';
   #epoch = 0;
-  #isLeft = false;
+  #isClosed = false;
   readonly #touches = new Map<number, number>();
 
   constructor(taps: SessionTaps) {
@@ -130,61 +130,66 @@ class Tap implements StreamTap {
     if (touch > 0) this.#touches.set(touch, sentMs);
     for (const { id = 0, open, attach, close } of operations) {
       if (open !== undefined || attach !== undefined)
-        this.#greeting = {
+        this.#handshake = {
           id,
           sentMs,
           session: attach?.session ?? 0,
           secret: Buffer.from((open ?? attach)?.secret ?? []).toString('hex'),
         };
-      if (close !== undefined) this.#session?.recorder.closeAsked();
+      if (close !== undefined) this.#session?.recorder.recordCloseRequest();
     }
   }
 
   received({ items, clusterEpoch }: wire.StreamResponse): void {
-    if (clusterEpoch !== '') this.#history = clusterEpoch;
+    if (clusterEpoch !== '') this.#clusterEpoch = clusterEpoch;
     for (const { response, touched, ended } of items) {
-      if (response !== undefined && response.id === this.#greeting?.id) this.#greeted(response);
-      if (touched !== undefined) this.#touched(touched);
-      if (ended !== undefined && ended.cause !== 'moved') this.#session?.recorder.told(ended.cause);
+      if (response !== undefined && response.id === this.#handshake?.id)
+        this.#onHandshakeResponse(response);
+      if (touched !== undefined) this.#onTouchAck(touched);
+      if (ended !== undefined && ended.cause !== 'moved')
+        this.#session?.recorder.recordEndNotification(ended.cause);
     }
   }
 
   closed(): void {
-    this.#left();
+    this.#onStreamEnd();
   }
 
   lost(): void {
-    this.#left();
+    this.#onStreamEnd();
   }
 
-  #greeted({ open, error }: wire.OperationResponse): void {
-    const greeting = this.#greeting!;
-    this.#greeting = undefined;
+  #onHandshakeResponse({ open, error }: wire.OperationResponse): void {
+    const handshake = this.#handshake!;
+    this.#handshake = undefined;
     if (open !== undefined) {
-      this.#session = this.#taps.greeted(open, { ...greeting, history: this.#history });
+      this.#session = this.#taps.recordHandshake(open, {
+        ...handshake,
+        history: this.#clusterEpoch,
+      });
       this.#epoch = open.epoch;
     } else if (error?.code === 'SESSION_EXPIRED') {
-      this.#taps.of(greeting.session)?.recorder.told(error.code);
+      this.#taps.findSession(handshake.session)?.recorder.recordEndNotification(error.code);
     }
   }
 
-  #touched(number: number): void {
+  #onTouchAck(number: number): void {
     const sentMs = this.#touches.get(number);
     if (sentMs === undefined || this.#session === undefined) return;
-    this.#taps.vouched(this.#session, sentMs);
+    this.#taps.recordHeartbeatAck(this.#session, sentMs);
   }
 
   /**
    * Records a closed connection for the session that the stream was attached to, or was trying to
    * attach to.
    */
-  #left(): void {
-    if (this.#isLeft) return;
-    this.#isLeft = true;
+  #onStreamEnd(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     if (this.#session !== undefined) this.#session.recorder.closed(this.#epoch);
-    if (this.#greeting === undefined) return;
-    const { session, secret } = this.#greeting;
-    if (session > 0) this.#taps.of(session)?.recorder.closed(0);
-    else this.#taps.gaveUp(secret);
+    if (this.#handshake === undefined) return;
+    const { session, secret } = this.#handshake;
+    if (session > 0) this.#taps.findSession(session)?.recorder.closed(0);
+    else this.#taps.recordAbandonedOpen(secret);
   }
 }

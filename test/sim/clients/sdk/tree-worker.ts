@@ -15,13 +15,13 @@ import type { RecordedResult } from '../../checkers/history.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
 import { ProgramSession } from './own-session.js';
-import type { Work } from './program.js';
-import { type RecordedWatch, watchAtOnce } from './recorded-watch.js';
+import type { Workload } from './program.js';
+import { type RecordedWatch, watchImmediately } from './recorded-watch.js';
 
 const DIRECTORIES = ['/sdk/a', '/sdk/b'];
 const KEYS = ['x', 'y'];
 /** Maximum number of concurrent calls per worker. */
-const OPEN_MAX = 2;
+const IN_FLIGHT_MAX = 2;
 const SCOPES = ['node', 'children', 'subtree'] as const;
 /**
  * Last known node versions, used in guards. They may be stale; the write is then rejected, which is
@@ -29,52 +29,58 @@ const SCOPES = ['node', 'children', 'subtree'] as const;
  */
 type Versions = Map<string, number>;
 
-export interface TreeWorkerTerms {
+export interface TreeWorkerOptions {
   /** Random stream for the saved revisions from which watches resume. */
-  readonly kept: SeededRandom;
+  readonly revisionRandom: SeededRandom;
   /** Maximum duration of a pause of the worker's machine. */
-  readonly standsStillMs: number;
+  readonly maxPauseMs: number;
 }
 
-export class TreeWorker implements Work {
+export class TreeWorker implements Workload {
   readonly #machine: Machine;
-  readonly #standsStillMs: number;
+  readonly #maxPauseMs: number;
   readonly #timeoutMs: number;
-  readonly #kept: SeededRandom;
+  readonly #revisionRandom: SeededRandom;
   readonly #anonymous: RecordedTree;
   readonly #session: ProgramSession;
   readonly #versions: Versions = new Map();
-  #owned: RecordedTree | undefined;
+  #sessionTree: RecordedTree | undefined;
   #watches: RecordedWatch[] = [];
-  #open = 0;
-  #marks = 0;
+  #inFlight = 0;
+  #markerCount = 0;
   /**
    * Time at which draining began, and the cluster's revision then. All watches must reach that
    * revision.
    */
   #drained = { atMs: 0, revision: 0 };
 
-  constructor(machine: Machine, { kept, standsStillMs }: TreeWorkerTerms) {
+  constructor(machine: Machine, { revisionRandom, maxPauseMs }: TreeWorkerOptions) {
     const { random } = machine;
-    this.#kept = kept;
+    this.#revisionRandom = revisionRandom;
     this.#machine = machine;
-    this.#standsStillMs = standsStillMs;
+    this.#maxPauseMs = maxPauseMs;
     this.#timeoutMs = random.pick([300, 800, 1_200]);
-    this.#anonymous = this.#recorded(machine.client, 0);
-    const wanted = { timeoutMs: random.pick([2_000, 3_000]), graceMs: random.pick([0, 0, 400]) };
-    this.#session = new ProgramSession(machine, wanted, (session) => this.#opened(session));
+    this.#anonymous = this.#createRecordedTree(machine.client, 0);
+    const sessionOptions = {
+      timeoutMs: random.pick([2_000, 3_000]),
+      graceMs: random.pick([0, 0, 400]),
+    };
+    this.#session = new ProgramSession(machine, sessionOptions, (session) =>
+      this.#onSessionOpened(session),
+    );
     this.#watch(machine.client, 0);
   }
 
-  act(): void {
+  tick(): void {
     const { random } = this.#machine;
     this.#session.open();
-    if (this.#open >= OPEN_MAX) return;
+    if (this.#inFlight >= IN_FLIGHT_MAX) return;
     const session = this.#session.current;
-    const tree = session === undefined || random.below(3) === 0 ? this.#anonymous : this.#owned!;
-    const calls = random.below(4) === 0 ? OPEN_MAX - this.#open : 1;
+    const tree =
+      session === undefined || random.below(3) === 0 ? this.#anonymous : this.#sessionTree!;
+    const calls = random.below(4) === 0 ? IN_FLIGHT_MAX - this.#inFlight : 1;
     for (let i = 0; i < calls; i++) this.#call(tree);
-    if (random.below(25) === 0) this.#watchAgain();
+    if (random.below(25) === 0) this.#replaceOldestWatch();
   }
 
   drain(): void {
@@ -82,32 +88,35 @@ export class TreeWorker implements Work {
     this.#drained = { atMs, revision };
   }
 
-  problems(): readonly string[] {
-    const open = this.#open === 0 ? [] : [`still has ${this.#open} calls in flight at the end of the run`];
-    return [...open, ...this.#watches.flatMap((watch) => this.#watchProblem(watch) ?? [])];
+  getViolations(): readonly string[] {
+    const open =
+      this.#inFlight === 0
+        ? []
+        : [`still has ${this.#inFlight} calls in flight at the end of the run`];
+    return [...open, ...this.#watches.flatMap((watch) => this.#checkWatch(watch) ?? [])];
   }
 
-  #watchProblem({ path, watch, end }: RecordedWatch): string | undefined {
+  #checkWatch({ path, watch, end }: RecordedWatch): string | undefined {
     if (end() !== undefined) return undefined;
     const { isLive, revision } = watch;
     const { atMs, revision: expected } = this.#drained;
     // Members send bookmarks only periodically, so a client that has just connected may not have
     // received one yet.
-    const { reachedAtMs, atMs: nowMs, bookmarkWithinMs } = this.#machine;
-    const hasJustMoved = reachedAtMs > atMs && nowMs - reachedAtMs < bookmarkWithinMs;
+    const { connectedAtMs, atMs: nowMs, bookmarkWithinMs } = this.#machine;
+    const hasJustMoved = connectedAtMs > atMs && nowMs - connectedAtMs < bookmarkWithinMs;
     if (isLive && (hasJustMoved || revision >= expected)) return undefined;
     const liveness = isLive ? 'live' : 'not live';
     return `has a watch on ${path} that is ${liveness} at revision ${revision} at the end of the run, but should have reached ${expected}`;
   }
 
-  #recorded(tree: Machine['client'] | Session, session: number): RecordedTree {
+  #createRecordedTree(tree: Machine['client'] | Session, session: number): RecordedTree {
     const { recorder } = this.#machine;
-    const [timeoutMs, standsStillMs] = [this.#timeoutMs, this.#standsStillMs];
-    return new RecordedTree({ tree, recorder, session, timeoutMs, pauseMs: standsStillMs });
+    const [timeoutMs, maxPauseMs] = [this.#timeoutMs, this.#maxPauseMs];
+    return new RecordedTree({ tree, recorder, session, timeoutMs, pauseMs: maxPauseMs });
   }
 
-  #opened(session: Session): void {
-    this.#owned = this.#recorded(session, session.id);
+  #onSessionOpened(session: Session): void {
+    this.#sessionTree = this.#createRecordedTree(session, session.id);
     if (this.#machine.random.below(2) === 0) this.#watch(session, session.id);
   }
 
@@ -116,23 +125,25 @@ export class TreeWorker implements Work {
     const scope = random.pick(SCOPES);
     const directory = random.pick(DIRECTORIES);
     const path = scope === 'node' ? `${directory}/${random.pick(KEYS)}` : directory;
-    const kept = this.#drawKept();
-    const from = kept ?? random.pick(['snapshot', 'snapshot', 'now'] as const);
-    this.#watches.push(watchAtOnce(this.#machine, tree, { session, path, scope, from }));
+    const savedRevision = this.#drawSavedRevision();
+    const from = savedRevision ?? random.pick(['snapshot', 'snapshot', 'now'] as const);
+    this.#watches.push(watchImmediately(this.#machine, tree, { session, path, scope, from }));
   }
 
   /**
    * Sometimes returns a start revision as if the application had saved it earlier, possibly from
    * another cluster.
    */
-  #drawKept(): number | undefined {
+  #drawSavedRevision(): number | undefined {
     const { revision } = this.#machine;
-    const kind = this.#kept.below(8);
+    const kind = this.#revisionRandom.below(8);
     if (kind > 2) return undefined;
-    return kind === 2 ? this.#kept.below(revision + 1) : revision + [20, 1_000_000][kind]!;
+    return kind === 2
+      ? this.#revisionRandom.below(revision + 1)
+      : revision + [20, 1_000_000][kind]!;
   }
 
-  #watchAgain(): void {
+  #replaceOldestWatch(): void {
     const [first] = this.#watches;
     if (first !== undefined) void first.watch.close();
     this.#watches = this.#watches.slice(1);
@@ -141,70 +152,78 @@ export class TreeWorker implements Work {
 
   #call(tree: RecordedTree): void {
     const { random } = this.#machine;
-    const chance = random.below(100);
+    const dice = random.below(100);
     const directory = random.pick(DIRECTORIES);
     const path = `${directory}/${random.pick(KEYS)}`;
     const consistency = random.pick(['linearizable', 'linearizable', 'session'] as const);
-    if (chance < 20) this.#settle(tree.get(path, consistency), path);
-    else if (chance < 35) this.#settle(tree.list(directory, consistency));
-    else if (chance < 50) this.#settle(tree.create(this.#create(path, tree)), path);
-    else if (chance < 70) this.#settle(tree.set(this.#set(path)), path);
-    else if (chance < 80) this.#settle(tree.delete({ kind: 'delete', path, version: ANY_VERSION }));
-    else if (chance < 90) this.#settle(this.#transact(tree, path));
-    else this.#settle(tree.create(this.#create(`${directory}/n-`, tree, true)));
+    if (dice < 20) this.#track(tree.get(path, consistency), path);
+    else if (dice < 35) this.#track(tree.list(directory, consistency));
+    else if (dice < 50) this.#track(tree.create(this.#create(path, tree)), path);
+    else if (dice < 70) this.#track(tree.set(this.#set(path)), path);
+    else if (dice < 80) this.#track(tree.delete({ kind: 'delete', path, version: ANY_VERSION }));
+    else if (dice < 90) this.#track(this.#transact(tree, path));
+    else this.#track(tree.create(this.#create(`${directory}/n-`, tree, true)));
   }
 
   #transact(tree: RecordedTree, path: string): Promise<RecordedResult> {
     const version = this.#versions.get(path);
     const guard = version === undefined ? { path, exists: false } : { path, version };
-    const other = `${this.#machine.random.pick(DIRECTORIES)}/t`;
+    const otherPath = `${this.#machine.random.pick(DIRECTORIES)}/t`;
     const operations: TreeOperation[] = [
       version === undefined ? this.#create(path, tree) : this.#set(path),
-      this.#machine.random.below(2) === 0 ? this.#create(other, tree) : this.#set(other),
+      this.#machine.random.below(2) === 0 ? this.#create(otherPath, tree) : this.#set(otherPath),
     ];
     return tree.transact([guard], operations);
   }
 
   #create(path: string, tree: RecordedTree, sequential = false): Create {
-    const isOwned = tree.session > 0 && this.#machine.random.below(2) === 0;
-    const nodeKind = isOwned ? 'ephemeral' : 'persistent';
-    return { kind: 'create', path, data: this.#mark(), nodeKind, sequential, ttlMs: 0, acl: [] };
+    const isEphemeral = tree.session > 0 && this.#machine.random.below(2) === 0;
+    const nodeKind = isEphemeral ? 'ephemeral' : 'persistent';
+    return {
+      kind: 'create',
+      path,
+      data: this.#nextMarker(),
+      nodeKind,
+      sequential,
+      ttlMs: 0,
+      acl: [],
+    };
   }
 
   #set(path: string): SetData {
-    const known = this.#versions.get(path);
-    const isGuarded = known !== undefined && this.#machine.random.below(3) === 0;
-    const version = isGuarded ? known : ANY_VERSION;
-    return { kind: 'set', path, data: this.#mark(), version };
+    const knownVersion = this.#versions.get(path);
+    const isGuarded = knownVersion !== undefined && this.#machine.random.below(3) === 0;
+    const version = isGuarded ? knownVersion : ANY_VERSION;
+    return { kind: 'set', path, data: this.#nextMarker(), version };
   }
 
-  #mark(): Uint8Array {
-    return new TextEncoder().encode(`${this.#machine.name}:${++this.#marks}`);
+  #nextMarker(): Uint8Array {
+    return new TextEncoder().encode(`${this.#machine.name}:${++this.#markerCount}`);
   }
 
-  #settle(call: Promise<RecordedResult>, path?: string): void {
-    this.#open++;
-    void call.then((seen) => {
-      this.#open--;
-      this.#machine.note(describeSeen(seen));
-      if (path !== undefined) this.#learn(path, seen);
+  #track(call: Promise<RecordedResult>, path?: string): void {
+    this.#inFlight++;
+    void call.then((observed) => {
+      this.#inFlight--;
+      this.#machine.note(describeResult(observed));
+      if (path !== undefined) this.#rememberVersion(path, observed);
     });
   }
 
-  #learn(path: string, seen: RecordedResult): void {
-    if (seen.type === 'answer' && seen.answer.type === 'node') {
-      const version = seen.answer.node?.stat.version;
+  #rememberVersion(path: string, observed: RecordedResult): void {
+    if (observed.type === 'answer' && observed.answer.type === 'node') {
+      const version = observed.answer.node?.stat.version;
       if (version === undefined) this.#versions.delete(path);
       else this.#versions.set(path, version);
-    } else if (seen.type === 'outcome' && 'stat' in seen.outcome) {
-      this.#versions.set(path, seen.outcome.stat.version);
+    } else if (observed.type === 'outcome' && 'stat' in observed.outcome) {
+      this.#versions.set(path, observed.outcome.stat.version);
     }
   }
 }
 
-function describeSeen(seen: RecordedResult): string {
-  if (seen.type === 'failure') return `failed ${seen.code} ${seen.outcome}`;
-  if (seen.type === 'answer') return `answer ${seen.answer.type} ${seen.revision}`;
-  const { outcome, revision } = seen;
+function describeResult(observed: RecordedResult): string {
+  if (observed.type === 'failure') return `failed ${observed.code} ${observed.outcome}`;
+  if (observed.type === 'answer') return `answer ${observed.answer.type} ${observed.revision}`;
+  const { outcome, revision } = observed;
   return `outcome ${outcome.type === 'refused' ? outcome.code : outcome.type} ${revision}`;
 }

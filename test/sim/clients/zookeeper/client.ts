@@ -6,21 +6,21 @@
 import { encodeRequest, getXid, type ZkRequest } from '../../../support/zookeeper/asks.js';
 import type { WireReader } from '../../../support/zookeeper/wire.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
-import type { Line, ZooKeeperLog } from '../../checkers/zookeeper/log.js';
+import type { LogLine, ZooKeeperLog } from '../../checkers/zookeeper/log.js';
 import { WatchTable } from '../../checkers/zookeeper/watch-table.js';
 import type { SimProcess } from '../../process.js';
 import { type SeededRandom, shuffled } from '../../world.js';
 import type { Caller, ClientNet } from '../net/client-net.js';
-import { ClientConnection, type Welcome } from './connection.js';
+import { ClientConnection, type ConnectResponse } from './connection.js';
 
-export interface Answered {
+export interface ZooKeeperResponse {
   readonly code: number;
   readonly zxid: number;
   /** Reader positioned after the reply header. */
   readonly body: WireReader;
 }
 
-export interface ClientTerms {
+export interface ZooKeeperClientOptions {
   readonly net: ClientNet;
   readonly caller: Caller;
   readonly random: SeededRandom;
@@ -33,84 +33,90 @@ export interface ClientTerms {
   readonly note: (text: string) => void;
 }
 
-interface Open {
+interface PendingRequest {
   readonly xid: number;
   readonly op: ZkRequest['op'];
   /** Called with the response, or with undefined if the connection was lost. */
-  readonly end: (answered: Answered | undefined) => void;
+  readonly end: (response: ZooKeeperResponse | undefined) => void;
 }
 
 /**
  * Operations that block the connection: the member processes no later request until it has
  * responded to them.
  */
-const ALONE: ReadonlySet<ZkRequest['op']> = new Set(['addWatch', 'setWatches', 'setWatches2']);
+const BLOCKING_OPS: ReadonlySet<ZkRequest['op']> = new Set([
+  'addWatch',
+  'setWatches',
+  'setWatches2',
+]);
 
 const PING_XID = -2;
 const EVENT_XID = -1;
-const LOOK_MS = 50;
+const TICK_MS = 50;
 const RETRY_MS_MAX = 200;
-const NOBODY = { session: 0, password: new Uint8Array(16) };
+const NO_SESSION = { session: 0, password: new Uint8Array(16) };
 
 export class ZooKeeperClient {
-  readonly #terms: ClientTerms;
+  readonly #options: ZooKeeperClientOptions;
   readonly #process: SimProcess;
   /** Member endpoints, shuffled per client and tried round-robin. */
   readonly #endpoints: string[];
-  readonly #logs: { client: string; history: string; session: number; lines: Line[] }[] = [];
-  #known: Pick<Welcome, 'session' | 'password'> = NOBODY;
+  readonly #logs: { client: string; history: string; session: number; lines: LogLine[] }[] = [];
+  #credentials: Pick<ConnectResponse, 'session' | 'password'> = NO_SESSION;
   /** Cluster epoch of the most recent session. */
-  #history: string | undefined;
+  #clusterEpoch: string | undefined;
   #record: SessionRecorder | undefined;
   #watches = new WatchTable();
   #connection: ClientConnection | undefined;
-  #isLetIn = false;
+  #isConnected = false;
   #isClosing = false;
   #timeoutMs: number;
   #lastZxid = 0;
   #xid = 0;
-  #open: Open[] = [];
+  #pending: PendingRequest[] = [];
   #pings: number[] = [];
-  #greetedMs = 0;
-  #heardMs = 0;
-  #saidMs = 0;
+  #handshakeSentMs = 0;
+  #lastReceivedMs = 0;
+  #lastSentMs = 0;
   #retryMs = 0;
-  #leftMs: number;
+  #disconnectedAtMs: number;
 
-  constructor(terms: ClientTerms) {
-    this.#terms = terms;
-    this.#timeoutMs = terms.timeoutMs;
-    this.#process = terms.caller.process;
-    this.#endpoints = shuffled(terms.net.endpoints, terms.random);
-    this.#process.every(LOOK_MS / terms.rate, () => this.#look());
-    this.#leftMs = terms.nowMs();
-    this.#look();
+  constructor(options: ZooKeeperClientOptions) {
+    this.#options = options;
+    this.#timeoutMs = options.timeoutMs;
+    this.#process = options.caller.process;
+    this.#endpoints = shuffled(options.net.endpoints, options.random);
+    this.#process.every(TICK_MS / options.rate, () => this.#tick());
+    this.#disconnectedAtMs = options.nowMs();
+    this.#tick();
   }
 
   /** The session ID, or undefined while the client is disconnected or closing. */
   get session(): number | undefined {
-    return this.#isLetIn && !this.#isClosing ? this.#known.session : undefined;
+    return this.#isConnected && !this.#isClosing ? this.#credentials.session : undefined;
   }
 
   get history(): string | undefined {
-    return this.#history;
+    return this.#clusterEpoch;
   }
 
   /** Time that the client has spent trying to reconnect, or 0 while connected. */
-  get awayMs(): number {
-    return this.#isLetIn ? 0 : this.#terms.nowMs() - this.#leftMs;
+  get disconnectedMs(): number {
+    return this.#isConnected ? 0 : this.#options.nowMs() - this.#disconnectedAtMs;
   }
 
-  get openCount(): number {
-    return this.#open.length;
+  get pendingCount(): number {
+    return this.#pending.length;
   }
 
   /**
    * Returns how many request timeouts may elapse in series before the next request completes: one,
    * plus one per blocking operation ahead of it.
    */
-  turnsOf(before: readonly ZkRequest[]): number {
-    return 1 + [...this.#open, ...before].filter(({ op }) => ALONE.has(op)).length;
+  countSerialWaits(earlierRequests: readonly ZkRequest[]): number {
+    return (
+      1 + [...this.#pending, ...earlierRequests].filter(({ op }) => BLOCKING_OPS.has(op)).length
+    );
   }
 
   get logs(): readonly ZooKeeperLog[] {
@@ -118,21 +124,21 @@ export class ZooKeeperClient {
   }
 
   /** Sends the requests in a single socket write. */
-  ask(asks: readonly (readonly [ask: ZkRequest, end: Open['end']])[]): void {
-    const messages = asks.map(([ask, end]) => {
-      const xid = getXid(ask, this.#xid + 1);
+  send(requests: readonly (readonly [ask: ZkRequest, end: PendingRequest['end']])[]): void {
+    const messages = requests.map(([request, end]) => {
+      const xid = getXid(request, this.#xid + 1);
       if (xid > 0) this.#xid = xid;
-      if (ask.op === 'closeSession') this.#closes();
-      this.#open.push({ xid, op: ask.op, end });
-      this.#write({ type: 'asked', xid, ask });
-      return encodeRequest(ask, xid, BigInt(this.#lastZxid));
+      if (request.op === 'closeSession') this.#markClosing();
+      this.#pending.push({ xid, op: request.op, end });
+      this.#appendToLog({ type: 'asked', xid, ask: request });
+      return encodeRequest(request, xid, BigInt(this.#lastZxid));
     });
-    this.#say(messages);
+    this.#send(messages);
   }
 
-  die(how: 'exit' | 'vanish'): void {
-    this.#connection?.close(how);
-    this.#isLetIn = false;
+  die(mode: 'exit' | 'vanish'): void {
+    this.#connection?.close(mode);
+    this.#isConnected = false;
     this.#record?.died();
   }
 
@@ -140,43 +146,43 @@ export class ZooKeeperClient {
    * Returns true if the member is in the client's connect string. The client does not discover
    * other members.
    */
-  knows(member: string): boolean {
+  knowsMember(member: string): boolean {
     return this.#endpoints.includes(`${member}:1`);
   }
 
   // ---- Timers ----
 
-  #look(): void {
+  #tick(): void {
     const nowMs = this.#nowMs();
     if (this.#connection === undefined) {
       if (nowMs >= this.#retryMs) this.#connect();
       return;
     }
-    const patienceMs = this.#isLetIn ? (this.#timeoutMs * 2) / 3 : this.#timeoutMs / 3;
-    if (nowMs - this.#heardMs > patienceMs) {
+    const readTimeoutMs = this.#isConnected ? (this.#timeoutMs * 2) / 3 : this.#timeoutMs / 3;
+    if (nowMs - this.#lastReceivedMs > readTimeoutMs) {
       this.#connection.close();
-      this.#lost();
-    } else if (this.#isLetIn && nowMs - this.#saidMs > this.#timeoutMs / 3) this.#ping();
+      this.#onConnectionLost();
+    } else if (this.#isConnected && nowMs - this.#lastSentMs > this.#timeoutMs / 3) this.#ping();
   }
 
   #nowMs(): number {
-    return this.#terms.nowMs() * this.#terms.rate;
+    return this.#options.nowMs() * this.#options.rate;
   }
 
   #ping(): void {
-    this.#pings.push(this.#terms.nowMs());
-    this.#say([encodeRequest({ op: 'ping' }, PING_XID, 0n)]);
+    this.#pings.push(this.#options.nowMs());
+    this.#send([encodeRequest({ op: 'ping' }, PING_XID, 0n)]);
   }
 
-  #say(messages: readonly Uint8Array[]): void {
-    this.#saidMs = this.#nowMs();
+  #send(messages: readonly Uint8Array[]): void {
+    this.#lastSentMs = this.#nowMs();
     this.#connection!.send(messages);
   }
 
   // ---- Connections ----
 
   #connect(): void {
-    const { net, caller, random, timeoutMs } = this.#terms;
+    const { net, caller, random, timeoutMs } = this.#options;
     const endpoint = this.#endpoints.shift()!;
     this.#endpoints.push(endpoint);
     this.#connection = new ClientConnection({
@@ -184,80 +190,80 @@ export class ZooKeeperClient {
       caller,
       random,
       endpoint,
-      greeting: { ...this.#known, timeoutMs, lastZxid: this.#lastZxid },
-      ear: {
+      connectRequest: { ...this.#credentials, timeoutMs, lastZxid: this.#lastZxid },
+      listener: {
         connected: () => {
-          this.#greetedMs = this.#terms.nowMs();
+          this.#handshakeSentMs = this.#options.nowMs();
         },
-        welcomed: (welcome) => this.#welcomed(welcome),
-        heard: (frame) => this.#heard(frame),
-        lost: () => this.#lost(),
+        onConnectResponse: (welcome) => this.#onConnectResponse(welcome),
+        onFrame: (frame) => this.#onFrame(frame),
+        lost: () => this.#onConnectionLost(),
       },
     });
-    this.#heardMs = this.#nowMs();
+    this.#lastReceivedMs = this.#nowMs();
   }
 
-  #lost(): void {
-    const open = this.#open;
-    if (this.#isLetIn) this.#leftMs = this.#terms.nowMs();
+  #onConnectionLost(): void {
+    const pending = this.#pending;
+    if (this.#isConnected) this.#disconnectedAtMs = this.#options.nowMs();
     this.#connection = undefined;
-    this.#isLetIn = false;
-    this.#open = [];
+    this.#isConnected = false;
+    this.#pending = [];
     this.#pings = [];
-    this.#retryMs = this.#nowMs() + this.#terms.random.below(RETRY_MS_MAX);
-    for (const { end } of open) end(undefined);
-    if (this.#isClosing) this.#forget();
+    this.#retryMs = this.#nowMs() + this.#options.random.below(RETRY_MS_MAX);
+    for (const { end } of pending) end(undefined);
+    if (this.#isClosing) this.#resetSession();
   }
 
-  #welcomed({ session, timeoutMs, password, history }: Welcome): void {
-    this.#heardMs = this.#nowMs();
-    this.#terms.note(`is let in with ${session}`);
-    if (timeoutMs === 0) return this.#expired();
-    this.#isLetIn = true;
+  #onConnectResponse({ session, timeoutMs, password, history }: ConnectResponse): void {
+    this.#lastReceivedMs = this.#nowMs();
+    this.#options.note(`is let in with ${session}`);
+    if (timeoutMs === 0) return this.#onSessionExpired();
+    this.#isConnected = true;
     this.#timeoutMs = timeoutMs;
-    if (this.#known.session === session) this.#record?.touched(this.#greetedMs);
+    if (this.#credentials.session === session) this.#record?.touched(this.#handshakeSentMs);
     else this.#begin(session, timeoutMs, history);
-    this.#known = { session, password };
-    this.#write({ type: 'connected' });
-    this.#watchAgain();
+    this.#credentials = { session, password };
+    this.#appendToLog({ type: 'connected' });
+    this.#restoreWatches();
   }
 
   #begin(session: number, timeoutMs: number, history: string): void {
-    const { recorder } = this.#terms;
-    this.#history = history;
-    this.#record = recorder.session({ session, timeoutMs, graceMs: 0 }, this.#greetedMs);
+    const { recorder } = this.#options;
+    this.#clusterEpoch = history;
+    this.#record = recorder.session({ session, timeoutMs, graceMs: 0 }, this.#handshakeSentMs);
     this.#logs.push({ client: recorder.name, history, session, lines: [] });
   }
 
-  #watchAgain(): void {
+  #restoreWatches(): void {
     if (this.#watches.isEmpty) return;
     const paths = (list: Parameters<WatchTable['pathsOf']>[0]) => this.#watches.pathsOf(list);
     const lists = { data: paths('data'), exist: paths('exist'), child: paths('child') };
-    const lasting = { persistent: paths('persistent'), recursive: paths('recursive') };
-    const isLasting = lasting.persistent.length + lasting.recursive.length > 0;
-    const op = isLasting ? 'setWatches2' : 'setWatches';
-    this.ask([[{ op, seen: 'everything', ...lists, ...lasting }, () => {}]]);
+    const persistentLists = { persistent: paths('persistent'), recursive: paths('recursive') };
+    const hasPersistent = persistentLists.persistent.length + persistentLists.recursive.length > 0;
+    const op = hasPersistent ? 'setWatches2' : 'setWatches';
+    this.send([[{ op, seen: 'everything', ...lists, ...persistentLists }, () => {}]]);
   }
 
   /**
    * Handles session expiry: discards all session state and starts over. The reconnect time restarts
    * too, because the client may try every unreachable member again.
    */
-  #expired(): void {
-    if (this.#known !== NOBODY) this.#leftMs = this.#terms.nowMs();
-    this.#record?.told('expired');
+  #onSessionExpired(): void {
+    if (this.#credentials !== NO_SESSION) this.#disconnectedAtMs = this.#options.nowMs();
+    this.#record?.recordEndNotification('expired');
     this.#connection?.close();
-    this.#lost();
-    this.#forget();
+    this.#onConnectionLost();
+    this.#resetSession();
   }
 
-  #closes(): void {
+  #markClosing(): void {
     this.#isClosing = true;
-    this.#record?.closeAsked();
+    this.#record?.recordCloseRequest();
   }
 
-  #forget(): void {
-    this.#known = NOBODY;
+  #resetSession(): void {
+    this.#credentials = NO_SESSION;
     this.#record = undefined;
     this.#watches = new WatchTable();
     this.#lastZxid = 0;
@@ -266,23 +272,23 @@ export class ZooKeeperClient {
 
   // ---- Incoming frames ----
 
-  #heard(frame: WireReader): void {
-    this.#heardMs = this.#nowMs();
+  #onFrame(frame: WireReader): void {
+    this.#lastReceivedMs = this.#nowMs();
     const [xid, zxid, code] = [frame.int(), Number(frame.long()), frame.int()];
     if (xid === PING_XID) return this.#record?.touched(this.#pings.shift()!);
     if (xid === EVENT_XID) {
       const kind = frame.int();
       frame.int();
-      return this.#write({ type: 'told', kind, path: frame.text()!, zxid });
+      return this.#appendToLog({ type: 'told', kind, path: frame.text()!, zxid });
     }
-    this.#write({ type: 'answered', xid, zxid, code });
+    this.#appendToLog({ type: 'answered', xid, zxid, code });
     if (zxid > 0) this.#lastZxid = zxid;
-    this.#open.shift()?.end({ code, zxid, body: frame });
+    this.#pending.shift()?.end({ code, zxid, body: frame });
   }
 
-  #write(line: Line): void {
+  #appendToLog(line: LogLine): void {
     this.#logs.at(-1)!.lines.push(line);
-    this.#watches.take(line);
-    if (line.type === 'told') this.#terms.note(`notified ${line.kind} ${line.path} ${line.zxid}`);
+    this.#watches.applyLine(line);
+    if (line.type === 'told') this.#options.note(`notified ${line.kind} ${line.path} ${line.zxid}`);
   }
 }

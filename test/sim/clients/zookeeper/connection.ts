@@ -10,7 +10,7 @@ import type { Caller, ClientNet } from '../net/client-net.js';
 import type { Link } from '../net/link.js';
 import type { SocketEnd } from './socket-end.js';
 
-export interface Greeting {
+export interface ConnectRequest {
   readonly lastZxid: number;
   readonly timeoutMs: number;
   /** ID of the session to resume, or 0 to request a new one. */
@@ -22,13 +22,13 @@ export interface Greeting {
  * Response to the connect request. A timeout of 0 means that the session has expired. `history` is
  * the responding member's cluster epoch, which the ZooKeeper protocol does not carry.
  */
-export type Welcome = Omit<Greeting, 'lastZxid'> & { readonly history: string };
+export type ConnectResponse = Omit<ConnectRequest, 'lastZxid'> & { readonly history: string };
 
-export interface Ear {
+export interface ConnectionListener {
   /** Called just before the connect request is sent. */
   connected(): void;
-  welcomed(welcome: Welcome): void;
-  heard(frame: WireReader): void;
+  onConnectResponse(response: ConnectResponse): void;
+  onFrame(frame: WireReader): void;
   /**
    * Called at most once, when the connection closes for any reason other than the client's own
    * `close()`.
@@ -36,36 +36,36 @@ export interface Ear {
   lost(): void;
 }
 
-export interface ConnectionTerms {
+export interface ConnectionOptions {
   readonly net: ClientNet;
   readonly caller: Caller;
   readonly endpoint: string;
   readonly random: SeededRandom;
-  readonly greeting: Greeting;
-  readonly ear: Ear;
+  readonly connectRequest: ConnectRequest;
+  readonly listener: ConnectionListener;
 }
 
 const FRAME_BYTES_MAX = 4 * 1024 * 1024;
 /** One in this many writes arrives in two chunks. */
-const CUTS = 6;
+const SPLIT_ONE_IN = 6;
 
 export class ClientConnection {
-  readonly #terms: ConnectionTerms;
+  readonly #options: ConnectionOptions;
   readonly #link: Link<SocketEnd>;
   readonly #frames = new FrameDecoder(FRAME_BYTES_MAX);
-  #isWelcome = false;
-  #history = '';
-  #isOver = false;
+  #isHandshakeDone = false;
+  #clusterEpoch = '';
+  #isClosed = false;
 
-  constructor(terms: ConnectionTerms) {
-    const { net, caller, endpoint, ear } = terms;
-    this.#terms = terms;
+  constructor(options: ConnectionOptions) {
+    const { net, caller, endpoint, listener } = options;
+    this.#options = options;
     this.#link = net.dialZooKeeper(caller, endpoint, {
-      connected: () => this.#greet(),
+      connected: () => this.#sendConnectRequest(),
       lost: () => {
-        if (this.#isOver) return;
-        this.#isOver = true;
-        ear.lost();
+        if (this.#isClosed) return;
+        this.#isClosed = true;
+        listener.lost();
       },
       cut: () => {},
     });
@@ -76,50 +76,50 @@ export class ClientConnection {
     const writer = new WireWriter();
     for (const message of messages) writer.buffer(message);
     const bytes = writer.done();
-    const { random } = this.#terms;
-    const cut = random.below(CUTS) === 0 ? random.below(bytes.length) : 0;
-    for (const piece of [bytes.subarray(0, cut), bytes.subarray(cut)])
-      if (piece.length > 0) this.#link.toMember(piece.length, (member) => member.receive(piece));
+    const { random } = this.#options;
+    const splitAt = random.below(SPLIT_ONE_IN) === 0 ? random.below(bytes.length) : 0;
+    for (const chunk of [bytes.subarray(0, splitAt), bytes.subarray(splitAt)])
+      if (chunk.length > 0) this.#link.toMember(chunk.length, (member) => member.receive(chunk));
   }
 
   /**
    * Closes the connection. With `vanish`, the client's machine disappears and the member is not
    * notified.
    */
-  close(how: 'exit' | 'vanish' = 'exit'): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    if (how === 'exit') this.#link.closeByClient();
+  close(mode: 'exit' | 'vanish' = 'exit'): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    if (mode === 'exit') this.#link.closeByClient();
     else this.#link.vanish();
   }
 
-  #greet(): void {
-    if (this.#isOver) return;
-    const { greeting, ear, net } = this.#terms;
-    const { lastZxid, timeoutMs, session, password } = greeting;
+  #sendConnectRequest(): void {
+    if (this.#isClosed) return;
+    const { connectRequest, listener, net } = this.#options;
+    const { lastZxid, timeoutMs, session, password } = connectRequest;
     const writer = new WireWriter().int(0).long(BigInt(lastZxid)).int(timeoutMs);
     writer.long(BigInt(session)).buffer(password).flag(false);
     this.#link.toMember(0, (member) => {
-      this.#history = net.history;
-      member.toldTo((bytes) => this.#receive(bytes));
+      this.#clusterEpoch = net.history;
+      member.setClientReceiver((bytes) => this.#receive(bytes));
     });
-    ear.connected();
+    listener.connected();
     this.send([writer.done()]);
   }
 
   #receive(bytes: Uint8Array): void {
     this.#frames.add(bytes);
     for (let frame = this.#frames.next(); frame !== undefined; frame = this.#frames.next())
-      if (!this.#isOver) this.#hear(new WireReader(Buffer.from(frame)));
+      if (!this.#isClosed) this.#onFrame(new WireReader(Buffer.from(frame)));
   }
 
-  #hear(reader: WireReader): void {
-    const { ear } = this.#terms;
-    if (this.#isWelcome) return ear.heard(reader);
-    this.#isWelcome = true;
+  #onFrame(reader: WireReader): void {
+    const { listener } = this.#options;
+    if (this.#isHandshakeDone) return listener.onFrame(reader);
+    this.#isHandshakeDone = true;
     reader.int();
     const [timeoutMs, session] = [reader.int(), Number(reader.long())];
     const password = reader.buffer() ?? new Uint8Array(0);
-    ear.welcomed({ timeoutMs, session, password, history: this.#history });
+    listener.onConnectResponse({ timeoutMs, session, password, history: this.#clusterEpoch });
   }
 }

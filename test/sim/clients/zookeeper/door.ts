@@ -3,30 +3,30 @@
  * time, without a real socket.
  */
 import { ZooKeeperConnectionFactory as RealDoor } from '../../../../src/protocols/zookeeper/connection-factory.js';
-import { type DoorTerms, FAULTS, METRICS, MemberDoor } from '../net/door.js';
+import { type ListenerOptions, METRICS, MemberListener, THROWING_LOGGER } from '../net/door.js';
 import type { Link } from '../net/link.js';
 import { SocketEnd } from './socket-end.js';
 
-export class ZooKeeperDoor extends MemberDoor<SocketEnd> {
-  readonly #door: RealDoor;
+export class ZooKeeperListener extends MemberListener<SocketEnd> {
+  readonly #adapter: RealDoor;
 
-  constructor(terms: DoorTerms) {
-    super(terms);
-    const { service, process } = terms;
-    this.#door = new RealDoor({
+  constructor(options: ListenerOptions) {
+    super(options);
+    const { service, process } = options;
+    this.#adapter = new RealDoor({
       service,
       metrics: METRICS,
-      logger: FAULTS,
-      deps: this.ports,
+      logger: THROWING_LOGGER,
+      deps: this.environment,
     });
-    process.run(() => this.#door.start());
+    process.run(() => this.#adapter.start());
   }
 
-  moveAll(): void {
-    this.process.run(() => this.#door.endAll());
+  redirectAllClients(): void {
+    this.process.run(() => this.#adapter.endAll());
   }
 
   protected open(link: Link<SocketEnd>): SocketEnd {
-    return new SocketEnd({ door: this, link, open: (wire) => this.#door.open(wire) });
+    return new SocketEnd({ listener: this, link, open: (wire) => this.#adapter.open(wire) });
   }
 }

@@ -2,10 +2,10 @@
  * Creates the simulator's fleet of ZooKeeper clients, which work on the same nodes as the SDK
  * programs.
  */
-import { type Era, erasOf } from '../../checkers/steps.js';
-import { newestBefore, WITHIN_MS } from '../../checkers/watches/told-at-last.js';
-import { judgeZooKeeper } from '../../checkers/zookeeper/index.js';
-import { knownOf } from '../../checkers/zookeeper/rules.js';
+import { type Era, listEras } from '../../checkers/steps.js';
+import { DELIVERY_DEADLINE_MS, getRevisionAppliedBy } from '../../checkers/watches/told-at-last.js';
+import { checkZooKeeperRules } from '../../checkers/zookeeper/index.js';
+import { createRuleContext } from '../../checkers/zookeeper/rules.js';
 import type { Fleet, SimCluster } from '../../parts.js';
 import { clientNetOf } from '../net/client-net.js';
 import { DIRECTORIES } from './mix.js';
@@ -14,23 +14,23 @@ import { ZooKeeperProgram } from './program.js';
 export function createZooKeeperFleet(cluster: SimCluster): Fleet {
   clientNetOf(cluster);
   const programs: ZooKeeperProgram[] = [];
-  const judge = ({ history, truth, endedMs }: Era, healedAtMs: number): void => {
-    const dueMs = cluster.world.nowMs() - WITHIN_MS;
+  const checkEra = ({ history, truth, endedMs }: Era, healedAtMs: number): void => {
+    const dueMs = cluster.world.nowMs() - DELIVERY_DEADLINE_MS;
     const isUnsettled = endedMs !== undefined || dueMs < healedAtMs;
-    const settled = isUnsettled ? 0 : newestBefore({ truth }, dueMs);
+    const settled = isUnsettled ? 0 : getRevisionAppliedBy({ truth }, dueMs);
     const logs = programs
       .flatMap((program) => program.logs)
       .filter((log) => log.history === history);
-    for (const { rule, text } of judgeZooKeeper(logs, knownOf(truth, settled)))
+    for (const { rule, text } of checkZooKeeperRules(logs, createRuleContext(truth, settled)))
       cluster.problem(`${rule}: ${text}`);
   };
-  const judgeAll = (healedAtMs: number): void => {
-    if (programs.length > 0) for (const era of erasOf(cluster)) judge(era, healedAtMs);
+  const checkAllEras = (healedAtMs: number): void => {
+    if (programs.length > 0) for (const era of listEras(cluster)) checkEra(era, healedAtMs);
   };
   return {
     name: 'zookeeper',
     paths: ['/sdk', ...DIRECTORIES],
-    checks: [{ step: () => {}, final: judgeAll }],
+    checks: [{ step: () => {}, final: checkAllEras }],
     create: (name, random) => {
       const program = new ZooKeeperProgram(cluster, name, random);
       programs.push(program);

@@ -12,12 +12,12 @@ const TTL_MS = 1_000;
 /** ZooKeeper create flags to draw from: persistent, ephemeral, and their sequential variants. */
 const FLAGS = [0, 0, 1, 1, 2, 3];
 
-export class Mix {
+export class RequestMix {
   readonly #name: string;
   readonly #random: SeededRandom;
   /** Last known versions of the nodes that the client has read or written. */
   readonly versions = new Map<string, number>();
-  #marks = 0;
+  #markerCount = 0;
 
   constructor(name: string, random: SeededRandom) {
     this.#name = name;
@@ -25,15 +25,15 @@ export class Mix {
   }
 
   draw(): ZkRequest {
-    const chance = this.#random.below(100);
-    if (chance < 45) return this.#read();
-    if (chance < 80) return this.#change();
-    if (chance < 88) return this.#transaction();
-    if (chance < 93) return { op: 'sync', path: this.#path() };
-    if (chance < 95) return { op: 'getEphemerals', path: '/sdk' };
-    if (chance < 96) return { op: 'getAllChildrenNumber', path: this.#directory() };
-    if (chance < 98) return this.#lookForWatches();
-    return { op: 'addWatch', path: this.#somewhere(), mode: this.#random.below(2) };
+    const dice = this.#random.below(100);
+    if (dice < 45) return this.#read();
+    if (dice < 80) return this.#change();
+    if (dice < 88) return this.#transaction();
+    if (dice < 93) return { op: 'sync', path: this.#path() };
+    if (dice < 95) return { op: 'getEphemerals', path: '/sdk' };
+    if (dice < 96) return { op: 'getAllChildrenNumber', path: this.#directory() };
+    if (dice < 98) return this.#drawWatchLookup();
+    return { op: 'addWatch', path: this.#drawDirectoryOrPath(), mode: this.#random.below(2) };
   }
 
   #directory(): string {
@@ -44,39 +44,39 @@ export class Mix {
     return `${this.#directory()}/${this.#random.pick(NAMES)}`;
   }
 
-  #somewhere(): string {
+  #drawDirectoryOrPath(): string {
     return this.#random.below(2) === 0 ? this.#directory() : this.#path();
   }
 
-  #lookForWatches(): ZkRequest {
+  #drawWatchLookup(): ZkRequest {
     const op = this.#random.pick(['checkWatches', 'removeWatches'] as const);
-    return { op, path: this.#somewhere(), kind: 1 + this.#random.below(3) };
+    return { op, path: this.#drawDirectoryOrPath(), kind: 1 + this.#random.below(3) };
   }
 
   #read(): ZkRequest {
     const watch = this.#random.below(2) === 0;
     const op = this.#random.pick(['getData', 'exists', 'getChildren', 'getChildren2'] as const);
     const isList = op === 'getChildren' || op === 'getChildren2';
-    return { op, path: isList ? this.#somewhere() : this.#path(), watch };
+    return { op, path: isList ? this.#drawDirectoryOrPath() : this.#path(), watch };
   }
 
   #change(): ZkWrite {
-    const chance = this.#random.below(10);
+    const dice = this.#random.below(10);
     const path = this.#path();
     const version = this.#random.below(2) === 0 ? -1 : (this.versions.get(path) ?? 0);
-    if (chance < 4) return { op: 'setData', path, data: this.#mark(), version };
-    if (chance < 6) return { op: 'delete', path, version };
+    if (dice < 4) return { op: 'setData', path, data: this.#nextMarker(), version };
+    if (dice < 6) return { op: 'delete', path, version };
     return this.#create(path);
   }
 
   #create(path: string): ZkWrite {
-    const made = { data: this.#mark(), acl: ACL };
-    const chance = this.#random.below(12);
-    if (chance === 0) return { op: 'createContainer', path, ...made, flags: 4 };
-    if (chance === 1) return { op: 'createTtl', path, ...made, flags: 5, ttl: TTL_MS };
+    const fields = { data: this.#nextMarker(), acl: ACL };
+    const dice = this.#random.below(12);
+    if (dice === 0) return { op: 'createContainer', path, ...fields, flags: 4 };
+    if (dice === 1) return { op: 'createTtl', path, ...fields, flags: 5, ttl: TTL_MS };
     const flags = this.#random.pick(FLAGS);
     const op = this.#random.pick(['create', 'create2'] as const);
-    return { op, path: flags < 2 ? path : `${path}-`, ...made, flags };
+    return { op, path: flags < 2 ? path : `${path}-`, ...fields, flags };
   }
 
   #transaction(): ZkRequest {
@@ -87,7 +87,7 @@ export class Mix {
     return { op: 'multi', parts: this.#random.below(2) === 0 ? [check, ...parts] : parts };
   }
 
-  #mark(): string {
-    return `${this.#name}:${++this.#marks}`;
+  #nextMarker(): string {
+    return `${this.#name}:${++this.#markerCount}`;
   }
 }

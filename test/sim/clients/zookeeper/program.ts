@@ -14,20 +14,20 @@ import type { SimCluster, SimProgram } from '../../parts.js';
 import { SimProcess } from '../../process.js';
 import type { SeededRandom } from '../../world.js';
 import { clientNetOf } from '../net/client-net.js';
-import { drawPauses, type Pauses, standStill } from '../net/pauses.js';
+import { drawPauses, type Pauses, schedulePauses } from '../net/pauses.js';
 import { ZooKeeperClient } from './client.js';
-import { Mix } from './mix.js';
-import { askedOf, seenOf } from './translation.js';
+import { RequestMix } from './mix.js';
+import { toRecordedRequest, toRecordedResult } from './translation.js';
 
-const OPEN_MAX = 6;
-const AT_ONCE_MAX = 4;
+const PENDING_MAX = 6;
+const BATCH_SIZE_MAX = 4;
 /**
  * Time allowed for reconnecting: enough to time out on two unresponsive members and then reach a
  * third.
  */
-const AWAY_MS_MAX = 4_000;
+const RECONNECT_MS_MAX = 4_000;
 /** One in this many active ticks closes the session. */
-const CLOSES = 150;
+const CLOSE_ONE_IN = 150;
 
 export class ZooKeeperProgram implements SimProgram {
   readonly name: string;
@@ -35,13 +35,13 @@ export class ZooKeeperProgram implements SimProgram {
   readonly random: SeededRandom;
   readonly #process: SimProcess;
   readonly #recorder: ClientRecorder;
-  readonly #mix: Mix;
+  readonly #mix: RequestMix;
   readonly #timeoutMs: number;
   readonly #pauses: Pauses | undefined;
   #client: ZooKeeperClient | undefined;
   #isDraining = false;
   /** Time at which the process resumed from its last pause. */
-  #awakeAtMs = 0;
+  #resumedAtMs = 0;
   isGone = false;
 
   constructor(cluster: SimCluster, name: string, random: SeededRandom) {
@@ -50,7 +50,7 @@ export class ZooKeeperProgram implements SimProgram {
     this.random = random;
     this.#process = new SimProcess(cluster.world);
     this.#recorder = cluster.recorder.client(name, () => this.#client?.history);
-    this.#mix = new Mix(name, random);
+    this.#mix = new RequestMix(name, random);
     this.#timeoutMs = random.pick([2_000, 3_000, 4_000]);
     this.#pauses = drawPauses(random);
   }
@@ -74,8 +74,8 @@ export class ZooKeeperProgram implements SimProgram {
       nowMs: () => world.nowMs(),
       note: (text) => world.note(`${this.name} ${text}`),
     });
-    this.#process.every(80 + random.below(200), () => this.#act());
-    if (this.#pauses !== undefined) standStill(this.#cluster, this.#pauses, this);
+    this.#process.every(80 + random.below(200), () => this.#tick());
+    if (this.#pauses !== undefined) schedulePauses(this.#cluster, this.#pauses, this);
   }
 
   pause(forMs: number): void {
@@ -84,7 +84,7 @@ export class ZooKeeperProgram implements SimProgram {
     process.pause();
     const { world } = this.#cluster;
     world.schedule(forMs, () => {
-      this.#awakeAtMs = world.nowMs();
+      this.#resumedAtMs = world.nowMs();
       process.resume();
     });
   }
@@ -102,60 +102,72 @@ export class ZooKeeperProgram implements SimProgram {
 
   problems(): readonly string[] {
     if (this.isGone) return [];
-    const { openCount = 0, awayMs = 0, session } = this.#client ?? {};
-    const found = openCount === 0 ? [] : [`I21: ${openCount} requests received no response`];
-    const { standing } = this.#cluster;
-    const up = standing.flatMap(({ member }) => member ?? []);
-    const mayReach = standing.some(({ name }) => this.#client?.knows(name) === true);
-    const awakeMs = this.#cluster.world.nowMs() - this.#awakeAtMs;
-    if (mayReach && Math.min(awayMs, awakeMs) > AWAY_MS_MAX)
-      found.push(`I21: the client has been without a session for ${awayMs} ms`);
+    const { pendingCount = 0, disconnectedMs = 0, session } = this.#client ?? {};
+    const violations =
+      pendingCount === 0 ? [] : [`I21: ${pendingCount} requests received no response`];
+    const { activeMembers } = this.#cluster;
+    const runningMembers = activeMembers.flatMap(({ member }) => member ?? []);
+    const mayReach = activeMembers.some(({ name }) => this.#client?.knowsMember(name) === true);
+    const sinceResumeMs = this.#cluster.world.nowMs() - this.#resumedAtMs;
+    if (mayReach && Math.min(disconnectedMs, sinceResumeMs) > RECONNECT_MS_MAX)
+      violations.push(`I21: the client has been without a session for ${disconnectedMs} ms`);
     if (
       session !== undefined &&
-      up.every(({ core }) => core.tree.session(asSessionId(session)) === undefined)
+      runningMembers.every(({ core }) => core.tree.session(asSessionId(session)) === undefined)
     )
-      found.push('I21: the session has ended, but the client was not notified');
-    return found.map((text) => `${this.name}: ${text}`);
+      violations.push('I21: the session has ended, but the client was not notified');
+    return violations.map((text) => `${this.name}: ${text}`);
   }
 
-  #act(): void {
+  #tick(): void {
     const client = this.#client!;
     if (this.#isDraining || client.session === undefined) return;
-    const asks: ZkRequest[] = [];
-    const count = Math.min(1 + this.random.below(AT_ONCE_MAX), OPEN_MAX - client.openCount);
-    for (let i = 0; i < count; i++) asks.push(this.#mix.draw());
-    if (this.random.below(CLOSES) === 0) asks.push({ op: 'closeSession' });
-    if (asks.length > 0) this.#ask(client, asks);
+    const requests: ZkRequest[] = [];
+    const count = Math.min(
+      1 + this.random.below(BATCH_SIZE_MAX),
+      PENDING_MAX - client.pendingCount,
+    );
+    for (let i = 0; i < count; i++) requests.push(this.#mix.draw());
+    if (this.random.below(CLOSE_ONE_IN) === 0) requests.push({ op: 'closeSession' });
+    if (requests.length > 0) this.#send(client, requests);
   }
 
-  #ask(client: ZooKeeperClient, asks: readonly ZkRequest[]): void {
+  #send(client: ZooKeeperClient, requests: readonly ZkRequest[]): void {
     const session = client.session!;
-    const stillMs = this.#pauses?.forMsMax ?? 0;
-    const calls = asks.map((ask, i) => {
-      const turns = client.turnsOf(asks.slice(0, i));
-      const timeoutMs = turns * REQUEST_TIMEOUT_MS_DEFAULT + this.#timeoutMs + stillMs;
-      const record = this.#recorder.begin(askedOf(ask), { session, seq: 0, timeoutMs });
+    const maxPauseMs = this.#pauses?.forMsMax ?? 0;
+    const calls = requests.map((request, i) => {
+      const serialWaits = client.countSerialWaits(requests.slice(0, i));
+      const timeoutMs = serialWaits * REQUEST_TIMEOUT_MS_DEFAULT + this.#timeoutMs + maxPauseMs;
+      const record = this.#recorder.begin(toRecordedRequest(request), {
+        session,
+        seq: 0,
+        timeoutMs,
+      });
       this.#cluster.world.count('zookeeper requests');
       return [
-        ask,
-        (answered: Parameters<typeof seenOf>[1]) => {
-          const seen = seenOf(ask, answered);
-          if (answered !== undefined) this.#cluster.world.count('zookeeper answers');
-          record.end(seen);
-          this.#learn(ask, seen);
+        request,
+        (response: Parameters<typeof toRecordedResult>[1]) => {
+          const observed = toRecordedResult(request, response);
+          if (response !== undefined) this.#cluster.world.count('zookeeper answers');
+          record.end(observed);
+          this.#rememberVersion(request, observed);
         },
       ] as const;
     });
-    client.ask(calls);
+    client.send(calls);
   }
 
-  #learn(ask: ZkRequest, seen: RecordedResult): void {
-    const path = (ask as { readonly path?: string }).path;
+  #rememberVersion(request: ZkRequest, observed: RecordedResult): void {
+    const path = (request as { readonly path?: string }).path;
     if (path === undefined) return;
     const { versions } = this.#mix;
-    if (seen.type === 'answer' && seen.answer.type === 'node' && seen.answer.node !== undefined)
-      versions.set(path, seen.answer.node.stat.version);
-    else if (seen.type === 'outcome' && seen.outcome.type === 'set')
-      versions.set(path, seen.outcome.stat.version);
+    if (
+      observed.type === 'answer' &&
+      observed.answer.type === 'node' &&
+      observed.answer.node !== undefined
+    )
+      versions.set(path, observed.answer.node.stat.version);
+    else if (observed.type === 'outcome' && observed.outcome.type === 'set')
+      versions.set(path, observed.outcome.stat.version);
   }
 }

@@ -7,7 +7,7 @@ import type {
   ZooKeeperConnection,
   ZooKeeperTransport,
 } from '../../../../src/protocols/zookeeper/connection.js';
-import type { MemberDoor, MemberSide } from '../net/door.js';
+import type { MemberListener, MemberSide } from '../net/door.js';
 import type { Link, LinkEnd } from '../net/link.js';
 
 /**
@@ -17,8 +17,8 @@ import type { Link, LinkEnd } from '../net/link.js';
 const HIGH_WATER_BYTES = 16 * 1024;
 const PORT = 2181;
 
-interface SocketTerms {
-  readonly door: MemberDoor<SocketEnd>;
+interface SocketOptions {
+  readonly listener: MemberListener<SocketEnd>;
   readonly link: Link<SocketEnd>;
   readonly open: (wire: ZooKeeperTransport) => ZooKeeperConnection;
 }
@@ -33,55 +33,55 @@ export class SocketEnd implements MemberSide, ZooKeeperTransport {
     return true;
   }
 
-  readonly #terms: SocketTerms;
+  readonly #options: SocketOptions;
   readonly #connection: ZooKeeperConnection;
-  #unread: Uint8Array[] = [];
-  #unsent = 0;
+  #receiveQueue: Uint8Array[] = [];
+  #sendBufferBytes = 0;
   #isFull = false;
   #isPaused = false;
   /** Callback that delivers written bytes to the client. */
-  #tell: (bytes: Uint8Array) => void = () => {};
+  #deliverToClient: (bytes: Uint8Array) => void = () => {};
 
-  constructor(terms: SocketTerms) {
-    this.#terms = terms;
-    this.peer = terms.link.peer;
+  constructor(options: SocketOptions) {
+    this.#options = options;
+    this.peer = options.link.peer;
     this.address = this.peer.slice(0, this.peer.lastIndexOf(':'));
-    this.#connection = terms.open(this);
+    this.#connection = options.open(this);
   }
 
   // ---- Called by the simulated network ----
 
   /** Sets the callback that receives everything the member writes from now on. */
-  toldTo(tell: (bytes: Uint8Array) => void): void {
-    this.#tell = tell;
+  setClientReceiver(deliver: (bytes: Uint8Array) => void): void {
+    this.#deliverToClient = deliver;
   }
 
   receive(bytes: Uint8Array): void {
-    if (this.#isPaused || this.#unread.length > 0) this.#unread.push(bytes);
+    if (this.#isPaused || this.#receiveQueue.length > 0) this.#receiveQueue.push(bytes);
     else this.#connection.receive(bytes);
   }
 
-  ended(_how: LinkEnd): void {
-    const { door, link } = this.#terms;
-    door.forget(link);
+  ended(_cause: LinkEnd): void {
+    const { listener, link } = this.#options;
+    listener.forget(link);
     this.#connection.closed();
   }
 
   // ---- Called by the protocol adapter ----
 
   write(bytes: Uint8Array): void {
-    const { link } = this.#terms;
-    this.#unsent += bytes.length;
-    this.#isFull ||= this.#unsent >= HIGH_WATER_BYTES;
+    const { link } = this.#options;
+    this.#sendBufferBytes += bytes.length;
+    this.#isFull ||= this.#sendBufferBytes >= HIGH_WATER_BYTES;
     link.toClient(
       bytes.length,
-      () => this.#tell(bytes),
-      () => this.#taken(bytes.length),
+      () => this.#deliverToClient(bytes),
+      () => this.#onSent(bytes.length),
     );
   }
 
   unsentBytes(): number {
-    return this.#unsent;
+    return this.#sendBufferBytes;
   }
 
   pause(): void {
@@ -90,22 +90,22 @@ export class SocketEnd implements MemberSide, ZooKeeperTransport {
 
   resume(): void {
     this.#isPaused = false;
-    this.#terms.door.ports.defer(() => this.#flow());
+    this.#options.listener.environment.defer(() => this.#flow());
   }
 
   end(): void {
-    this.#terms.link.closeByMember('own');
+    this.#options.link.closeByMember('own');
   }
 
   #flow(): void {
-    while (!this.#isPaused && this.#unread.length > 0)
-      this.#connection.receive(this.#unread.shift()!);
+    while (!this.#isPaused && this.#receiveQueue.length > 0)
+      this.#connection.receive(this.#receiveQueue.shift()!);
   }
 
-  #taken(bytes: number): void {
-    this.#unsent -= bytes;
-    if (!this.#isFull || this.#unsent > 0) return;
+  #onSent(bytes: number): void {
+    this.#sendBufferBytes -= bytes;
+    if (!this.#isFull || this.#sendBufferBytes > 0) return;
     this.#isFull = false;
-    this.#terms.door.process.run(() => this.#connection.drained());
+    this.#options.listener.process.run(() => this.#connection.drained());
   }
 }

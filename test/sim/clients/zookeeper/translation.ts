@@ -17,7 +17,7 @@ import {
 } from '../../../support/zookeeper/asks.js';
 import type { WireReader } from '../../../support/zookeeper/wire.js';
 import type { RecordedRequest, RecordedResult } from '../../checkers/history.js';
-import type { Answered } from './client.js';
+import type { ZooKeeperResponse } from './client.js';
 
 const KINDS: readonly NodeKind[] = [
   'persistent',
@@ -33,7 +33,7 @@ const SEQUENTIAL: ReadonlySet<number> = new Set([2, 3, 6]);
 const NO_NODE = -101;
 const NO_WATCHER = -121;
 /** Error codes that are valid results of a read rather than failures. */
-const ANSWERS: ReadonlySet<number> = new Set([0, NO_NODE, NO_WATCHER]);
+const READ_RESULT_CODES: ReadonlySet<number> = new Set([0, NO_NODE, NO_WATCHER]);
 const CODES: Readonly<Record<number, RejectionCode>> = {
   [NO_NODE]: 'NO_NODE',
   [-103]: 'BAD_VERSION',
@@ -44,13 +44,13 @@ const CODES: Readonly<Record<number, RejectionCode>> = {
 /** Error code of the operations in a multi that follow the one that failed. */
 const NOT_TRIED = -2;
 const FAILED = -1;
-const NOTHING: Query = { type: 'several', queries: [] };
-const UNTOLD = {} as NodeStat;
+const EMPTY_QUERY: Query = { type: 'several', queries: [] };
+const UNKNOWN_STAT = {} as NodeStat;
 
 // ---- Requests ----
 
-export function askedOf(ask: ZkRequest): RecordedRequest {
-  switch (ask.op) {
+export function toRecordedRequest(request: ZkRequest): RecordedRequest {
+  switch (request.op) {
     case 'create':
     case 'create2':
     case 'createContainer':
@@ -59,26 +59,26 @@ export function askedOf(ask: ZkRequest): RecordedRequest {
     case 'setData':
       return {
         type: 'change',
-        body: operationOf(ask) as Exclude<TransactOperation, OfTransactions>,
+        body: toOperation(request) as Exclude<TransactOperation, TransactionOnlyOperation>,
       };
     case 'multi': {
-      const operations = ask.parts.map(operationOf);
+      const operations = request.parts.map(toOperation);
       return { type: 'change', body: { kind: 'transact', guards: [], operations } };
     }
     case 'closeSession':
       return { type: 'change', body: { kind: 'closeSession' } };
     case 'sync':
-      return { type: 'read', query: NOTHING, consistency: 'linearizable' };
+      return { type: 'read', query: EMPTY_QUERY, consistency: 'linearizable' };
     default:
-      return { type: 'read', query: queryOf(ask), consistency: 'session' };
+      return { type: 'read', query: toQuery(request), consistency: 'session' };
   }
 }
 
-type OfTransactions = Extract<TransactOperation, { readonly kind: 'check' | 'raise' }>;
+type TransactionOnlyOperation = Extract<TransactOperation, { readonly kind: 'check' | 'raise' }>;
 
-function queryOf(ask: ZkRequest): Query {
-  const { path = '' } = ask as { readonly path?: string };
-  switch (ask.op) {
+function toQuery(request: ZkRequest): Query {
+  const { path = '' } = request as { readonly path?: string };
+  switch (request.op) {
     case 'getData':
       return { type: 'get', path };
     case 'exists':
@@ -91,33 +91,33 @@ function queryOf(ask: ZkRequest): Query {
     case 'getEphemerals':
       return { type: 'owned', prefix: path };
     default:
-      return NOTHING;
+      return EMPTY_QUERY;
   }
 }
 
-function operationOf(change: ZkWrite): TransactOperation {
+function toOperation(change: ZkWrite): TransactOperation {
   const path = change.path!;
   switch (change.op) {
     case 'delete':
     case 'check':
       return { kind: change.op, path, version: change.version };
     case 'setData':
-      return { kind: 'set', path, data: bytesOf(change.data!), version: change.version };
+      return { kind: 'set', path, data: encodeText(change.data!), version: change.version };
     default:
-      return creationOf(change, path);
+      return toCreate(change, path);
   }
 }
 
 type Creation = Extract<ZkWrite, { readonly flags: number }>;
 
-function creationOf(change: Creation, path: string): Create {
+function toCreate(change: Creation, path: string): Create {
   const { data, flags } = change;
   const kind = { nodeKind: KINDS[flags]!, sequential: SEQUENTIAL.has(flags) };
   const ttlMs = change.op === 'createTtl' ? change.ttl : 0;
-  return { kind: 'create', path, data: bytesOf(data!), ...kind, ttlMs, acl: [] };
+  return { kind: 'create', path, data: encodeText(data!), ...kind, ttlMs, acl: [] };
 }
 
-function bytesOf(text: string): Uint8Array {
+function encodeText(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
@@ -127,77 +127,90 @@ function bytesOf(text: string): Uint8Array {
  * Converts a response to a recorded result. An undefined response means that the connection was
  * lost, so the outcome is unknown.
  */
-export function seenOf(ask: ZkRequest, answered: Answered | undefined): RecordedResult {
-  if (answered === undefined) return { type: 'failure', code: 'CLOSED', outcome: 'unknown' };
-  const { zxid: revision, code, body } = answered;
-  if (askedOf(ask).type === 'read') {
-    if (!ANSWERS.has(code)) return failed(code);
-    return { type: 'answer', answer: answerOf(ask, code === 0 ? body : undefined), revision };
+export function toRecordedResult(
+  request: ZkRequest,
+  response: ZooKeeperResponse | undefined,
+): RecordedResult {
+  if (response === undefined) return { type: 'failure', code: 'CLOSED', outcome: 'unknown' };
+  const { zxid: revision, code, body } = response;
+  if (toRecordedRequest(request).type === 'read') {
+    if (!READ_RESULT_CODES.has(code)) return toSessionFailure(code);
+    return {
+      type: 'answer',
+      answer: decodeReadResult(request, code === 0 ? body : undefined),
+      revision,
+    };
   }
-  const outcome = code === 0 ? outcomeOf(ask, body) : refusalOf(ask, code);
-  return outcome === undefined ? failed(code) : { type: 'outcome', outcome, revision };
+  const outcome = code === 0 ? decodeOutcome(request, body) : toRejection(request, code);
+  return outcome === undefined ? toSessionFailure(code) : { type: 'outcome', outcome, revision };
 }
 
 /**
  * Converts SESSIONEXPIRED (-112) and SESSIONMOVED (-118) to a failure. Throws on any other code.
  */
-function failed(code: number): RecordedResult {
+function toSessionFailure(code: number): RecordedResult {
   if (code !== -112 && code !== -118) throw new Error(`unexpected ZooKeeper error code ${code}`);
   return { type: 'failure', code: 'SESSION_EXPIRED', outcome: 'not-applied' };
 }
 
-function refusalOf(ask: ZkRequest | ZkWrite, code: number, position = 0): Outcome | undefined {
-  const isCreate = ask.op.startsWith('create');
-  const known = code === NO_NODE && isCreate ? 'NO_PARENT' : CODES[code];
-  return known && { type: 'refused', code: known, position, detail: '' };
+function toRejection(
+  request: ZkRequest | ZkWrite,
+  code: number,
+  position = 0,
+): Outcome | undefined {
+  const isCreate = request.op.startsWith('create');
+  const rejectionCode = code === NO_NODE && isCreate ? 'NO_PARENT' : CODES[code];
+  return rejectionCode && { type: 'refused', code: rejectionCode, position, detail: '' };
 }
 
-function outcomeOf(ask: ZkRequest, body: WireReader): Outcome | undefined {
-  if (ask.op === 'closeSession') return { type: 'done' };
-  return ask.op === 'multi' ? transactionOf(ask.parts, body) : resultOf(getOpcode(ask), body);
+function decodeOutcome(request: ZkRequest, body: WireReader): Outcome | undefined {
+  if (request.op === 'closeSession') return { type: 'done' };
+  return request.op === 'multi'
+    ? decodeTransaction(request.parts, body)
+    : decodeResult(getOpcode(request), body);
 }
 
-function resultOf(opcode: number, body: WireReader): TransactResult {
+function decodeResult(opcode: number, body: WireReader): TransactResult {
   switch (opcode) {
     case OPCODES.create:
-      return { type: 'created', path: body.text()!, stat: UNTOLD };
+      return { type: 'created', path: body.text()!, stat: UNKNOWN_STAT };
     case OPCODES.create2:
     case OPCODES.createContainer:
     case OPCODES.createTtl:
-      return { type: 'created', path: body.text()!, stat: statOf(body) };
+      return { type: 'created', path: body.text()!, stat: decodeStat(body) };
     case OPCODES.setData:
-      return { type: 'set', stat: statOf(body) };
+      return { type: 'set', stat: decodeStat(body) };
     default:
       return { type: opcode === OPCODES.check ? 'checked' : 'deleted' };
   }
 }
 
-function transactionOf(parts: readonly ZkWrite[], body: WireReader): Outcome | undefined {
+function decodeTransaction(parts: readonly ZkWrite[], body: WireReader): Outcome | undefined {
   const results: TransactResult[] = [];
   for (let i = 0; ; i++) {
     const [opcode, isEnd] = [body.int(), body.flag()];
     body.int();
     if (isEnd) return { type: 'transacted', results };
     if (opcode !== FAILED) {
-      results.push(resultOf(opcode, body));
+      results.push(decodeResult(opcode, body));
       continue;
     }
     const code = body.int();
-    if (code !== 0 && code !== NOT_TRIED) return refusalOf(parts[i]!, code, i);
+    if (code !== 0 && code !== NOT_TRIED) return toRejection(parts[i]!, code, i);
   }
 }
 
 /** Decodes the response to a read. `body` is undefined if the node does not exist. */
-function answerOf(ask: ZkRequest, body: WireReader | undefined): QueryResult {
-  switch (ask.op) {
+function decodeReadResult(request: ZkRequest, body: WireReader | undefined): QueryResult {
+  switch (request.op) {
     case 'getData':
-      return { type: 'node', node: body && nodeOf(ask.path!, body) };
+      return { type: 'node', node: body && decodeNode(request.path!, body) };
     case 'exists':
-      return { type: 'stat', stat: body && statOf(body) };
+      return { type: 'stat', stat: body && decodeStat(body) };
     case 'getChildren':
     case 'getChildren2': {
       const names = body?.list(() => body.text()!) ?? [];
-      const stat = ask.op === 'getChildren' ? UNTOLD : body && statOf(body);
+      const stat = request.op === 'getChildren' ? UNKNOWN_STAT : body && decodeStat(body);
       return { type: 'names', names: arrayToNameList(names), stat: body && stat };
     }
     case 'getAllChildrenNumber':
@@ -209,12 +222,12 @@ function answerOf(ask: ZkRequest, body: WireReader | undefined): QueryResult {
   }
 }
 
-function nodeOf(path: string, body: WireReader) {
+function decodeNode(path: string, body: WireReader) {
   const data = Uint8Array.from(body.buffer() ?? []);
-  return { path, data, stat: statOf(body) };
+  return { path, data, stat: decodeStat(body) };
 }
 
-function statOf(body: WireReader): NodeStat {
+function decodeStat(body: WireReader): NodeStat {
   const long = () => Number(body.long());
   const zxids = { createRevision: long(), modifyRevision: long() };
   const times = { createTime: long(), modifyTime: long() };

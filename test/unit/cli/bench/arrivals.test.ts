@@ -13,11 +13,11 @@ import {
 beforeEach(useVirtualTimers);
 
 test('schedules requests at a fixed rate and loses none when the load generator stalls', async () => {
-  const due: number[] = [];
+  const dueTimesMs: number[] = [];
   const startMs = virtualTime.nowMs();
   const startRequest = (dueMs: number): void => {
-    due.push(dueMs);
-    if (due.length === 10) vi.advanceTimersByTime(30);
+    dueTimesMs.push(dueMs);
+    if (dueTimesMs.length === 10) vi.advanceTimersByTime(30);
   };
   await advanceUntilSettled(
     scheduleRequests({
@@ -27,20 +27,25 @@ test('schedules requests at a fixed rate and loses none when the load generator 
       signal: new AbortController().signal,
     }),
   );
-  expect(due).toHaveLength(100);
-  for (const [i, dueMs] of due.entries()) expect(dueMs - due[0]!).toBeCloseTo(i, 6);
+  expect(dueTimesMs).toHaveLength(100);
+  for (const [i, dueMs] of dueTimesMs.entries()) expect(dueMs - dueTimesMs[0]!).toBeCloseTo(i, 6);
   // No request starts before its scheduled time.
   expect(virtualTime.nowMs() - startMs).toBeGreaterThanOrEqual(99);
 });
 
 test('starts no more requests after the signal is aborted', async () => {
-  const over = new AbortController();
-  let begun = 0;
+  const abortController = new AbortController();
+  let startedCount = 0;
   const startRequest = (): void => {
-    if (++begun === 3) over.abort();
+    if (++startedCount === 3) abortController.abort();
   };
   await advanceUntilSettled(
-    scheduleRequests({ perSecond: 100, durationMs: 60_000, startRequest, signal: over.signal }),
+    scheduleRequests({
+      perSecond: 100,
+      durationMs: 60_000,
+      startRequest,
+      signal: abortController.signal,
+    }),
   );
-  expect(begun).toBe(3);
+  expect(startedCount).toBe(3);
 });

@@ -17,14 +17,14 @@ describe('benchmark scenario parsing', () => {
     const program = await createProgram(['bench']);
     const bench = program.commands.find((command) => command.name() === 'bench')!;
     bench.configureOutput({ writeOut: (text) => (help += text) }).outputHelp();
-    const shown = /:\n((?: {2}[^\n]*\n)*? {2}services: .*?)\n\n/s.exec(help)![1]!;
-    expect(await parseScenario(shown.replace(/^ {2}/gm, ''))).toEqual(DEFAULT_SCENARIO);
+    const helpExample = /:\n((?: {2}[^\n]*\n)*? {2}services: .*?)\n\n/s.exec(help)![1]!;
+    expect(await parseScenario(helpExample.replace(/^ {2}/gm, ''))).toEqual(DEFAULT_SCENARIO);
     expect(await parseScenario('')).toEqual(DEFAULT_SCENARIO);
   });
 
   test('a partial scenario takes the defaults for omitted fields', async () => {
-    const stated = await parseScenario('services: 2\nmix:\n  crash: 1\n');
-    expect(stated).toEqual({ ...DEFAULT_SCENARIO, services: 2, mix: { crash: 1 } });
+    const partialScenario = await parseScenario('services: 2\nmix:\n  crash: 1\n');
+    expect(partialScenario).toEqual({ ...DEFAULT_SCENARIO, services: 2, mix: { crash: 1 } });
   });
 
   test.each([
@@ -46,9 +46,11 @@ describe('benchmark scenario parsing', () => {
 
 test('each operation occurs in its configured proportion over any range of requests', () => {
   const mix = { get: 3, set: 1, crash: 0.1, boot: 0 };
-  for (const from of [0, 12_345, 1e6]) {
-    const drawn = Array.from({ length: 4_100 }, (_, i) => pickOperation(mix, from + i));
-    const counts = OPERATION_NAMES.map((name) => drawn.filter((it) => it === name).length);
+  for (const startIndex of [0, 12_345, 1e6]) {
+    const operations = Array.from({ length: 4_100 }, (_, i) => pickOperation(mix, startIndex + i));
+    const counts = OPERATION_NAMES.map(
+      (name) => operations.filter((operation) => operation === name).length,
+    );
     const expected = {
       get: 3_000,
       set: 1_000,

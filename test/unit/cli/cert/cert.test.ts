@@ -15,8 +15,8 @@ import { redact } from '../../../support/redact.js';
 const { folder, dir, pathOf, textOf, cert } = setUpCertCommand();
 
 /** The error message of a command that must fail, without the temporary directory. */
-const failure = (...line: string[]): Promise<string> =>
-  cert(...line).then(
+const getFailureMessage = (...args: string[]): Promise<string> =>
+  cert(...args).then(
     () => expect.fail('expected a failure'),
     ({ message }: Error) => redact(message, { dir }),
   );
@@ -38,54 +38,63 @@ it('writes private keys readable only by the owner, in the PKCS#8 format that Ja
 });
 
 it('certificates include the X.509 extensions that strict TLS clients require', () => {
-  const describeOne = (name: string) =>
+  const listExtensions = (name: string) =>
     new X509Certificate(textOf(name)).extensions.map(({ type, critical }) => [type, critical]);
-  const [basic, usage, own, issuer] = ['2.5.29.19', '2.5.29.15', '2.5.29.14', '2.5.29.35'];
-  const [purposes, names] = ['2.5.29.37', '2.5.29.17'];
-  expect(describeOne('ca.crt')).toEqual([
-    [basic, true],
-    [usage, true],
-    [own, false],
+  const [basicConstraints, keyUsage, subjectKeyId, authorityKeyId] = [
+    '2.5.29.19',
+    '2.5.29.15',
+    '2.5.29.14',
+    '2.5.29.35',
+  ];
+  const [extendedKeyUsage, subjectAltNames] = ['2.5.29.37', '2.5.29.17'];
+  expect(listExtensions('ca.crt')).toEqual([
+    [basicConstraints, true],
+    [keyUsage, true],
+    [subjectKeyId, false],
   ]);
-  expect(describeOne('r1.crt')).toEqual([
-    [basic, true],
-    [usage, true],
-    [purposes, false],
-    [own, false],
-    [issuer, false],
-    [names, false],
+  expect(listExtensions('r1.crt')).toEqual([
+    [basicConstraints, true],
+    [keyUsage, true],
+    [extendedKeyUsage, false],
+    [subjectKeyId, false],
+    [authorityKeyId, false],
+    [subjectAltNames, false],
   ]);
 });
 
 it('refuses to overwrite existing certificate files and leaves no partial output', async () => {
-  const before = ['ca.crt', 'ca.key', 'r1.crt', 'r1.key'].map(textOf);
-  expect(await failure('init')).toMatchInlineSnapshot(`"<dir>/ca.key already exists"`);
-  expect(await failure('member', 'r1')).toMatchInlineSnapshot(`"<dir>/r1.key already exists"`);
-  expect(await failure('member', 'ca', '--renew')).toMatchInlineSnapshot(
+  const originalContent = ['ca.crt', 'ca.key', 'r1.crt', 'r1.key'].map(textOf);
+  expect(await getFailureMessage('init')).toMatchInlineSnapshot(`"<dir>/ca.key already exists"`);
+  expect(await getFailureMessage('member', 'r1')).toMatchInlineSnapshot(
+    `"<dir>/r1.key already exists"`,
+  );
+  expect(await getFailureMessage('member', 'ca', '--renew')).toMatchInlineSnapshot(
     `"<dir>/ca.crt is not of rollcall://demo/member/ca"`,
   );
-  expect(await failure('member', 'ca', '--renew', '--host', 'a')).toMatchInlineSnapshot(
+  expect(await getFailureMessage('member', 'ca', '--renew', '--host', 'a')).toMatchInlineSnapshot(
     `"<dir>/ca.crt is not of rollcall://demo/member/ca"`,
   );
   folder.write('certs/r5.crt', 'mine');
-  expect(await failure('member', 'r5')).toMatchInlineSnapshot(`"<dir>/r5.crt already exists"`);
+  expect(await getFailureMessage('member', 'r5')).toMatchInlineSnapshot(
+    `"<dir>/r5.crt already exists"`,
+  );
   expect(() => statSync(pathOf('r5.key'))).toThrow('ENOENT');
-  expect(['ca.crt', 'ca.key', 'r1.crt', 'r1.key'].map(textOf)).toEqual(before);
+  expect(['ca.crt', 'ca.key', 'r1.crt', 'r1.key'].map(textOf)).toEqual(originalContent);
 });
 
 it('--renew keeps the host names of the existing certificate', async () => {
-  const before = textOf('r1.crt');
+  const originalContent = textOf('r1.crt');
   chmodSync(pathOf('r1.key'), 0o640);
   await cert('member', 'r1', '--renew');
-  expect(textOf('r1.crt')).not.toBe(before);
+  expect(textOf('r1.crt')).not.toBe(originalContent);
   expect(statSync(pathOf('r1.key')).mode & 0o777, 'group read permission is preserved').toBe(0o640);
   chmodSync(pathOf('r1.key'), 0o644);
   await cert('member', 'r1', '--renew');
   expect(statSync(pathOf('r1.key')).mode & 0o777, 'world read permission is removed').toBe(0o640);
-  const shown = await cert('show', pathOf('r1.crt'));
-  expect(shown.match(/^member .*/m)?.[0]).toMatchInlineSnapshot(`"member    r1 of cluster demo"`);
-  expect(shown).toMatch(/^names +DNS:localhost, .*DNS:r1\.example, IP Address:10\.0\.0\.1, /m);
-  expect(shown.match(/^problems .*/m)?.[0]).toMatchInlineSnapshot(`"problems  none"`);
+  const output = await cert('show', pathOf('r1.crt'));
+  expect(output.match(/^member .*/m)?.[0]).toMatchInlineSnapshot(`"member    r1 of cluster demo"`);
+  expect(output).toMatch(/^names +DNS:localhost, .*DNS:r1\.example, IP Address:10\.0\.0\.1, /m);
+  expect(output.match(/^problems .*/m)?.[0]).toMatchInlineSnapshot(`"problems  none"`);
 });
 
 it('creates a certificate shared by all members only when --any is given explicitly', async () => {
@@ -116,8 +125,8 @@ it.each([
   [['member', 'r2', '--days', '0']],
   [['member', 'r2', '--days', '99999']],
   [['show', 'package.json']],
-])('rejects the invalid cert arguments %j', async (line) => {
-  expect(await failure(...line)).toMatchSnapshot();
+])('rejects the invalid cert arguments %j', async (args) => {
+  expect(await getFailureMessage(...args)).toMatchSnapshot();
 });
 
 it('a member certificate never expires later than its CA', async () => {

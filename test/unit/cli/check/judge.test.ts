@@ -6,9 +6,9 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { HealthStateTracker } from '../../../../src/cli/check/runner.js';
 
-function statesOf(answers: string, thresholds = { rise: 2, fall: 3 }): string[] {
-  const judge = new HealthStateTracker(thresholds);
-  return [...answers].map((answer) => judge.report(answer === '+'));
+function runChecks(results: string, thresholds = { rise: 2, fall: 3 }): string[] {
+  const tracker = new HealthStateTracker(thresholds);
+  return [...results].map((result) => tracker.report(result === '+'));
 }
 
 it.each([
@@ -17,33 +17,39 @@ it.each([
   ['+-++', ['STARTING', 'STARTING', 'STARTING', 'UP'], 'successes must be consecutive'],
   ['-----', Array(5).fill('STARTING'), 'stays STARTING if it never succeeds'],
   ['++---', ['STARTING', 'UP', 'UP', 'UP', 'DOWN'], 'DOWN after three failures'],
-  ['++--+--', ['STARTING', 'UP', 'UP', 'UP', 'UP', 'UP', 'UP'], 'a success resets the failure count'],
+  [
+    '++--+--',
+    ['STARTING', 'UP', 'UP', 'UP', 'UP', 'UP', 'UP'],
+    'a success resets the failure count',
+  ],
   ['+---', ['STARTING', 'STARTING', 'STARTING', 'DOWN'], 'can go DOWN after a single success'],
   ['++---++', ['STARTING', 'UP', 'UP', 'UP', 'DOWN', 'DOWN', 'UP'], 'recovers from DOWN'],
-])('health check results %s produce the states %j (%s)', (answers, states) => {
-  expect(statesOf(answers)).toEqual(states);
+])('health check results %s produce the states %j (%s)', (results, states) => {
+  expect(runChecks(results)).toEqual(states);
 });
 
 it('the state changes to UP only after `rise` consecutive successes, and to DOWN only after `fall` consecutive failures', () => {
-  const answers = fc.array(fc.boolean(), { maxLength: 60 });
+  const results = fc.array(fc.boolean(), { maxLength: 60 });
   const thresholds = fc.record({
     rise: fc.integer({ min: 1, max: 4 }),
     fall: fc.integer({ min: 1, max: 4 }),
   });
   fc.assert(
-    fc.property(answers, thresholds, (list, { rise, fall }) => {
-      const judge = new HealthStateTracker({ rise, fall });
-      let before = judge.state;
-      for (const [i, isWell] of list.entries()) {
-        const state = judge.report(isWell);
-        const wanted = isWell ? rise : fall;
-        const lately = list.slice(Math.max(0, i + 1 - wanted), i + 1);
-        const isDue = lately.length === wanted && lately.every((each) => each === isWell);
-        const isFirst = !list.slice(0, i + 1).includes(true);
-        if (state !== before) expect(state).toBe(isWell ? 'UP' : 'DOWN');
-        if (isDue && !isFirst) expect(state).toBe(isWell ? 'UP' : 'DOWN');
-        if (!isDue || isFirst) expect(state).toBe(before);
-        before = state;
+    fc.property(results, thresholds, (list, { rise, fall }) => {
+      const tracker = new HealthStateTracker({ rise, fall });
+      let previousState = tracker.state;
+      for (const [i, isHealthy] of list.entries()) {
+        const state = tracker.report(isHealthy);
+        const threshold = isHealthy ? rise : fall;
+        const recentResults = list.slice(Math.max(0, i + 1 - threshold), i + 1);
+        const thresholdReached =
+          recentResults.length === threshold &&
+          recentResults.every((result) => result === isHealthy);
+        const neverSucceeded = !list.slice(0, i + 1).includes(true);
+        if (state !== previousState) expect(state).toBe(isHealthy ? 'UP' : 'DOWN');
+        if (thresholdReached && !neverSucceeded) expect(state).toBe(isHealthy ? 'UP' : 'DOWN');
+        if (!thresholdReached || neverSucceeded) expect(state).toBe(previousState);
+        previousState = state;
       }
     }),
   );

@@ -6,7 +6,7 @@ import { createProgram } from '../../../../src/cli/program.js';
 const program = await createProgram([]);
 
 /** Returns the completion for pressing Tab at the end of `line`. */
-function at(line: string) {
+function completeLine(line: string) {
   const { endpoints, prefix, word, candidates, ...rest } = resolveCompletion(
     program,
     line.split(' '),
@@ -23,13 +23,13 @@ it('completes command names with their descriptions and omits hidden commands', 
 });
 
 it('completes the subcommands of a command', () => {
-  expect(at('tree ').values).toEqual(expect.arrayContaining(['ls', 'get', 'rm']));
+  expect(completeLine('tree ').values).toEqual(expect.arrayContaining(['ls', 'get', 'rm']));
 });
 
 it('completes command options and global options by their long names', () => {
-  const { values } = at('wait web --');
+  const { values } = completeLine('wait web --');
   expect(values).toEqual(expect.arrayContaining(['--min', '--until', '--timeout', '--endpoints']));
-  expect(at('serve -').values).not.toContain('--exit-with-parent');
+  expect(completeLine('serve -').values).not.toContain('--exit-with-parent');
 });
 
 it.each([
@@ -46,8 +46,8 @@ it.each([
   ['--endpoints ', { live: 'members' }],
   ['instances --endpoints h:1 ', { live: 'services', endpoints: 'h:1' }],
   ['--endpoints=h:1 instances ', { live: 'services', endpoints: 'h:1' }],
-])('completing %j fetches candidates from the cluster: %j', (line, place) => {
-  expect(at(line)).toMatchObject(place);
+])('completing %j fetches candidates from the cluster: %j', (line, completion) => {
+  expect(completeLine(line)).toMatchObject(completion);
 });
 
 it.each([
@@ -59,29 +59,29 @@ it.each([
     ['p2c', 'p2c-ewma', 'round-robin', 'weighted-round-robin', 'random', 'ring-hash', 'rendezvous'],
   ],
 ])('completing %j offers %j', (line, values) => {
-  expect(at(line).values).toEqual(values);
+  expect(completeLine(line).values).toEqual(values);
 });
 
 it('completes the value in --option=value and keeps the "--option=" prefix', () => {
-  const place = at('instances --output=js');
-  expect(place).toMatchObject({ before: '--output=', word: 'js' });
-  expect(place.values).toContain('json');
+  const completion = completeLine('instances --output=js');
+  expect(completion).toMatchObject({ before: '--output=', word: 'js' });
+  expect(completion.values).toContain('json');
 });
 
 it('completion does not count the value of an option as a positional argument', () => {
-  expect(at('wait --min 3 ')).toMatchObject({ live: 'services' });
-  expect(at('wait --min 3 web ')).toMatchObject({ values: [] });
-  expect(at('wait --min 3 web ').live).toBeUndefined();
+  expect(completeLine('wait --min 3 ')).toMatchObject({ live: 'services' });
+  expect(completeLine('wait --min 3 web ')).toMatchObject({ values: [] });
+  expect(completeLine('wait --min 3 web ').live).toBeUndefined();
 });
 
 it('completion does not expect a value after a boolean flag', () => {
-  expect(at('watch --each ')).toMatchObject({ live: 'services' });
-  expect(at('watch web --exec --')).toMatchObject({ word: '--' });
+  expect(completeLine('watch --each ')).toMatchObject({ live: 'services' });
+  expect(completeLine('watch web --exec --')).toMatchObject({ word: '--' });
 });
 
 it.each(['dev --data-dir ', 'register web -- ', 'register web -- node --', 'watch web --exec '])(
   'leaves the completion of %j to the shell',
   (line) => {
-    expect(at(line)).toMatchObject({ useShellDefault: true, values: [] });
+    expect(completeLine(line)).toMatchObject({ useShellDefault: true, values: [] });
   },
 );

@@ -5,7 +5,7 @@ import {
   type ScreenState,
 } from '../../../../src/cli/demo/screen.js';
 
-const PICTURE: ScreenState = {
+const DEMO_STATUS: ScreenState = {
   members: [
     { name: 'r1', role: 'follower', term: 2, applied: 118, pid: 48211 },
     { name: 'r2', role: 'leader', term: 2, applied: 118, pid: 48213 },
@@ -21,7 +21,7 @@ const PICTURE: ScreenState = {
  * Creates a screen on a fake terminal of the given height (or on a non-TTY) and records what is
  * written to it.
  */
-function record(terminal: { rows: number } | undefined) {
+function createRecordingScreen(terminal: { rows: number } | undefined) {
   const written: string[] = [];
   const out = {
     isTTY: terminal !== undefined,
@@ -33,7 +33,7 @@ function record(terminal: { rows: number } | undefined) {
 }
 
 test('the demo status table shows members and servers side by side, with as many rows as the longer list', () => {
-  const lines = renderStateTable(PICTURE).map((line) => line.replace(/ +/g, ' ').trim());
+  const lines = renderStateTable(DEMO_STATUS).map((line) => line.replace(/ +/g, ' ').trim());
   expect(lines).toEqual([
     'MEMBER ROLE TERM APPLIED PID INSTANCE STATE REQ/S OK FAILED',
     'r1 follower 2 118 48211 web/red UP 50 1204 0',
@@ -43,26 +43,26 @@ test('the demo status table shows members and servers side by side, with as many
 });
 
 test('without a TTY, the demo prints one plain line per event and no status table', () => {
-  const { written, screen } = record(undefined);
+  const { written, screen } = createRecordingScreen(undefined);
   screen.print('ready');
-  screen.draw(PICTURE);
+  screen.draw(DEMO_STATUS);
   screen.event('12:04:09 join');
   screen.close();
   expect(written).toEqual(['ready\n', '12:04:09 join\n']);
 });
 
 test('a redraw of the demo screen erases only the previous frame, not the output above it', () => {
-  const { written, screen } = record({ rows: 50 });
-  screen.draw(PICTURE);
+  const { written, screen } = createRecordingScreen({ rows: 50 });
+  screen.draw(DEMO_STATUS);
   const lines = written.at(-1)!.split('\n').length - 1;
-  screen.draw(PICTURE);
+  screen.draw(DEMO_STATUS);
   expect(written.at(-2)).toBe(`\x1b[${lines}A\r\x1b[J`);
 });
 
 test('a short terminal shows fewer events, so that the demo screen never scrolls', () => {
-  const { written, screen } = record({ rows: 18 });
+  const { written, screen } = createRecordingScreen({ rows: 18 });
   for (let i = 0; i < 20; i++) screen.event(`event ${i}`);
-  screen.draw(PICTURE);
+  screen.draw(DEMO_STATUS);
   const lines = written.at(-1)!.split('\n').length - 1;
   expect(lines).toBeLessThan(18);
   expect(written.at(-1)).toContain('event 19');
@@ -70,7 +70,7 @@ test('a short terminal shows fewer events, so that the demo screen never scrolls
 });
 
 test('closing the demo screen shows the cursor again', () => {
-  const { written, screen } = record({ rows: 50 });
+  const { written, screen } = createRecordingScreen({ rows: 50 });
   screen.close();
   expect(written.at(-1)).toBe('\x1b[?25h');
 });

@@ -15,7 +15,7 @@ import { makeServiceSummary } from '../../../support/summary.js';
 const GIB = 1024 ** 3;
 const NOW = Date.parse('2026-12-22T12:00:00Z');
 
-const WELL: MemberDiagnostics = {
+const HEALTHY_DIAGNOSTICS: MemberDiagnostics = {
   runtime: 'Node.js 24.0.0',
   system: 'Linux 6.1 x64',
   files: { open: 100, max: 65_536, connectionsMax: 20_000 },
@@ -32,7 +32,7 @@ const WELL: MemberDiagnostics = {
   certificateError: '',
 };
 
-type Change = {
+type DiagnosticsOverrides = {
   readonly [Part in keyof MemberDiagnostics]?: Partial<MemberDiagnostics[Part]> | string;
 };
 
@@ -41,17 +41,21 @@ type Change = {
  * diagnostics and `view` changes its self-reported status. A `view` of null makes the member
  * unreachable.
  */
-function member(name: string, change: Change = {}, view: object | null = {}): DiagnosedMember {
+function member(
+  name: string,
+  overrides: DiagnosticsOverrides = {},
+  view: object | null = {},
+): DiagnosedMember {
   const examination = Object.fromEntries(
-    Object.entries(WELL).map(([part, value]) => {
-      const other = change[part as keyof MemberDiagnostics];
-      const isPart = typeof other === 'object' && !Array.isArray(other);
-      return [part, isPart ? { ...(value as object), ...other } : (other ?? value)];
+    Object.entries(HEALTHY_DIAGNOSTICS).map(([part, value]) => {
+      const override = overrides[part as keyof MemberDiagnostics];
+      const isNestedObject = typeof override === 'object' && !Array.isArray(override);
+      return [part, isNestedObject ? { ...(value as object), ...override } : (override ?? value)];
     }),
   ) as unknown as MemberDiagnostics;
   const peers = { peerAddress: `${name}:8656`, configuredAddress: `${name}:8656` };
   const builds = { version: '0.1.0', maxSupportedVersion: 8 };
-  const shown = {
+  const memberView = {
     name,
     leader: 'r1',
     hasQuorum: true,
@@ -70,32 +74,35 @@ function member(name: string, change: Change = {}, view: object | null = {}): Di
     },
     reportedBy: 'r1',
     fromHere: view === null ? 'no answer' : 'yes',
-    view: view === null ? undefined : shown,
+    view: view === null ? undefined : memberView,
     examination: view === null ? undefined : examination,
     unexamined: view === null ? 'r1 does not hear it' : '',
     clock: view === null ? undefined : { aheadMs: 2, withinMs: 1 },
   } as unknown as DiagnosedMember;
 }
 
-function facts(third: DiagnosedMember, more: Partial<ClusterDiagnostics> = {}): ClusterDiagnostics {
-  const members = [member('r1'), member('r2'), third];
+function clusterStatus(
+  thirdMember: DiagnosedMember,
+  overrides: Partial<ClusterDiagnostics> = {},
+): ClusterDiagnostics {
+  const members = [member('r1'), member('r2'), thirdMember];
   const status = { ...members[0]!.view!, clusterVersion: 8, autoUpgrade: false, targetVoters: 3 };
-  return { status, members, unhealthy: [], now: NOW, ...more };
+  return { status, members, unhealthy: [], now: NOW, ...overrides };
 }
 
 /** Returns the findings, each formatted as "level check subject: message", and their hints. */
-function found(...given: Parameters<typeof facts>) {
-  const all = runAllChecks(facts(...given));
+function collectFindings(...args: Parameters<typeof clusterStatus>) {
+  const findings = runAllChecks(clusterStatus(...args));
   return {
-    lines: all.map(({ level, check, who, what }) => `${level} ${check} ${who}: ${what}`),
-    remedies: all.map(({ hint }) => hint),
+    lines: findings.map(({ level, check, who, what }) => `${level} ${check} ${who}: ${what}`),
+    hints: findings.map(({ hint }) => hint),
   };
 }
 
 it('reports no findings for a healthy cluster and lists the checks that passed', () => {
-  const well = facts(member('r3'));
-  expect(runAllChecks(well)).toEqual([]);
-  expect(formatReport(well, [], (text) => text)).toMatchInlineSnapshot(`
+  const healthyCluster = clusterStatus(member('r3'));
+  expect(runAllChecks(healthyCluster)).toEqual([]);
+  expect(formatReport(healthyCluster, [], (text) => text)).toMatchInlineSnapshot(`
     [
       "ok       quorum, members, services, ports, disk, files, memory, load, clocks, versions, certificates, access",
       "3 members examined: 0 findings",
@@ -104,7 +111,7 @@ it('reports no findings for a healthy cluster and lists the checks that passed',
 });
 
 describe('doctor findings for a single member', () => {
-  const way = { member: 'r2', address: 'r2:8656', ms: 1, error: 'ECONNREFUSED' };
+  const failedProbe = { member: 'r2', address: 'r2:8656', ms: 1, error: 'ECONNREFUSED' };
   const day = 86_400_000;
   const rows: [string, DiagnosedMember][] = [
     ['a slow disk', member('r3', { disk: { writesMs: [18, 22, 60] } })],
@@ -122,11 +129,11 @@ describe('doctor findings for a single member', () => {
     ['event loop lag', member('r3', { load: { eventLoopLagMs: 400 } })],
     [
       'an unreachable peer port',
-      member('r3', { peerProbes: [{ ...way, port: 'peer' }] as never }),
+      member('r3', { peerProbes: [{ ...failedProbe, port: 'peer' }] as never }),
     ],
     [
       'an unreachable client port',
-      member('r3', { peerProbes: [{ ...way, port: 'client' }] as never }),
+      member('r3', { peerProbes: [{ ...failedProbe, port: 'client' }] as never }),
     ],
     ['clock skew', { ...member('r3'), clock: { aheadMs: -60_000, withinMs: 2 } }],
     ['an old build', member('r3', {}, { version: '0.0.9' })],
@@ -142,24 +149,24 @@ describe('doctor findings for a single member', () => {
     ],
   ];
 
-  it.each(rows)('reports one finding with a hint for %s', (_, third) => {
-    const { lines, remedies } = found(third);
+  it.each(rows)('reports one finding with a hint for %s', (_, thirdMember) => {
+    const { lines, hints } = collectFindings(thirdMember);
     expect(lines).toHaveLength(1);
-    expect({ line: lines[0], hint: remedies[0] }).toMatchSnapshot();
+    expect({ line: lines[0], hint: hints[0] }).toMatchSnapshot();
   });
 });
 
 it('reports one finding, and no machine check as ok, when diagnostics are denied on all members', () => {
-  const refused = { examination: undefined, unexamined: 'not permitted' };
-  const members = ['r1', 'r2', 'r3'].map((name) => ({ ...member(name), ...refused }));
-  const all = { ...facts(members[2]!), members };
-  const findings = runAllChecks(all);
+  const deniedDiagnostics = { examination: undefined, unexamined: 'not permitted' };
+  const members = ['r1', 'r2', 'r3'].map((name) => ({ ...member(name), ...deniedDiagnostics }));
+  const cluster = { ...clusterStatus(members[2]!), members };
+  const findings = runAllChecks(cluster);
   expect(findings.map(({ who, what }) => `${who}: ${what}`)).toMatchInlineSnapshot(`
     [
       ": no machine could be diagnosed: not permitted",
     ]
   `);
-  expect(formatReport(all, findings, (text) => text).slice(-2)).toMatchInlineSnapshot(`
+  expect(formatReport(cluster, findings, (text) => text).slice(-2)).toMatchInlineSnapshot(`
     [
       "ok       quorum, services, clocks, versions, certificates, access",
       "0 of 3 members examined, without r1, r2, r3: 1 finding",
@@ -168,48 +175,58 @@ it('reports one finding, and no machine check as ok, when diagnostics are denied
 });
 
 it('warns about a member that accepts unauthenticated peers when access control is enforced', () => {
-  const third = member('r3', {}, { accessMode: 'enforce' });
-  const of = (peerAuth: string, accessMode: string) => {
-    const members = [member('r1'), member('r2'), third].map((one) => ({
-      ...one,
-      member: { ...one.member, peerAuth: one === third ? peerAuth : 'required' },
+  const thirdMember = member('r3', {}, { accessMode: 'enforce' });
+  const findingsFor = (peerAuth: string, accessMode: string) => {
+    const members = [member('r1'), member('r2'), thirdMember].map((entry) => ({
+      ...entry,
+      member: { ...entry.member, peerAuth: entry === thirdMember ? peerAuth : 'required' },
     }));
-    const { status } = facts(third);
-    return runAllChecks({ ...facts(third), status: { ...status, accessMode }, members });
+    const { status } = clusterStatus(thirdMember);
+    return runAllChecks({
+      ...clusterStatus(thirdMember),
+      status: { ...status, accessMode },
+      members,
+    });
   };
-  expect(of('required', 'enforce')).toEqual([]);
-  expect(of('none', 'open')).toEqual([]);
-  for (const proof of ['none', 'accepted'])
-    expect(of(proof, 'enforce')).toMatchObject([{ check: 'access', level: 'warning', who: 'r3' }]);
+  expect(findingsFor('required', 'enforce')).toEqual([]);
+  expect(findingsFor('none', 'open')).toEqual([]);
+  for (const peerAuthMode of ['none', 'accepted'])
+    expect(findingsFor(peerAuthMode, 'enforce')).toMatchObject([
+      { check: 'access', level: 'warning', who: 'r3' },
+    ]);
 });
 
 it('reports an unreachable member as broken, with a warning about the quorum', () => {
-  const { lines, remedies } = found(member('r3', {}, null));
+  const { lines, hints } = collectFindings(member('r3', {}, null));
   expect(lines).toMatchInlineSnapshot(`
     [
       "broken members r3: is not responding to r1",
       "warning quorum : one more failure stops writes",
     ]
   `);
-  expect(remedies[0]).toMatchInlineSnapshot(
+  expect(hints[0]).toMatchInlineSnapshot(
     `"check its log and restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join"`,
   );
 });
 
 it('reports a reachable member without diagnostics as a warning, and excludes it from the checks marked ok', () => {
-  const third = member('r3', {}, null);
-  const heard = { ...third, member: { ...third.member, role: 'follower' } };
-  const { lines, remedies } = found(heard);
+  const thirdMember = member('r3', {}, null);
+  const reachableMember = { ...thirdMember, member: { ...thirdMember.member, role: 'follower' } };
+  const { lines, hints } = collectFindings(reachableMember);
   expect(lines).toMatchInlineSnapshot(`
     [
       "warning members r3: its machine could not be diagnosed: r1 does not hear it",
     ]
   `);
-  expect(remedies[0]).toMatchInlineSnapshot(
+  expect(hints[0]).toMatchInlineSnapshot(
     `"try again; if that fails, upgrade the member if it is older than this CLI, or use a role with the "operate" permission"`,
   );
   expect(
-    formatReport(facts(heard), runAllChecks(facts(heard)), (text) => text).slice(-3),
+    formatReport(
+      clusterStatus(reachableMember),
+      runAllChecks(clusterStatus(reachableMember)),
+      (text) => text,
+    ).slice(-3),
   ).toMatchInlineSnapshot(`
     [
       "ok       quorum, services, versions, access",
@@ -220,33 +237,51 @@ it('reports a reachable member without diagnostics as a warning, and excludes it
 });
 
 it('without quorum, reports only the lost quorum and unreachable members, and marks no skipped check as ok', () => {
-  const alone = member('r1', {}, { leader: undefined, hasQuorum: false });
-  const gone = ['r2', 'r3'].map((name) => member(name, {}, null));
-  const status = { ...alone.view!, clusterVersion: 8, autoUpgrade: false, targetVoters: 3 };
-  const lost: ClusterDiagnostics = {
+  const leaderlessMember = member('r1', {}, { leader: undefined, hasQuorum: false });
+  const unreachableMembers = ['r2', 'r3'].map((name) => member(name, {}, null));
+  const status = {
+    ...leaderlessMember.view!,
+    clusterVersion: 8,
+    autoUpgrade: false,
+    targetVoters: 3,
+  };
+  const clusterWithoutQuorum: ClusterDiagnostics = {
     status,
-    members: [alone, ...gone],
+    members: [leaderlessMember, ...unreachableMembers],
     unhealthy: undefined,
     now: NOW,
   };
-  const findings = runAllChecks(lost);
+  const findings = runAllChecks(clusterWithoutQuorum);
   expect(findings.map(({ check, who }) => `${check} ${who}`)).toEqual([
     'quorum ',
     'members r2',
     'members r3',
   ]);
-  expect(formatReport(lost, findings, (text) => text).join()).not.toContain('services');
+  expect(formatReport(clusterWithoutQuorum, findings, (text) => text).join()).not.toContain(
+    'services',
+  );
 });
 
 it('does not report clock skew that is within the measurement error caused by slow responses', () => {
-  const late = (name: string) => ({ ...member(name), clock: { aheadMs: 600, withinMs: 700 } });
-  const third = { ...member('r3'), clock: { aheadMs: 0, withinMs: 1 } };
-  expect(runAllChecks({ ...facts(third), members: [late('r1'), late('r2'), third] })).toEqual([]);
+  const slowMember = (name: string) => ({
+    ...member(name),
+    clock: { aheadMs: 600, withinMs: 700 },
+  });
+  const thirdMember = { ...member('r3'), clock: { aheadMs: 0, withinMs: 1 } };
+  expect(
+    runAllChecks({
+      ...clusterStatus(thirdMember),
+      members: [slowMember('r1'), slowMember('r2'), thirdMember],
+    }),
+  ).toEqual([]);
 });
 
 it('reports a service that is down as broken, and a degraded service as a warning', () => {
-  const of = (service: string, up: number) => makeServiceSummary({ service, expected: 10, up });
-  const { lines } = found(member('r3'), { unhealthy: [of('web', 1), of('api', 0)] });
+  const serviceSummary = (service: string, up: number) =>
+    makeServiceSummary({ service, expected: 10, up });
+  const { lines } = collectFindings(member('r3'), {
+    unhealthy: [serviceSummary('web', 1), serviceSummary('api', 0)],
+  });
   expect(lines).toMatchInlineSnapshot(`
     [
       "broken services api: down, no instance is UP (0 of 10 UP)",
@@ -257,11 +292,11 @@ it('reports a service that is down as broken, and a degraded service as a warnin
 
 it('warns about a service with suspect instances and suggests how to deregister them', () => {
   const web = makeServiceSummary({ service: 'web', expected: 0, up: 6, suspect: 4 });
-  const { lines, remedies } = found(member('r3'), { unhealthy: [web] });
+  const { lines, hints } = collectFindings(member('r3'), { unhealthy: [web] });
   expect(lines).toMatchInlineSnapshot(`
     [
       "warning services web: degraded, suspects are served (6 UP, 4 SUSPECT)",
     ]
   `);
-  expect(remedies[0]).toContain('rollcall deregister web --suspects');
+  expect(hints[0]).toContain('rollcall deregister web --suspects');
 });

@@ -18,7 +18,7 @@ import {
 import { asRevision } from '../../../../src/model/ids.js';
 import { NOW } from '../why/departures.js';
 
-const CROWD: BulkChangeEvent = {
+const BULK_LOSS: BulkChangeEvent = {
   type: 'lost',
   time: NOW,
   until: NOW + 8_000,
@@ -37,11 +37,15 @@ const CROWD: BulkChangeEvent = {
   isPartial: false,
 };
 
-const leads = (leader: string, term: number, time: number, leaderlessMs = 0): LeaderEvent => {
+const leaderEvent = (leader: string, term: number, time: number, leaderlessMs = 0): LeaderEvent => {
   return { type: 'leader', time, term, leader, leaderlessMs };
 };
 
-const seenBy = (member: string, since: number, ...events: MemberEvents['events']): MemberEvents => {
+const memberEvents = (
+  member: string,
+  since: number,
+  ...events: MemberEvents['events']
+): MemberEvents => {
   return { member, since, events };
 };
 
@@ -50,41 +54,61 @@ const past = (...members: MemberEvents[]) =>
 
 describe('merging the events of several members', () => {
   it('a bulk change seen by several members is reported once, from the member that saw all of it', () => {
-    const rest = { ...CROWD, time: NOW + 5_000, count: 80, sample: 80 };
-    expect(past(seenBy('r1', 0, CROWD), seenBy('r2', 0, CROWD), seenBy('r3', 0, rest))).toEqual([
-      CROWD,
-    ]);
+    const partialEvent = { ...BULK_LOSS, time: NOW + 5_000, count: 80, sample: 80 };
+    expect(
+      past(
+        memberEvents('r1', 0, BULK_LOSS),
+        memberEvents('r2', 0, BULK_LOSS),
+        memberEvents('r3', 0, partialEvent),
+      ),
+    ).toEqual([BULK_LOSS]);
   });
 
   it('two bulk changes that one member saw separately stay separate after merging', () => {
-    const next = { ...CROWD, time: NOW + 60_000, until: NOW + 61_000 };
-    expect(past(seenBy('r1', 0, CROWD, next), seenBy('r2', 0, CROWD, next))).toHaveLength(2);
+    const laterEvent = { ...BULK_LOSS, time: NOW + 60_000, until: NOW + 61_000 };
+    expect(
+      past(
+        memberEvents('r1', 0, BULK_LOSS, laterEvent),
+        memberEvents('r2', 0, BULK_LOSS, laterEvent),
+      ),
+    ).toHaveLength(2);
   });
 
   it('a leader change gets the time of the first member that observed it', () => {
-    const first = leads('r2', 8, NOW, 620);
-    const late = leads('r2', 8, NOW + 9_000);
-    expect(past(seenBy('r3', 0, late), seenBy('r1', 0, first))).toEqual([first]);
+    const first = leaderEvent('r2', 8, NOW, 620);
+    const lateObservation = leaderEvent('r2', 8, NOW + 9_000);
+    expect(past(memberEvents('r3', 0, lateObservation), memberEvents('r1', 0, first))).toEqual([
+      first,
+    ]);
   });
 
   it('reports no leader change when a starting member merely discovers the existing leader', () => {
-    const found = leads('r2', 8, NOW);
-    const started = seenBy('r3', NOW - 1_000, found);
+    const observedAtStart = leaderEvent('r2', 8, NOW);
+    const restartedMember = memberEvents('r3', NOW - 1_000, observedAtStart);
     expect(
-      past(seenBy('r1', 0), seenBy('r2', 0), started).map(describeEvent),
+      past(memberEvents('r1', 0), memberEvents('r2', 0), restartedMember).map(describeEvent),
     ).toMatchInlineSnapshot(`
       [
         "r3 started",
       ]
     `);
-    expect(past(seenBy('r1', 0, found), seenBy('r2', 0), started)).toContainEqual(found);
-    expect(past(started)).toContainEqual(found);
+    expect(
+      past(memberEvents('r1', 0, observedAtStart), memberEvents('r2', 0), restartedMember),
+    ).toContainEqual(observedAtStart);
+    expect(past(restartedMember)).toContainEqual(observedAtStart);
   });
 
   it('takes the leaderless duration from the member that was not paused', () => {
-    const awake = seenBy('r3', 0, leads('', 3, NOW - 14_000), leads('r3', 4, NOW + 20, 14_020));
-    const asleep = ['r1', 'r2'].map((name) => seenBy(name, 0, leads('r3', 4, NOW, 9)));
-    expect(past(...asleep, awake).map(describeEvent)).toMatchInlineSnapshot(`
+    const runningMember = memberEvents(
+      'r3',
+      0,
+      leaderEvent('', 3, NOW - 14_000),
+      leaderEvent('r3', 4, NOW + 20, 14_020),
+    );
+    const pausedMembers = ['r1', 'r2'].map((name) =>
+      memberEvents(name, 0, leaderEvent('r3', 4, NOW, 9)),
+    );
+    expect(past(...pausedMembers, runningMember).map(describeEvent)).toMatchInlineSnapshot(`
       [
         "r3 leads, term 4, after 14s without a leader",
       ]
@@ -93,11 +117,17 @@ describe('merging the events of several members', () => {
 
   it('reports a leader that resumes in the same term after a pause', () => {
     const since = NOW - 50_000;
-    const elected = leads('r2', 2, since + 400, 300);
-    const back = leads('r2', 2, NOW, 23_000);
-    const asleep = seenBy('r1', since, leads('r2', 2, NOW + 8));
-    const awake = seenBy('r3', since, elected, leads('', 2, NOW - 23_000), back);
-    const events = past(seenBy('r2', since, elected), awake, asleep);
+    const elected = leaderEvent('r2', 2, since + 400, 300);
+    const reconnected = leaderEvent('r2', 2, NOW, 23_000);
+    const pausedMember = memberEvents('r1', since, leaderEvent('r2', 2, NOW + 8));
+    const runningMember = memberEvents(
+      'r3',
+      since,
+      elected,
+      leaderEvent('', 2, NOW - 23_000),
+      reconnected,
+    );
+    const events = past(memberEvents('r2', since, elected), runningMember, pausedMember);
     expect(
       events.filter(({ type }) => type === 'leader').map(describeEvent),
     ).toMatchInlineSnapshot(`
@@ -109,22 +139,30 @@ describe('merging the events of several members', () => {
   });
 
   it('does not report a leader as resumed when another member starts', () => {
-    const elected = leads('r2', 2, NOW - 30_000, 300);
-    const started = seenBy('r3', NOW - 1_000, leads('r2', 2, NOW, 17));
+    const elected = leaderEvent('r2', 2, NOW - 30_000, 300);
+    const restartedMember = memberEvents('r3', NOW - 1_000, leaderEvent('r2', 2, NOW, 17));
     for (const since of [0, NOW - 31_000]) {
-      const events = past(seenBy('r1', since, elected), seenBy('r2', since, elected), started);
+      const events = past(
+        memberEvents('r1', since, elected),
+        memberEvents('r2', since, elected),
+        restartedMember,
+      );
       expect(events.filter(({ type }) => type === 'leader')).toEqual([elected]);
     }
   });
 
   it('reports a leaderless cluster only when no member knows a leader', () => {
-    const none = leads('', 9, NOW + 1);
-    expect(past(seenBy('r1', 0, leads('r2', 8, NOW)), seenBy('r3', 0, none))).toHaveLength(1);
-    expect(past(seenBy('r1', 0, none), seenBy('r3', 0, none))).toEqual([none]);
+    const noLeaderEvent = leaderEvent('', 9, NOW + 1);
+    expect(
+      past(memberEvents('r1', 0, leaderEvent('r2', 8, NOW)), memberEvents('r3', 0, noLeaderEvent)),
+    ).toHaveLength(1);
+    expect(
+      past(memberEvents('r1', 0, noLeaderEvent), memberEvents('r3', 0, noLeaderEvent)),
+    ).toEqual([noLeaderEvent]);
   });
 
   it('the merged events include member starts and operator actions within the time range', () => {
-    const act = {
+    const auditEntry = {
       revision: 7,
       time: NOW,
       action: 'drain',
@@ -132,8 +170,11 @@ describe('merging the events of several members', () => {
       actor: 'ann',
       reason: 'x',
     };
-    const members = [seenBy('r1', NOW - 5_000), seenBy('r2', 0)];
-    const auditEntries = [{ ...act, action: 'drain' as const }, { ...act, time: 0 } as never];
+    const members = [memberEvents('r1', NOW - 5_000), memberEvents('r2', 0)];
+    const auditEntries = [
+      { ...auditEntry, action: 'drain' as const },
+      { ...auditEntry, time: 0 } as never,
+    ];
     const events = mergeEvents({ members, auditEntries, since: NOW - 60_000 });
     expect(events.map(describeEvent)).toMatchInlineSnapshot(`
       [
@@ -146,13 +187,16 @@ describe('merging the events of several members', () => {
 
 describe('merging warnings from member logs', () => {
   const text = 'refused: token:shop lacks "write /x"';
-  const warned = (time: number) => {
+  const warningEvent = (time: number) => {
     return { type: 'log', time, level: 'warn', event: 'access.denied', text } as const;
   };
 
   it('a repeated warning is merged into one row with the reporting members and a count', () => {
-    const often = [0, 60_000, 120_000].map((after) => warned(NOW + after));
-    const events = past(seenBy('r1', 0, ...often), seenBy('r3', 0, warned(NOW + 1_000)));
+    const repeatedWarnings = [0, 60_000, 120_000].map((offsetMs) => warningEvent(NOW + offsetMs));
+    const events = past(
+      memberEvents('r1', 0, ...repeatedWarnings),
+      memberEvents('r3', 0, warningEvent(NOW + 1_000)),
+    );
     expect(events.map(describeEvent)).toMatchInlineSnapshot(`
       [
         "r1, r3: refused: token:shop lacks "write /x" (4 times within 2m)",
@@ -162,44 +206,48 @@ describe('merging warnings from member logs', () => {
   });
 
   it('a warning that recurs after a long gap gets a new row', () => {
-    const events = past(seenBy('r1', 0, warned(NOW), warned(NOW + 600_000)));
+    const events = past(memberEvents('r1', 0, warningEvent(NOW), warningEvent(NOW + 600_000)));
     expect(events.map(describeEvent)).toEqual([`r1: ${text}`, `r1: ${text}`]);
   });
 });
 
 describe('event descriptions', () => {
   it('the description of a bulk change starts with the attributes that its instances share', () => {
-    expect(describeEvent(CROWD)).toMatchInlineSnapshot(
+    expect(describeEvent(BULK_LOSS)).toMatchInlineSnapshot(
       `"200 instances within 8s: zone b; attached through r1 (187 of 200); expired; web 150, api 50"`,
     );
   });
 
   it('a bulk loss says "all of" an attribute when no instance with that attribute remains registered', async () => {
     const commonAttributes = [
-      ...CROWD.commonAttributes,
+      ...BULK_LOSS.commonAttributes,
       { name: 'version', value: '4', count: 200 } as const,
     ];
-    const stays = (id: string, zone: string, createRevision = 1) => {
+    const remainingInstance = (id: string, zone: string, createRevision = 1) => {
       return { id, zone, address: '10.0.0.9', tags: { version: '4' }, createRevision };
     };
-    const rolls: Record<string, object[]> = {
-      web: [stays('x', 'a'), stays('y', 'a'), stays('back', 'b', 901)],
-      api: [stays('z', 'c')],
+    const instancesByService: Record<string, object[]> = {
+      web: [
+        remainingInstance('x', 'a'),
+        remainingInstance('y', 'a'),
+        remainingInstance('back', 'b', 901),
+      ],
+      api: [remainingInstance('z', 'c')],
     };
-    const asked: string[] = [];
+    const queriedServices: string[] = [];
     const instances = async (service: string) => {
-      asked.push(service);
-      return rolls[service] as readonly Instance[];
+      queriedServices.push(service);
+      return instancesByService[service] as readonly Instance[];
     };
     const events = [
-      { ...CROWD, commonAttributes },
-      { ...CROWD, commonAttributes },
+      { ...BULK_LOSS, commonAttributes },
+      { ...BULK_LOSS, commonAttributes },
     ];
-    const told = await annotateSurvivors(instances, events);
-    expect(describeEvent(told[0]!)).toMatchInlineSnapshot(
+    const annotatedEvents = await annotateSurvivors(instances, events);
+    expect(describeEvent(annotatedEvents[0]!)).toMatchInlineSnapshot(
       `"200 instances within 8s: all of zone b; version 4 (3 others stayed); attached through r1 (187 of 200); expired; web 150, api 50"`,
     );
-    expect(asked).toEqual(['web', 'api']);
+    expect(queriedServices).toEqual(['web', 'api']);
   });
 
   it('a bulk loss is shown without remaining-instance counts if the caller may not read its services', async () => {
@@ -207,36 +255,49 @@ describe('event descriptions', () => {
       if (service === 'api') throw new Error('denied');
       return [];
     };
-    expect(await annotateSurvivors(instances, [CROWD])).toEqual([CROWD]);
+    expect(await annotateSurvivors(instances, [BULK_LOSS])).toEqual([BULK_LOSS]);
   });
 
   it('remaining instances are not looked up when a bulk loss does not list all its services', async () => {
-    const crowd = { ...CROWD, sample: 300, count: 300 };
-    expect(await annotateSurvivors(undefined as never, [crowd])).toEqual([crowd]);
+    const incompleteEvent = { ...BULK_LOSS, sample: 300, count: 300 };
+    expect(await annotateSurvivors(undefined as never, [incompleteEvent])).toEqual([
+      incompleteEvent,
+    ]);
   });
 
   it('the loss of a single instance is described by the name of the instance', () => {
-    const commonAttributes = CROWD.commonAttributes
+    const commonAttributes = BULK_LOSS.commonAttributes
       .slice(2, 4)
-      .map((share) => ({ ...share, count: 1 }));
-    const one = { ...CROWD, until: NOW, count: 1, sample: 1, names: ['web/a'], commonAttributes };
-    expect(describeEvent(one)).toMatchInlineSnapshot(`"web/a: zone b; expired"`);
+      .map((attribute) => ({ ...attribute, count: 1 }));
+    const singleLoss = {
+      ...BULK_LOSS,
+      until: NOW,
+      count: 1,
+      sample: 1,
+      names: ['web/a'],
+      commonAttributes,
+    };
+    expect(describeEvent(singleLoss)).toMatchInlineSnapshot(`"web/a: zone b; expired"`);
   });
 
   it('a bulk change rebuilt from partial records is described as "at least" its count', () => {
-    expect(describeEvent({ ...CROWD, isPartial: true })).toMatchInlineSnapshot(
+    expect(describeEvent({ ...BULK_LOSS, isPartial: true })).toMatchInlineSnapshot(
       `"at least 200 instances within 8s: zone b; attached through r1 (187 of 200); expired; web 150, api 50"`,
     );
   });
 
   it('a leader change is described with the preceding leaderless duration', () => {
-    expect(describeEvent(leads('r2', 8, NOW, 620))).toMatchInlineSnapshot(
+    expect(describeEvent(leaderEvent('r2', 8, NOW, 620))).toMatchInlineSnapshot(
       `"r2 leads, term 8, after 620ms without a leader"`,
     );
   });
 });
 
 it('JSON event rows start with the fields time, type and text for every event type', () => {
-  for (const event of [CROWD, leads('r1', 1, NOW), { type: 'start', time: NOW, member: 'r1' }])
+  for (const event of [
+    BULK_LOSS,
+    leaderEvent('r1', 1, NOW),
+    { type: 'start', time: NOW, member: 'r1' },
+  ])
     expect(Object.keys(toEventJson(event as never)).slice(0, 3)).toEqual(['time', 'type', 'text']);
 });

@@ -42,10 +42,10 @@ test('UTF-8 data is exported as readable text, and a line with only a path is a 
   expect(parseNodeLine('{"path":"/a"}')).toMatchObject({ path: '/a', version: 0, acl: [] });
 });
 
-async function read(...lines: (string | Uint8Array)[]): Promise<string> {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-lines-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const file = join(folder, 'nodes');
+async function readPathsOrError(...lines: (string | Uint8Array)[]): Promise<string> {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-lines-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const file = join(dir, 'nodes');
   writeFileSync(
     file,
     Buffer.concat(lines.flatMap((line) => [Buffer.from(line), Buffer.from('\n')])),
@@ -74,12 +74,12 @@ test.each<[string, string | Uint8Array]>([
   ['too large: data has 1048577 bytes', JSON.stringify({ path: '/a', data: 'x'.repeat(1048577) })],
   ['longer than 6356992 bytes', 'x'.repeat(6_500_000)],
 ])('reports an invalid NDJSON line with its line number: %s', async (_summary, line) => {
-  expect(await read('{"path":"/first"}', '', line)).toMatchSnapshot();
+  expect(await readPathsOrError('{"path":"/first"}', '', line)).toMatchSnapshot();
 });
 
 test('reassembles an NDJSON line that spans several read chunks', async () => {
-  const long = JSON.stringify({ path: '/b', data: 'y'.repeat(200_000) });
-  expect(await read('{"path":"/a"}', long, '{"path":"/c"}')).toBe('/a /b /c');
+  const longLine = JSON.stringify({ path: '/b', data: 'y'.repeat(200_000) });
+  expect(await readPathsOrError('{"path":"/a"}', longLine, '{"path":"/c"}')).toBe('/a /b /c');
 });
 
 test.each([
@@ -90,6 +90,6 @@ test.each([
   ['/a', '/', '/x', '/x/a'],
   ['/', '/', '/x', '/x'],
   ['/ab', '/a', '/x', undefined],
-])('importing %s from the root %s into %s gives the path %s', (path, from, to, moved) => {
-  expect(rebasePath(path, from, to)).toBe(moved);
+])('importing %s from the root %s into %s gives the path %s', (path, from, to, expectedPath) => {
+  expect(rebasePath(path, from, to)).toBe(expectedPath);
 });

@@ -12,43 +12,50 @@ beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 /** Fake call that rejects with TIMEOUT when its timeout elapses. */
-const late = ({ timeoutMs = 5_000 }: CallOptions): Promise<never> =>
+const rejectOnTimeout = ({ timeoutMs = 5_000 }: CallOptions): Promise<never> =>
   new Promise((_, reject) =>
     virtualTime.after(timeoutMs, () => reject(new RollcallError('TIMEOUT', 'no answer'))),
   );
-const silent = {
-  lock: () => ({ acquire: late }),
-  election: () => ({ leader: late }),
+const unresponsiveClient = {
+  lock: () => ({ acquire: rejectOnTimeout }),
+  election: () => ({ leader: rejectOnTimeout }),
 } as unknown as Client;
 
 it.each([
   [5_000, 5_000],
   // A short timeout is extended to leave enough time for one response.
   [1_000, 2_500],
-])('lock --timeout of %i ms fails with TIMEOUT after %i ms when the cluster is unresponsive', async (timeout, ends) => {
-  const flags = { timeout, conflictExitCode: 1 };
-  const since = virtualTime.nowMs();
-  const ended = acquire(silent, { path: '/locks/nightly', flags }).catch((error) => {
-    return { code: error.code, afterMs: Math.round(virtualTime.nowMs() - since) };
-  });
-  await vi.advanceTimersByTimeAsync(10_000);
-  expect(await ended).toEqual({ code: 'TIMEOUT', afterMs: ends });
-});
+])(
+  'lock --timeout of %i ms fails with TIMEOUT after %i ms when the cluster is unresponsive',
+  async (timeout, expectedMs) => {
+    const flags = { timeout, conflictExitCode: 1 };
+    const startMs = virtualTime.nowMs();
+    const outcome = acquire(unresponsiveClient, { path: '/locks/nightly', flags }).catch(
+      (error) => {
+        return { code: error.code, afterMs: Math.round(virtualTime.nowMs() - startMs) };
+      },
+    );
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect(await outcome).toEqual({ code: 'TIMEOUT', afterMs: expectedMs });
+  },
+);
 
 it('lock -n fails with NO_QUORUM once no member has had a quorum for the duration of an election', async () => {
   const members = async () => [{ name: 'r1', address: 'h:1' }];
   const status = async () => ({ hasQuorum: false });
-  const cluster = { ...silent, members, status } as unknown as Client;
+  const cluster = { ...unresponsiveClient, members, status } as unknown as Client;
   const flags = { nonblock: true, conflictExitCode: 1 } as const;
-  const since = virtualTime.nowMs();
-  const signal = ({ signal }: CallOptions) =>
+  const startMs = virtualTime.nowMs();
+  const rejectOnAbort = ({ signal: rejectOnAbort }: CallOptions) =>
     new Promise<never>((_, reject) =>
-      signal?.addEventListener('abort', () => reject(new RollcallError('ABORTED', 'told to'))),
+      rejectOnAbort?.addEventListener('abort', () =>
+        reject(new RollcallError('ABORTED', 'told to')),
+      ),
     );
-  Object.assign(cluster, { lock: () => ({ acquire: signal }) });
-  const ended = acquire(cluster, { path: '/locks/nightly', flags }).catch((error) => {
-    return { code: error.code, afterMs: Math.round(virtualTime.nowMs() - since) };
+  Object.assign(cluster, { lock: () => ({ acquire: rejectOnAbort }) });
+  const outcome = acquire(cluster, { path: '/locks/nightly', flags }).catch((error) => {
+    return { code: error.code, afterMs: Math.round(virtualTime.nowMs() - startMs) };
   });
   await vi.advanceTimersByTimeAsync(10_000);
-  expect(await ended).toEqual({ code: 'NO_QUORUM', afterMs: 1_500 });
+  expect(await outcome).toEqual({ code: 'NO_QUORUM', afterMs: 1_500 });
 });

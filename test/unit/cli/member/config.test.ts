@@ -8,38 +8,40 @@ import { parseSettings, toFlagName } from '../../../../src/cli/member/config/set
 import { formatReadyLine } from '../../../../src/cli/member/run.js';
 import { mentioning } from '../../../support/errors.js';
 
-const FOUNDERS = 'r1=10.0.0.1:8656,r2=10.0.0.2:8756,r3=[fd00::3]:8656';
+const INITIAL_MEMBERS = 'r1=10.0.0.1:8656,r2=10.0.0.2:8756,r3=[fd00::3]:8656';
 type Values = Readonly<Record<string, unknown>>;
-const VALUES: Values = { name: 'r2', 'data-dir': 'data/r2', 'initial-members': FOUNDERS };
+const VALUES: Values = { name: 'r2', 'data-dir': 'data/r2', 'initial-members': INITIAL_MEMBERS };
 
 function parse(values: Values) {
-  const all = Object.entries({ ...VALUES, ...values }).filter(([, value]) => value !== undefined);
+  const entries = Object.entries({ ...VALUES, ...values }).filter(
+    ([, value]) => value !== undefined,
+  );
   return parseSettings(
-    Object.fromEntries(all.map(([name, value]) => [name, { value, label: toFlagName(name) }])),
+    Object.fromEntries(entries.map(([name, value]) => [name, { value, label: toFlagName(name) }])),
   );
 }
 
-function problemsOf(values: Values): readonly string[] {
+function getErrors(values: Values): readonly string[] {
   const parsed = parse(values);
   return parsed.ok ? [] : parsed.errors;
 }
 
-function optionsOf(values: Values) {
+function getOptions(values: Values) {
   const parsed = parse(values);
   if (!parsed.ok) throw new Error(parsed.errors.join());
   return parsed.options;
 }
 
 /** Returns the listen address and the advertised address of each listener. */
-function placesOf(values: Values) {
-  const { protocols } = optionsOf(values);
+function getListenerAddresses(values: Values) {
+  const { protocols } = getOptions(values);
   return Object.fromEntries(
     Object.values(protocols).map(({ name, listen, address }) => [name, [listen, address]]),
   );
 }
 
 test('by default a member listens on loopback, with its peer port from --initial-members and the documented other ports', () => {
-  const { protocols, ...options } = optionsOf({});
+  const { protocols, ...options } = getOptions({});
   expect(options).toEqual({
     name: 'r2',
     cluster: 'rollcall',
@@ -63,42 +65,45 @@ test('by default a member listens on loopback, with its peer port from --initial
 });
 
 test('parses --allowed-hosts as a comma-separated list of host names', () => {
-  const { allowedHosts } = optionsOf({ 'allowed-hosts': 'members, rollcall.example.com' });
+  const { allowedHosts } = getOptions({ 'allowed-hosts': 'members, rollcall.example.com' });
   expect(allowedHosts).toEqual(['members', 'rollcall.example.com']);
 });
 
 test('the ZooKeeper listener is enabled only by --zookeeper, which its other flags require', () => {
-  const listenOf = (values: Values) => optionsOf(values).protocols.zookeeper?.listen;
-  expect(listenOf({})).toBeUndefined();
-  expect(listenOf({ zookeeper: true })).toBe('127.0.0.1:2181');
-  const other = { zookeeper: true, 'zookeeper-port': 2281 };
-  expect(listenOf(other)).toBe('127.0.0.1:2281');
-  expect(listenOf({ ...other, zookeeper: false })).toBeUndefined();
-  expect(problemsOf({ 'zookeeper-port': 2281 })).toMatchInlineSnapshot(`
+  const getZookeeperListenAddress = (values: Values) =>
+    getOptions(values).protocols.zookeeper?.listen;
+  expect(getZookeeperListenAddress({})).toBeUndefined();
+  expect(getZookeeperListenAddress({ zookeeper: true })).toBe('127.0.0.1:2181');
+  const customPortSettings = { zookeeper: true, 'zookeeper-port': 2281 };
+  expect(getZookeeperListenAddress(customPortSettings)).toBe('127.0.0.1:2281');
+  expect(getZookeeperListenAddress({ ...customPortSettings, zookeeper: false })).toBeUndefined();
+  expect(getErrors({ 'zookeeper-port': 2281 })).toMatchInlineSnapshot(`
     [
       "--zookeeper-port requires --zookeeper, which enables that listener",
     ]
   `);
   expect(
-    optionsOf({ zookeeper: true, 'zookeeper-namespace': 'x' }).protocols.zookeeper,
+    getOptions({ zookeeper: true, 'zookeeper-namespace': 'x' }).protocols.zookeeper,
   ).toMatchObject({
     choices: { namespace: 'x' },
   });
-  expect(problemsOf({ 'zookeeper-namespace': 'x' })).toMatchInlineSnapshot(`
+  expect(getErrors({ 'zookeeper-namespace': 'x' })).toMatchInlineSnapshot(`
     [
       "--zookeeper-namespace requires --zookeeper, which enables that listener",
     ]
   `);
-  const patient = { zookeeper: true, 'zookeeper-max-session-timeout': '2m' };
-  expect(optionsOf(patient).protocols.zookeeper).toMatchObject({
+  const longTimeoutSettings = { zookeeper: true, 'zookeeper-max-session-timeout': '2m' };
+  expect(getOptions(longTimeoutSettings).protocols.zookeeper).toMatchObject({
     choices: { 'max-session-timeout': '2m' },
   });
-  expect(problemsOf({ ...patient, 'zookeeper-max-session-timeout': '1s' })).toMatchInlineSnapshot(`
+  expect(
+    getErrors({ ...longTimeoutSettings, 'zookeeper-max-session-timeout': '1s' }),
+  ).toMatchInlineSnapshot(`
     [
       "--zookeeper-max-session-timeout must be a duration from 2s to 10m, not "1s"",
     ]
   `);
-  expect(problemsOf({ zookeeper: true, 'zookeeper-port': 8655 })).toMatchInlineSnapshot(`
+  expect(getErrors({ zookeeper: true, 'zookeeper-port': 8655 })).toMatchInlineSnapshot(`
     [
       "--client-port and --zookeeper-port must differ: both are 8655",
     ]
@@ -106,46 +111,57 @@ test('the ZooKeeper listener is enabled only by --zookeeper, which its other fla
 });
 
 test('a member that listens on a wildcard address advertises its host from --initial-members', () => {
-  const everywhere = { listen: '0.0.0.0', insecure: true };
-  expect(placesOf(everywhere)).toEqual({
+  const wildcardSettings = { listen: '0.0.0.0', insecure: true };
+  expect(getListenerAddresses(wildcardSettings)).toEqual({
     client: ['0.0.0.0:8655', '10.0.0.2:8655'],
     peer: ['0.0.0.0:8756', '10.0.0.2:8756'],
     http: ['0.0.0.0:8657', '10.0.0.2:8657'],
   });
-  expect(optionsOf(everywhere).exposed).toEqual(['client', 'peer', 'http']);
-  expect(formatReadyLine(optionsOf({ ...everywhere, zookeeper: true }))).toBe(
+  expect(getOptions(wildcardSettings).exposed).toEqual(['client', 'peer', 'http']);
+  expect(formatReadyLine(getOptions({ ...wildcardSettings, zookeeper: true }))).toBe(
     'ready  r2  client 10.0.0.2:8655  peer 10.0.0.2:8756  http 10.0.0.2:8657  zookeeper 10.0.0.2:2181',
   );
   for (const listen of ['::', '::0', '0:0:0:0:0:0:0:0', '::ffff:0.0.0.0']) {
-    const { client } = placesOf({ name: 'r3', listen, insecure: true });
+    const { client } = getListenerAddresses({ name: 'r3', listen, insecure: true });
     expect(client).toEqual([`[${listen}]:8655`, '[fd00::3]:8655']);
   }
 });
 
 test('a joining member needs no --initial-members and advertises its listen address', () => {
-  const joins = { 'initial-members': undefined, join: 'r1:8656, r3:8656' };
-  const there = { ...joins, listen: '10.0.0.2', insecure: true };
-  expect(optionsOf(there).joinVia).toEqual(['r1:8656', 'r3:8656']);
-  expect(placesOf(there).peer).toEqual(['10.0.0.2:8656', '10.0.0.2:8656']);
-  expect(problemsOf({ ...there, listen: '0.0.0.0' })[0]).toMatchInlineSnapshot(
+  const joinSettings = { 'initial-members': undefined, join: 'r1:8656, r3:8656' };
+  const joinAndListenSettings = { ...joinSettings, listen: '10.0.0.2', insecure: true };
+  expect(getOptions(joinAndListenSettings).joinVia).toEqual(['r1:8656', 'r3:8656']);
+  expect(getListenerAddresses(joinAndListenSettings).peer).toEqual([
+    '10.0.0.2:8656',
+    '10.0.0.2:8656',
+  ]);
+  expect(getErrors({ ...joinAndListenSettings, listen: '0.0.0.0' })[0]).toMatchInlineSnapshot(
     `"--listen 0.0.0.0 is not an address that other members can connect to: add --advertise with a reachable address"`,
   );
-  expect(problemsOf({ ...joins, join: 'r1' })[0]).toMatchInlineSnapshot(
+  expect(getErrors({ ...joinSettings, join: 'r1' })[0]).toMatchInlineSnapshot(
     `"--join must be peer addresses of members, HOST:PORT,HOST:PORT, not "r1""`,
   );
 });
 
 test('with both --initial-members and --join, listed members bootstrap and all others join', () => {
-  const both = { join: '10.0.0.1:8656,10.0.0.2:8756', listen: '10.0.0.4', insecure: true };
-  const founder = optionsOf(both);
-  expect(founder.initialMembers).toHaveLength(3);
-  expect(founder.joinVia).toEqual(['10.0.0.1:8656']);
-  const other = optionsOf({ ...both, name: 'r4' });
-  expect(other.initialMembers).toEqual([]);
-  expect(other.protocols.peer!.address).toBe('10.0.0.4:8656');
-  expect(other.joinVia).toHaveLength(2);
-  const itself = problemsOf({ ...both, name: 'r4', join: '10.0.0.4:8656' });
-  expect(itself).toMatchInlineSnapshot(`
+  const bootstrapAndJoinSettings = {
+    join: '10.0.0.1:8656,10.0.0.2:8756',
+    listen: '10.0.0.4',
+    insecure: true,
+  };
+  const initialMemberOptions = getOptions(bootstrapAndJoinSettings);
+  expect(initialMemberOptions.initialMembers).toHaveLength(3);
+  expect(initialMemberOptions.joinVia).toEqual(['10.0.0.1:8656']);
+  const joiningMemberOptions = getOptions({ ...bootstrapAndJoinSettings, name: 'r4' });
+  expect(joiningMemberOptions.initialMembers).toEqual([]);
+  expect(joiningMemberOptions.protocols.peer!.address).toBe('10.0.0.4:8656');
+  expect(joiningMemberOptions.joinVia).toHaveLength(2);
+  const selfJoinErrors = getErrors({
+    ...bootstrapAndJoinSettings,
+    name: 'r4',
+    join: '10.0.0.4:8656',
+  });
+  expect(selfJoinErrors).toMatchInlineSnapshot(`
     [
       "--join lists only 10.0.0.4:8656, which is this member's own address",
     ]
@@ -153,63 +169,64 @@ test('with both --initial-members and --join, listed members bootstrap and all o
 });
 
 test('listening on a non-loopback address without TLS requires --insecure', () => {
-  expect(problemsOf({ listen: '10.0.0.2' })).toMatchInlineSnapshot(`
+  expect(getErrors({ listen: '10.0.0.2' })).toMatchInlineSnapshot(`
     [
       "--listen 10.0.0.2 is reachable from other machines, and these ports accept unauthenticated connections: client 8655, peer 8756, http 8657; use --insecure only on a trusted network",
     ]
   `);
-  const guarded = { listen: '10.0.0.2', 'join-secret-file': 'secret' };
-  expect(problemsOf(guarded)[0]).toMatchInlineSnapshot(
+  const joinSecretSettings = { listen: '10.0.0.2', 'join-secret-file': 'secret' };
+  expect(getErrors(joinSecretSettings)[0]).toMatchInlineSnapshot(
     `"--listen 10.0.0.2 is reachable from other machines, and these ports accept unauthenticated connections: client 8655, http 8657; use --insecure only on a trusted network"`,
   );
-  expect(optionsOf({ ...guarded, insecure: true }).exposed).toEqual(['client', 'http']);
-  const shown = { ...guarded, 'join-secret-mode': 'accept' };
-  expect(problemsOf(shown)[0]).toMatchInlineSnapshot(
+  expect(getOptions({ ...joinSecretSettings, insecure: true }).exposed).toEqual(['client', 'http']);
+  const acceptModeSettings = { ...joinSecretSettings, 'join-secret-mode': 'accept' };
+  expect(getErrors(acceptModeSettings)[0]).toMatchInlineSnapshot(
     `"--listen 10.0.0.2 is reachable from other machines, and these ports accept unauthenticated connections: client 8655, peer 8756, http 8657; use --insecure only on a trusted network"`,
   );
-  expect(problemsOf({ 'join-secret-mode': 'accept' })).toMatchInlineSnapshot(`
+  expect(getErrors({ 'join-secret-mode': 'accept' })).toMatchInlineSnapshot(`
     [
       "--join-secret-mode also requires --join-secret-file",
     ]
   `);
   const tls = { 'tls-cert': 'r2.crt', 'tls-key': 'r2.key', 'tls-ca': 'ca.crt', insecure: true };
-  expect(optionsOf({ ...tls, listen: '::' }).exposed).toEqual([]);
-  expect(optionsOf({ ...tls, listen: '::', tls: 'prefer' }).exposed).toContain('peer');
-  expect(problemsOf({ tls: 'prefer', 'tls-ca': 'ca.crt' })).toMatchInlineSnapshot(`
+  expect(getOptions({ ...tls, listen: '::' }).exposed).toEqual([]);
+  expect(getOptions({ ...tls, listen: '::', tls: 'prefer' }).exposed).toContain('peer');
+  expect(getErrors({ tls: 'prefer', 'tls-ca': 'ca.crt' })).toMatchInlineSnapshot(`
     [
       "--tls-ca needs --tls-cert and --tls-key as well",
     ]
   `);
   for (const listen of ['127.0.0.1', '127.1.2.3', '::1', 'localhost']) {
-    expect(problemsOf({ listen })).toEqual([]);
+    expect(getErrors({ listen })).toEqual([]);
   }
 });
 
 test('--tls-dir supplies the certificate, key and CA paths unless a flag overrides one', () => {
-  const trust = (more: object) => optionsOf({ 'tls-dir': 'certs', ...more }).trust.tls;
+  const getTlsOptions = (overrides: object) =>
+    getOptions({ 'tls-dir': 'certs', ...overrides }).trust.tls;
   const files = { cert: 'certs/r2.crt', key: 'certs/r2.key', ca: 'certs/ca.crt' };
-  expect(trust({})).toEqual({ files, mode: 'require' });
-  expect(trust({ 'tls-ca': 'both.crt', tls: 'prefer' })).toEqual({
+  expect(getTlsOptions({})).toEqual({ files, mode: 'require' });
+  expect(getTlsOptions({ 'tls-ca': 'both.crt', tls: 'prefer' })).toEqual({
     files: { ...files, ca: 'both.crt' },
     mode: 'prefer',
   });
 });
 
 test('reads the join secret from its file, and rejects an invalid one without printing it', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-secret-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const joinSecretFile = join(folder, 'secret');
-  const read = (text: string) => {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-secret-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const joinSecretFile = join(dir, 'secret');
+  const writeAndReadSecret = (text: string) => {
     writeFileSync(joinSecretFile, text);
     return readJoinSecret(joinSecretFile);
   };
   expect(() => readJoinSecret(joinSecretFile)).toThrow('no such file');
-  expect(read(`${'s'.repeat(64)}\n`).reveal()).toEqual(Buffer.from('s'.repeat(64)));
-  expect(() => read('hunter2\n')).toThrow(
+  expect(writeAndReadSecret(`${'s'.repeat(64)}\n`).reveal()).toEqual(Buffer.from('s'.repeat(64)));
+  expect(() => writeAndReadSecret('hunter2\n')).toThrow(
     expect.objectContaining({ message: mentioning(' 7 ', ' 16') }),
   );
-  expect(() => read('hunter2\n')).not.toThrow('hunter2');
-  expect(() => read('s'.repeat(2000))).toThrow('1024');
+  expect(() => writeAndReadSecret('hunter2\n')).not.toThrow('hunter2');
+  expect(() => writeAndReadSecret('s'.repeat(2000))).toThrow('1024');
 });
 
 test.each<[string, Values]>([
@@ -242,15 +259,15 @@ test.each<[string, Values]>([
   ['a non-numeric connection limit', { 'max-connections': 'many' }],
   ['an unknown log level', { 'log-level': 'loud' }],
   ['a very long invalid value', { listen: 'x y'.repeat(99) }],
-])('rejects invalid member settings with one error: %s', (_why, values) => {
-  const problems = problemsOf(values);
-  expect(problems).toHaveLength(1);
-  expect(problems[0]).toMatchSnapshot();
+])('rejects invalid member settings with one error: %s', (_description, values) => {
+  const errors = getErrors(values);
+  expect(errors).toHaveLength(1);
+  expect(errors[0]).toMatchSnapshot();
 });
 
 test('reports all invalid member settings at once', () => {
   expect(
-    problemsOf({
+    getErrors({
       'client-port': 'x',
       'log-level': 'y',
       'initial-members': 'z',
@@ -262,7 +279,7 @@ test('reports all invalid member settings at once', () => {
 test('splitAddress splits at the last colon and accepts IPv6 only in brackets', () => {
   expect(splitAddress('[::1]:80')).toEqual({ host: '::1', port: 80 });
   expect(splitAddress('a.example:80')).toEqual({ host: 'a.example', port: 80 });
-  for (const bad of ['::1:80', 'a', 'a:', ':80', 'a:b:80', '[a]:80', 'a:-1', 'a b:80']) {
-    expect(splitAddress(bad)).toBeUndefined();
+  for (const invalidAddress of ['::1:80', 'a', 'a:', ':80', 'a:b:80', '[a]:80', 'a:-1', 'a b:80']) {
+    expect(splitAddress(invalidAddress)).toBeUndefined();
   }
 });

@@ -13,18 +13,18 @@ import { CONFIG_BYTES_MAX } from '../../../../src/model/limits.js';
 import { mentioning } from '../../../support/errors.js';
 import { redact } from '../../../support/redact.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'rollcall-config-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const dir = mkdtempSync(join(tmpdir(), 'rollcall-config-'));
+afterAll(() => rmSync(dir, { recursive: true }));
 
-let files = 0;
+let fileCount = 0;
 
-function file(content: string | Uint8Array): string {
-  const path = join(folder, `${files++}.yaml`);
+function writeConfigFile(content: string | Uint8Array): string {
+  const path = join(dir, `${fileCount++}.yaml`);
   writeFileSync(path, content);
   return path;
 }
 
-const GOOD = [
+const VALID_CONFIG = [
   '# the first of three',
   'name: r1',
   'data-dir: /var/lib/rollcall',
@@ -39,7 +39,7 @@ const GOOD = [
 ].join('\n');
 
 test('a config file accepts every setting under the name of its flag', async () => {
-  const { parsed, sources } = await readSettings({ config: file(GOOD) }, {});
+  const { parsed, sources } = await readSettings({ config: writeConfigFile(VALID_CONFIG) }, {});
   if (!parsed.ok) throw new Error(parsed.errors.join('\n'));
   expect(parsed.options).toMatchObject({
     name: 'r1',
@@ -57,7 +57,7 @@ test('a config file accepts every setting under the name of its flag', async () 
 });
 
 test('flags override environment variables, which override the config file named by --config or ROLLCALL_CONFIG', async () => {
-  const path = file(GOOD);
+  const path = writeConfigFile(VALID_CONFIG);
   const environment = { ROLLCALL_CLIENT_PORT: '9001', ROLLCALL_HTTP_PORT: '9002' };
   const read = async (flags: ServeFlags, variables: object) => {
     const { parsed, sources } = await readSettings(flags, { ...environment, ...variables });
@@ -71,47 +71,46 @@ test('flags override environment variables, which override the config file named
     '--client-port',
   ]);
   expect((await read({}, { ROLLCALL_CONFIG: path, ROLLCALL_CLIENT_PORT: '' }))[0]).toBe(9000);
-  const other = file('http-port: 1\n');
-  const named = { ROLLCALL_CONFIG: other, ROLLCALL_HTTP_PORT: '' };
-  expect((await read({ config: path }, named))[1]).toBe(8657);
+  const otherConfigPath = writeConfigFile('http-port: 1\n');
+  const envWithConfig = { ROLLCALL_CONFIG: otherConfigPath, ROLLCALL_HTTP_PORT: '' };
+  expect((await read({ config: path }, envWithConfig))[1]).toBe(8657);
 });
 
 test('a settings error names the flag, environment variable or file line that supplied the value', async () => {
-  const founders = 'r1=a:1';
-  const problems = async (flags: object, variables: Record<string, string>) => {
+  const initialMembers = 'r1=a:1';
+  const getErrors = async (flags: object, variables: Record<string, string>) => {
     const { parsed } = await readSettings({ name: 'r1', dataDir: 'd', ...flags }, variables);
     return parsed.ok ? [] : parsed.errors;
   };
-  expect(await problems({ initialMembers: founders, peerPort: '-1' }, {})).toMatchInlineSnapshot(`
+  expect(await getErrors({ initialMembers, peerPort: '-1' }, {})).toMatchInlineSnapshot(`
     [
       "--peer-port must be a port from 1 to 65535, not "-1"",
     ]
   `);
-  expect(await problems({}, { ROLLCALL_INITIAL_MEMBERS: 'r2=a:1' })).toMatchInlineSnapshot(`
+  expect(await getErrors({}, { ROLLCALL_INITIAL_MEMBERS: 'r2=a:1' })).toMatchInlineSnapshot(`
     [
       "ROLLCALL_INITIAL_MEMBERS must contain r1, this member",
     ]
   `);
-  expect(
-    await problems({ initialMembers: founders }, { ROLLCALL_INSECURE: 'yes' }),
-  ).toMatchInlineSnapshot(`
+  expect(await getErrors({ initialMembers }, { ROLLCALL_INSECURE: 'yes' })).toMatchInlineSnapshot(`
     [
       "ROLLCALL_INSECURE must be true or false, not "yes"",
     ]
   `);
-  const path = file('http-port: 9\n');
-  const clash = await problems({ initialMembers: founders, config: path, clientPort: '9' }, {});
-  expect(clash).toEqual([mentioning('--client-port', `${path}:1: http-port`, ' 9')]);
-  expect(
-    await problems({ initialMembers: founders }, { ROLLCALL_CLIENT_PROT: '9' }),
-  ).toMatchInlineSnapshot(`
+  const path = writeConfigFile('http-port: 9\n');
+  const portConflictErrors = await getErrors({ initialMembers, config: path, clientPort: '9' }, {});
+  expect(portConflictErrors).toEqual([mentioning('--client-port', `${path}:1: http-port`, ' 9')]);
+  expect(await getErrors({ initialMembers }, { ROLLCALL_CLIENT_PROT: '9' })).toMatchInlineSnapshot(`
     [
       "ROLLCALL_CLIENT_PROT is not a known setting; did you mean ROLLCALL_CLIENT_PORT?",
     ]
   `);
   // Variables that Kubernetes injects for a service named "rollcall" are ignored.
-  const others = { ROLLCALL_SERVICE_HOST: '10.0.0.1', ROLLCALL_PORT_8655_TCP: 'tcp://10.0.0.1' };
-  expect(await problems({ initialMembers: founders }, others)).toEqual([]);
+  const kubernetesEnv = {
+    ROLLCALL_SERVICE_HOST: '10.0.0.1',
+    ROLLCALL_PORT_8655_TCP: 'tcp://10.0.0.1',
+  };
+  expect(await getErrors({ initialMembers }, kubernetesEnv)).toEqual([]);
 });
 
 /**
@@ -136,14 +135,17 @@ test.each<[string, string | Uint8Array]>([
   ['an unclosed bracket', 'initial-members: {r1: a:1\n'],
   ['thousands of unclosed brackets', '['.repeat(CONFIG_BYTES_MAX)],
   ['very deep nesting', `name: ${'['.repeat(30_000)}${']'.repeat(30_000)}`],
-  ['a YAML alias bomb', `a: &a [x,x]\nb: &b [*a,*a]\nc: &c [*b,*b]\n${'d: [*c,*c,*c]\n'.repeat(9)}`],
+  [
+    'a YAML alias bomb',
+    `a: &a [x,x]\nb: &b [*a,*a]\nc: &c [*b,*b]\n${'d: [*c,*c,*c]\n'.repeat(9)}`,
+  ],
   ['more bytes than the size limit', '# '.repeat(CONFIG_BYTES_MAX)],
   ['UTF-16', Buffer.from('\uFEFFname: r1\n', 'utf16le')],
   ['invalid UTF-8', Uint8Array.of(0xc3, 0x28)],
-])('rejects a config file with %s', async (_what, content) => {
-  const path = file(content);
+])('rejects a config file with %s', async (_description, content) => {
+  const path = writeConfigFile(content);
   const { errors } = readSettingsFile(path);
-  expect([...new Set(errors)].map((problem) => redact(problem, { path }))).toMatchSnapshot();
+  expect([...new Set(errors)].map((error) => redact(error, { path }))).toMatchSnapshot();
   const { parsed } = await readSettings({ config: path }, {});
   expect(parsed.ok).toBe(false);
 });
@@ -160,22 +162,23 @@ test.each<[string, string]>([
   ['a sequence', 'initial-members: [r1]'],
   ['a number as address', 'initial-members: {r1: 5}'],
   ['a duplicate address', 'initial-members: {r1: "a:1", r2: "a:1"}'],
-])('rejects a config value that is %s, reporting its line number and the value', async (_what, line) => {
-  const path = file(`# a comment\n${line}\n`);
-  const flags = { name: 'r1', dataDir: 'd', initialMembers: 'r1=a:1' };
-  const name = line.split(':')[0]!;
-  const key = name.replace(/-./g, (pair) => pair[1]!.toUpperCase());
-  const { parsed } = await readSettings({ ...flags, [key]: undefined, config: path }, {});
-  const problems = parsed.ok ? [] : parsed.errors;
-  expect(problems).toEqual([mentioning(`${path}:2: ${name}`)]);
-  expect(redact(problems[0]!, { path })).toMatchSnapshot();
-});
+])(
+  'rejects a config value that is %s, reporting its line number and the value',
+  async (_description, line) => {
+    const path = writeConfigFile(`# a comment\n${line}\n`);
+    const flags = { name: 'r1', dataDir: 'd', initialMembers: 'r1=a:1' };
+    const name = line.split(':')[0]!;
+    const key = name.replace(/-./g, (pair) => pair[1]!.toUpperCase());
+    const { parsed } = await readSettings({ ...flags, [key]: undefined, config: path }, {});
+    const errors = parsed.ok ? [] : parsed.errors;
+    expect(errors).toEqual([mentioning(`${path}:2: ${name}`)]);
+    expect(redact(errors[0]!, { path })).toMatchSnapshot();
+  },
+);
 
 test('rejects a config path that does not exist or is a directory', () => {
-  expect(readSettingsFile(join(folder, 'none')).errors[0]).toContain('ENOENT');
-  expect(redact(readSettingsFile(folder).errors[0]!)).toMatchInlineSnapshot(
-    `"<tmp>: is not a file"`,
-  );
+  expect(readSettingsFile(join(dir, 'none')).errors[0]).toContain('ENOENT');
+  expect(redact(readSettingsFile(dir).errors[0]!)).toMatchInlineSnapshot(`"<tmp>: is not a file"`);
 });
 
 test('an empty or comment-only config file yields no settings and no errors', () => {
@@ -185,13 +188,16 @@ test('an empty or comment-only config file yields no settings and no errors', ()
 });
 
 test('reports config file errors and missing settings together', async () => {
-  const { parsed } = await readSettings({ config: file('nmae: r1\nlog-level: loud\n') }, {});
+  const { parsed } = await readSettings(
+    { config: writeConfigFile('nmae: r1\nlog-level: loud\n') },
+    {},
+  );
   expect(parsed.ok ? [] : parsed.errors).toHaveLength(5);
 });
 
 test('a data directory may not exist yet, but its path must not be or be inside a regular file', () => {
-  expect(validateDataDir(join(folder, 'new', 'newer'))).toBeUndefined();
-  const path = file('');
+  expect(validateDataDir(join(dir, 'new', 'newer'))).toBeUndefined();
+  const path = writeConfigFile('');
   expect(redact(validateDataDir(path)!, { path })).toMatchInlineSnapshot(
     `"<path> is not a directory"`,
   );

@@ -10,12 +10,12 @@ import { LISTENERS } from '../../../../src/protocols/definitions.js';
 import { mentioning } from '../../../support/errors.js';
 
 const doors = Object.fromEntries(
-  LISTENERS.map((door, i) => [
-    door.name,
-    { ...door, listen: `h:${i + 1}`, address: 'elsewhere:1' },
+  LISTENERS.map((definition, i) => [
+    definition.name,
+    { ...definition, listen: `h:${i + 1}`, address: 'elsewhere:1' },
   ]),
 );
-const PLACES = { protocols: doors, dataDir: '/data' };
+const MEMBER_OPTIONS = { protocols: doors, dataDir: '/data' };
 
 test.each([
   ['REMOVED', 4],
@@ -24,9 +24,9 @@ test.each([
   ['NEWER_VERSION', 1],
 ] as const)(
   'a start failure with %s exits with code %d, which tells supervisors whether to restart the member',
-  (code, exit) => {
-    expect(toStartFailure(new RollcallError(code, 'so it is'), PLACES)).toMatchObject({
-      code: exit,
+  (code, exitCode) => {
+    expect(toStartFailure(new RollcallError(code, 'so it is'), MEMBER_OPTIONS)).toMatchObject({
+      code: exitCode,
     });
   },
 );
@@ -34,7 +34,11 @@ test.each([
 test('a start failure caused by invalid settings suggests `rollcall config check`, not the command help', () => {
   const error = new RollcallError('INVALID_ARGUMENT', '/etc/r1.crt is not there');
   const hint = expect.stringContaining('rollcall config check');
-  expect(toStartFailure(error, PLACES)).toMatchObject({ code: 2, message: error.message, hint });
+  expect(toStartFailure(error, MEMBER_OPTIONS)).toMatchObject({
+    code: 2,
+    message: error.message,
+    hint,
+  });
 });
 
 test.each([
@@ -44,11 +48,11 @@ test.each([
 ])('a listen error %s names the address and the flag to change', (code, flag) => {
   const cause = new Error(`listen ${code}: as the system says it`);
   const wrapped = new RollcallError('UNAVAILABLE', 'peer address h:2: taken', { cause });
-  const others = ['listen', 'bind'].map((act) => new Error(`${act} ${code} h:2`));
-  for (const error of [wrapped, ...others]) {
-    const told = toStartFailure(error, PLACES);
-    expect(told).toMatchObject({ code: 1, message: mentioning('h:2'), hint: mentioning(flag) });
-    const { message, hint } = told as Exit;
+  const systemErrors = ['listen', 'bind'].map((syscall) => new Error(`${syscall} ${code} h:2`));
+  for (const error of [wrapped, ...systemErrors]) {
+    const failure = toStartFailure(error, MEMBER_OPTIONS);
+    expect(failure).toMatchObject({ code: 1, message: mentioning('h:2'), hint: mentioning(flag) });
+    const { message, hint } = failure as Exit;
     expect({ message, hint }).toMatchSnapshot();
   }
 });

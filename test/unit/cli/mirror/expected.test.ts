@@ -8,56 +8,58 @@ import { DesiredInstances } from '../../../../src/cli/commands/mirror/mirror.js'
 import { MIRROR_MASS_LOSS_GRACE_MS } from '../../../../src/model/client-limits.js';
 
 const spec = applySpecDefaults({ service: 'web', id: 'one', address: '10.0.0.1', port: 80 });
-const AT_ONCE = { isFirst: false, graceMs: 0 };
-const some = (...ids: readonly (string | number)[]) => new Map(ids.map((id) => [`${id}`, spec]));
-const many = (count: number) => some(...Array.from({ length: count }, (_, i) => i));
-const there = (expected: DesiredInstances): string => [...expected.specs.keys()].join();
+const NO_GRACE = { isFirst: false, graceMs: 0 };
+const specsWithIds = (...ids: readonly (string | number)[]) =>
+  new Map(ids.map((id) => [`${id}`, spec]));
+const numberedSpecs = (count: number) =>
+  specsWithIds(...Array.from({ length: count }, (_, i) => i));
+const listIds = (expected: DesiredInstances): string => [...expected.specs.keys()].join();
 
 test('instances that leave the source registry one at a time are removed immediately', () => {
-  const expected = new DesiredInstances(some('a', 'b'));
-  expected.replace(some('a'), { ...AT_ONCE, nowMs: 0 });
-  expect(there(expected)).toBe('a');
-  expected.replace(some(), { ...AT_ONCE, nowMs: 0 });
-  expect(there(expected)).toBe('');
+  const expected = new DesiredInstances(specsWithIds('a', 'b'));
+  expected.replace(specsWithIds('a'), { ...NO_GRACE, nowMs: 0 });
+  expect(listIds(expected)).toBe('a');
+  expected.replace(specsWithIds(), { ...NO_GRACE, nowMs: 0 });
+  expect(listIds(expected)).toBe('');
   expect(expected.expireMissing(0)).toBe(Number.POSITIVE_INFINITY);
 });
 
 test('instances that are missing after a reconnect to the source registry get time to reappear', () => {
-  const expected = new DesiredInstances(some('a', 'b', 'c'));
-  expected.replace(some('a'), { ...AT_ONCE, isFirst: true, nowMs: 1_000 });
-  expect([there(expected), expected.retained]).toEqual(['a,b,c', 2]);
+  const expected = new DesiredInstances(specsWithIds('a', 'b', 'c'));
+  expected.replace(specsWithIds('a'), { ...NO_GRACE, isFirst: true, nowMs: 1_000 });
+  expect([listIds(expected), expected.retained]).toEqual(['a,b,c', 2]);
   // A later listing neither extends nor ends the waiting period.
-  expected.replace(some('a', 'c'), { ...AT_ONCE, nowMs: 2_000 });
-  expect([there(expected), expected.expireMissing(2_000)]).toEqual([
+  expected.replace(specsWithIds('a', 'c'), { ...NO_GRACE, nowMs: 2_000 });
+  expect([listIds(expected), expected.expireMissing(2_000)]).toEqual([
     'a,c,b',
     MIRROR_MASS_LOSS_GRACE_MS - 1_000,
   ]);
   expect(expected.expireMissing(1_000 + MIRROR_MASS_LOSS_GRACE_MS)).toBe(Number.POSITIVE_INFINITY);
-  expect(there(expected)).toBe('a,c');
+  expect(listIds(expected)).toBe('a,c');
 });
 
 test('a mirror delays the removal of most instances at once, but removes a small share immediately', () => {
-  const expected = new DesiredInstances(many(100));
-  expected.replace(many(75), { ...AT_ONCE, nowMs: 0 });
+  const expected = new DesiredInstances(numberedSpecs(100));
+  expected.replace(numberedSpecs(75), { ...NO_GRACE, nowMs: 0 });
   expect(expected.specs.size).toBe(75);
-  expected.replace(many(10), { ...AT_ONCE, nowMs: 0 });
+  expected.replace(numberedSpecs(10), { ...NO_GRACE, nowMs: 0 });
   expect([expected.specs.size, expected.retained]).toEqual([75, 65]);
   expected.expireMissing(MIRROR_MASS_LOSS_GRACE_MS);
   expect(expected.specs.size).toBe(10);
 });
 
 test('a mirrored instance that reappears within the grace period is never removed', () => {
-  const expected = new DesiredInstances(some('a', 'b'));
-  const terms = { isFirst: false, graceMs: 2_000 };
-  expected.replace(some('a'), { ...terms, nowMs: 0 });
-  expect([there(expected), expected.expireMissing(500), expected.retained]).toEqual([
+  const expected = new DesiredInstances(specsWithIds('a', 'b'));
+  const options = { isFirst: false, graceMs: 2_000 };
+  expected.replace(specsWithIds('a'), { ...options, nowMs: 0 });
+  expect([listIds(expected), expected.expireMissing(500), expected.retained]).toEqual([
     'a,b',
     1_500,
     0,
   ]);
-  expected.replace(some('a', 'b'), { ...terms, nowMs: 1_000 });
+  expected.replace(specsWithIds('a', 'b'), { ...options, nowMs: 1_000 });
   expect(expected.expireMissing(9_000)).toBe(Number.POSITIVE_INFINITY);
-  expected.replace(some('a'), { ...terms, nowMs: 10_000 });
+  expected.replace(specsWithIds('a'), { ...options, nowMs: 10_000 });
   expected.expireMissing(12_000);
-  expect(there(expected)).toBe('a');
+  expect(listIds(expected)).toBe('a');
 });

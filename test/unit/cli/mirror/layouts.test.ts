@@ -16,11 +16,11 @@ const CURATOR = {
   enabled: true,
   uriSpec: { parts: [{ value: 'scheme', variable: true }] },
 };
-const read = (more: object) =>
-  parseCuratorInstance('web', 'one', Buffer.from(JSON.stringify({ ...CURATOR, ...more })));
+const parseCuratorNode = (overrides: object) =>
+  parseCuratorInstance('web', 'one', Buffer.from(JSON.stringify({ ...CURATOR, ...overrides })));
 
 test('parses a plain Curator service instance', () => {
-  expect(read({ payload: { any: 'thing' } })).toMatchObject({
+  expect(parseCuratorNode({ payload: { any: 'thing' } })).toMatchObject({
     service: 'web',
     id: 'one',
     address: '10.0.0.1',
@@ -31,17 +31,23 @@ test('parses a plain Curator service instance', () => {
     tags: {},
     registeredAt: 1_700_000_000_000,
   });
-  expect(read({ enabled: false })?.state).toBe('DOWN');
-  expect(read({ port: null, sslPort: 8443 })).toMatchObject({ port: 8443, protocol: 'https' });
+  expect(parseCuratorNode({ enabled: false })?.state).toBe('DOWN');
+  expect(parseCuratorNode({ port: null, sslPort: 8443 })).toMatchObject({
+    port: 8443,
+    protocol: 'https',
+  });
 });
 
 test('parses a Spring Cloud instance, mapping its metadata to state, zone, weight and tags', () => {
   const metadata = { instance_status: 'UP', zone: 'a', weight: '20', version: '2' };
   const payload = { '@class': 'org.springframework.…', id: 'application-1', name: 'web', metadata };
-  const wanted = { state: 'UP', zone: 'a', weight: 20, tags: { version: '2' } };
-  expect(read({ payload })).toMatchObject(wanted);
-  const out = { ...payload, metadata: { instance_status: 'OUT_OF_SERVICE' } };
-  expect(read({ payload: out })).toMatchObject({ state: 'DOWN', tags: {} });
+  const expected = { state: 'UP', zone: 'a', weight: 20, tags: { version: '2' } };
+  expect(parseCuratorNode({ payload })).toMatchObject(expected);
+  const outOfServicePayload = { ...payload, metadata: { instance_status: 'OUT_OF_SERVICE' } };
+  expect(parseCuratorNode({ payload: outOfServicePayload })).toMatchObject({
+    state: 'DOWN',
+    tags: {},
+  });
 });
 
 test('parses a Dubbo 3 application instance and drops its internal metadata', () => {
@@ -50,9 +56,9 @@ test('parses a Dubbo 3 application instance and drops its internal metadata', ()
     'dubbo.metadata.revision': 'f3a',
     region: 'north',
   };
-  const found = read({ port: 20880, payload: { metadata } });
-  expect(found).toMatchObject({ protocol: 'dubbo', port: 20880, tags: { region: 'north' } });
-  expect(Object.keys(found!.tags)).toEqual(['region']);
+  const parsed = parseCuratorNode({ port: 20880, payload: { metadata } });
+  expect(parsed).toMatchObject({ protocol: 'dubbo', port: 20880, tags: { region: 'north' } });
+  expect(Object.keys(parsed!.tags)).toEqual(['region']);
 });
 
 test.each<[string, object]>([
@@ -62,9 +68,9 @@ test.each<[string, object]>([
     'tri://[2001:db8::1]:50051/org.Greeter?group=a&version=1.0&pid=7',
     { id: '2001:db8::1-50051-a-1.0', address: '2001:db8::1', tags: { group: 'a', version: '1.0' } },
   ],
-])('parses the Dubbo provider URL %s', (url, wanted) => {
-  const found = parseDubboInstance('org.Greeter', encodeURIComponent(url));
-  expect(found).toMatchObject({ service: 'org.Greeter', basePath: '/org.Greeter', ...wanted });
+])('parses the Dubbo provider URL %s', (url, expected) => {
+  const parsed = parseDubboInstance('org.Greeter', encodeURIComponent(url));
+  expect(parsed).toMatchObject({ service: 'org.Greeter', basePath: '/org.Greeter', ...expected });
 });
 
 test.each(['', '%', 'nonsense', 'dubbo%3A%2F%2F10.0.0.1%2Forg.Greeter'])(

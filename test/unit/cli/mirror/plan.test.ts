@@ -9,20 +9,25 @@ import type { Instance, InstanceSpec } from '../../../../src/model/instance.js';
 import { mentioning } from '../../../support/errors.js';
 import { instance, spec } from '../../../support/instance.js';
 
-const copies = (tag: string, ...instances: readonly InstanceSpec[]) =>
+const copyInstances = (tag: string, ...instances: readonly InstanceSpec[]) =>
   new InstanceCopier(tag).copy({ instances, unusable: [] });
-const byPath = <T extends InstanceSpec>(...all: readonly T[]): Map<string, T> =>
-  new Map(all.map((each) => [instancePath(each.service, each.id), each]));
-const copy = (tag: string, id: string, port: number) =>
+const byPath = <T extends InstanceSpec>(...specs: readonly T[]): Map<string, T> =>
+  new Map(
+    specs.map((instanceSpec) => [
+      instancePath(instanceSpec.service, instanceSpec.id),
+      instanceSpec,
+    ]),
+  );
+const mirroredInstance = (tag: string, id: string, port: number) =>
   instance({ id: `${tag}-${id}`, port, tags: { 'mirrored-from': tag } });
 
 /** Returns the plan as text, for a source registry that lists `ids` on ports 1, 2 and so on. */
-function acts(
+function describePlan(
   ids: readonly string[],
   { roll = [], own = [] }: { roll?: readonly Instance[]; own?: readonly InstanceSpec[] },
 ): string {
-  const named = ids.map((id, i) => spec({ id, port: i + 1 }));
-  const plan = planReconciliation(copies('m', ...named).specs, {
+  const sourceSpecs = ids.map((id, i) => spec({ id, port: i + 1 }));
+  const plan = planReconciliation(copyInstances('m', ...sourceSpecs).specs, {
     tag: 'm',
     catalog: byPath(...roll),
     ownCopies: byPath(...own),
@@ -41,30 +46,72 @@ test.each<
   [string, string[], { roll?: readonly Instance[]; own?: readonly InstanceSpec[] }, string]
 >([
   ['registers copies when the catalog is empty', ['a', 'b'], {}, 'claim m-a, claim m-b'],
-  ['takes over a copy left by an earlier run', ['a'], { roll: [copy('m', 'a', 1)] }, 'take over m-a'],
-  ['does nothing when its copy is up to date', ['a'], { roll: [copy('m', 'a', 1)], own: [copy('m', 'a', 1)] }, ''],
-  ['updates its copy when the source instance changes port', ['a'], { own: [copy('m', 'a', 9)] }, 'change m-a'],
-  ['deregisters its copy when the source instance leaves', [], { own: [copy('m', 'a', 1)] }, 'leave /services/web/m-a'],
-  ['removes a stale copy whose source instance left while no mirror ran', [], { roll: [copy('m', 'a', 1)] }, 'remove m-a'],
-  ['makes no copy of a server that registers directly', ['a'], { roll: [instance({ id: 'x', port: 1 })] }, ''],
+  [
+    'takes over a copy left by an earlier run',
+    ['a'],
+    { roll: [mirroredInstance('m', 'a', 1)] },
+    'take over m-a',
+  ],
+  [
+    'does nothing when its copy is up to date',
+    ['a'],
+    { roll: [mirroredInstance('m', 'a', 1)], own: [mirroredInstance('m', 'a', 1)] },
+    '',
+  ],
+  [
+    'updates its copy when the source instance changes port',
+    ['a'],
+    { own: [mirroredInstance('m', 'a', 9)] },
+    'change m-a',
+  ],
+  [
+    'deregisters its copy when the source instance leaves',
+    [],
+    { own: [mirroredInstance('m', 'a', 1)] },
+    'leave /services/web/m-a',
+  ],
+  [
+    'removes a stale copy whose source instance left while no mirror ran',
+    [],
+    { roll: [mirroredInstance('m', 'a', 1)] },
+    'remove m-a',
+  ],
+  [
+    'makes no copy of a server that registers directly',
+    ['a'],
+    { roll: [instance({ id: 'x', port: 1 })] },
+    '',
+  ],
   [
     'deregisters its copy when the server starts to register directly',
     ['a'],
-    { roll: [instance({ id: 'x', port: 1 })], own: [copy('m', 'a', 1)] },
+    { roll: [instance({ id: 'x', port: 1 })], own: [mirroredInstance('m', 'a', 1)] },
     'leave /services/web/m-a',
   ],
-  ['makes no copy when a mirror with an earlier tag has one', ['a'], { roll: [copy('k', 'a', 1)] }, ''],
-  ['makes a copy when only a mirror with a later tag has one', ['a'], { roll: [copy('z', 'a', 1)] }, 'claim m-a'],
+  [
+    'makes no copy when a mirror with an earlier tag has one',
+    ['a'],
+    { roll: [mirroredInstance('k', 'a', 1)] },
+    '',
+  ],
+  [
+    'makes a copy when only a mirror with a later tag has one',
+    ['a'],
+    { roll: [mirroredInstance('z', 'a', 1)] },
+    'claim m-a',
+  ],
   [
     'reports a conflict when another instance uses the ID',
     ['a'],
     { roll: [instance({ id: 'm-a', port: 9 })] },
     'taken /services/web/m-a',
   ],
-])('the mirror %s', (_, ids, standing, wanted) => expect(acts(ids, standing)).toBe(wanted));
+])('the mirror %s', (_, ids, currentState, expectedPlan) =>
+  expect(describePlan(ids, currentState)).toBe(expectedPlan),
+);
 
 test('a mirror skips the copies of other mirrors and reports instances with an unusable address or port', () => {
-  const found = copies(
+  const result = copyInstances(
     'm',
     spec({ id: 'a', tags: { 'mirrored-from': 'k' } }),
     spec({ id: 'b', port: 0 }),
@@ -72,6 +119,6 @@ test('a mirror skips the copies of other mirrors and reports instances with an u
     spec({ id: 'd', registeredAt: 2, weight: 2 }),
     spec({ id: 'd', registeredAt: 1, weight: 1 }),
   );
-  expect([...found.specs.values()]).toMatchObject([{ id: 'm-d', weight: 2 }]);
-  expect(found.unusable).toEqual([mentioning('web/b', 'port 0'), mentioning('web/c', '0.0.0.0')]);
+  expect([...result.specs.values()]).toMatchObject([{ id: 'm-d', weight: 2 }]);
+  expect(result.unusable).toEqual([mentioning('web/b', 'port 0'), mentioning('web/c', '0.0.0.0')]);
 });

@@ -9,9 +9,9 @@ import { asRevision } from '../../../../src/model/ids.js';
 import { instance } from '../../../support/instance.js';
 
 const SPEC = instance({ id: 'blue', address: '10.0.0.1', port: 80 });
-const ELSEWHERE = instance({ id: 'blue', address: '10.0.0.2', port: 80 });
+const INSTANCE_AT_OTHER_ADDRESS = instance({ id: 'blue', address: '10.0.0.2', port: 80 });
 const SESSION = { id: 7, label: 'server pid 1', detached: false };
-const taking = (holder?: IdHolder) =>
+const describeDryRun = (holder?: IdHolder) =>
   describePreview({ takesOver: holder !== undefined, override: undefined }, SPEC, holder);
 
 it.each([
@@ -24,27 +24,32 @@ it.each([
 
 describe('dry run of a registration', () => {
   it('a dry run reports a new registration when the instance ID is free', () => {
-    expect(taking()).toMatchInlineSnapshot(`"it would be registered"`);
+    expect(describeDryRun()).toMatchInlineSnapshot(`"it would be registered"`);
   });
 
   it('a dry run reports a renewal when a live instance has the same ID, address and port', () => {
-    expect(taking({ instance: SPEC, session: SESSION })).toMatchInlineSnapshot(
+    expect(describeDryRun({ instance: SPEC, session: SESSION })).toMatchInlineSnapshot(
       `"it would renew its registration: same address and port"`,
     );
   });
 
   it('a dry run reports the takeover of an ID from a disconnected or a live instance at another address', () => {
-    const gone = { ...SESSION, detached: true };
-    expect(taking({ instance: ELSEWHERE, session: gone })).toMatchInlineSnapshot(
-      `"it would replace a disconnected instance"`,
+    const detachedSession = { ...SESSION, detached: true };
+    expect(
+      describeDryRun({ instance: INSTANCE_AT_OTHER_ADDRESS, session: detachedSession }),
+    ).toMatchInlineSnapshot(`"it would replace a disconnected instance"`);
+    expect(describeDryRun({ instance: INSTANCE_AT_OTHER_ADDRESS, session: SESSION })).toContain(
+      '10.0.0.2:80',
     );
-    expect(taking({ instance: ELSEWHERE, session: SESSION })).toContain('10.0.0.2:80');
   });
 
   it('a dry run reports that the instance would be DRAINING under a drain override', () => {
-    const by = { actor: 'ann', reason: 'upgrade', until: 0, revision: asRevision(5) };
-    const answer = { takesOver: false, override: { action: 'drain', ...by } } as const;
-    expect(describePreview(answer, SPEC, undefined)).toMatchInlineSnapshot(
+    const overrideFields = { actor: 'ann', reason: 'upgrade', until: 0, revision: asRevision(5) };
+    const response = {
+      takesOver: false,
+      override: { action: 'drain', ...overrideFields },
+    } as const;
+    expect(describePreview(response, SPEC, undefined)).toMatchInlineSnapshot(
       `"it would be registered; it would show DRAINING: drained by ann (upgrade)"`,
     );
   });

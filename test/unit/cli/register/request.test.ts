@@ -9,7 +9,7 @@ import {
 import type { RegistrationFields } from '../../../../src/model/instance.js';
 
 test('every instance field, including the base path, can be set with a flag of `rollcall register`', () => {
-  const said: Readonly<Record<keyof RegistrationFields, string>> = {
+  const flagValues: Readonly<Record<keyof RegistrationFields, string>> = {
     address: '10.0.0.1',
     ports: 'metrics=9100',
     protocol: 'https',
@@ -21,9 +21,9 @@ test('every instance field, including the base path, can be set with a flag of `
   };
   const command = new Command();
   for (const option of Object.values(FIELD_OPTIONS)) command.addOption(option);
-  const names = Object.keys(said) as (keyof RegistrationFields)[];
+  const names = Object.keys(flagValues) as (keyof RegistrationFields)[];
   command.parse(
-    names.flatMap((name) => [FIELD_OPTIONS[name].long!, said[name]]),
+    names.flatMap((name) => [FIELD_OPTIONS[name].long!, flagValues[name]]),
     { from: 'user' },
   );
   const flags = command.opts<RegisterFlags>();

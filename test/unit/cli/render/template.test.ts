@@ -17,28 +17,33 @@ function render(text: string, lists: Readonly<Record<string, readonly Instance[]
   return parseTemplate(text).render(new Map(servers));
 }
 
-const at = (port: number, more: Partial<Instance> = {}): Instance =>
-  instance({ id: `i${port}`, address: '10.0.0.1', port, ...more });
+const instanceOnPort = (port: number, overrides: Partial<Instance> = {}): Instance =>
+  instance({ id: `i${port}`, address: '10.0.0.1', port, ...overrides });
 
 describe('template rendering', () => {
   it('a service section repeats for each server, and an inverted section renders when there is none', () => {
     const text =
       'a\n{{#service web}}\n- {{hostPort}}\n{{/service web}}\n{{^service web}}\nnone\n{{/service web}}\nb\n';
     expect(parseTemplate(text).services).toEqual(['web']);
-    expect(render(text, { web: [at(1), at(2)] })).toBe('a\n- 10.0.0.1:1\n- 10.0.0.1:2\nb\n');
+    expect(render(text, { web: [instanceOnPort(1), instanceOnPort(2)] })).toBe(
+      'a\n- 10.0.0.1:1\n- 10.0.0.1:2\nb\n',
+    );
     expect(render(text, { web: [] })).toBe('a\nnone\nb\n');
   });
 
   it('a template can reference several services, including names that contain dots', () => {
     const text = '{{#service a}}a{{port}} {{/service a}}{{#service a.b}}b{{port}}{{/service a.b}}';
     expect(parseTemplate(text).services).toEqual(['a', 'a.b']);
-    expect(render(text, { a: [at(1)], 'a.b': [at(2)] })).toBe('a1 b2');
+    expect(render(text, { a: [instanceOnPort(1)], 'a.b': [instanceOnPort(2)] })).toBe('a1 b2');
   });
 
   it('a template can look up tags and named ports, and test whether they exist', () => {
     const text =
       '{{#service web}}{{#tags.new}}{{tags.new}}!{{/tags.new}}{{^tags.new}}old{{/tags.new}} {{ports.metrics}} {{tags.constructor}};{{/service web}}';
-    const web = [at(1, { tags: { new: 'yes' }, ports: { metrics: 9 } }), at(2)];
+    const web = [
+      instanceOnPort(1, { tags: { new: 'yes' }, ports: { metrics: 9 } }),
+      instanceOnPort(2),
+    ];
     expect(render(text, { web })).toBe('yes! 9 ;old  ;');
   });
 
@@ -58,7 +63,7 @@ describe('template rendering', () => {
 
 test('instance fields are sanitized so that they cannot inject lines or directives, except in triple braces', () => {
   const hostile = 'x;\n} server 6.6.6.6; # "\'`$(id)\\';
-  const web = [at(1, { id: hostile, zone: hostile, tags: { t: hostile } })];
+  const web = [instanceOnPort(1, { id: hostile, zone: hostile, tags: { t: hostile } })];
   const text = '{{#service web}}{{id}} {{zone}} {{tags.t}}{{/service web}}';
   for (const word of render(text, { web }).split(' ')) expect(word).toMatch(/^[\w.]+$/);
   const raw = '{{#service web}}{{{tags.t}}}{{/service web}}';
@@ -66,61 +71,77 @@ test('instance fields are sanitized so that they cannot inject lines or directiv
 });
 
 describe('server lists for templates', () => {
-  const portsOf = (list: readonly Instance[]) => toTemplateServers(list).map(({ port }) => port);
+  const getServerPorts = (list: readonly Instance[]) =>
+    toTemplateServers(list).map(({ port }) => port);
 
   it('a template never lists a DRAINING, STARTING or DOWN instance, even when no other is UP', () => {
-    const others = (['DRAINING', 'DOWN', 'STARTING'] as const).map((state, i) =>
-      at(i + 2, { state }),
+    const nonUpInstances = (['DRAINING', 'DOWN', 'STARTING'] as const).map((state, i) =>
+      instanceOnPort(i + 2, { state }),
     );
-    expect(portsOf([at(1), ...others])).toEqual([1]);
-    expect(portsOf(others)).toEqual([]);
-    expect(portsOf([])).toEqual([]);
+    expect(getServerPorts([instanceOnPort(1), ...nonUpInstances])).toEqual([1]);
+    expect(getServerPorts(nonUpInstances)).toEqual([]);
+    expect(getServerPorts([])).toEqual([]);
   });
 
   it('a template marks a server as suspect unless a healthy instance shares its port', () => {
     const text = '{{#service web}}{{port}}{{#suspect}}?{{/suspect}} {{/service web}}';
-    const web = [at(1, { suspect: true }), at(2, { suspect: true }), at(2, { id: 'b' }), at(3)];
+    const web = [
+      instanceOnPort(1, { suspect: true }),
+      instanceOnPort(2, { suspect: true }),
+      instanceOnPort(2, { id: 'b' }),
+      instanceOnPort(3),
+    ];
     expect(render(text, { web })).toBe('1? 2 3 ');
   });
 
   it('a template omits an instance whose address is not a host name or an IP address', () => {
     const addresses = ['a;b', 'a..b', "$(id)'", 'web_1.example.com', 'fd00::1'];
-    expect(portsOf(addresses.map((address, i) => at(i + 1, { address })))).toEqual([4, 5]);
+    expect(
+      getServerPorts(addresses.map((address, i) => instanceOnPort(i + 1, { address }))),
+    ).toEqual([4, 5]);
   });
 
   it('template weights preserve a traffic split even if a raw node write has a huge weight', () => {
     const raw = decodeInstance(instanceNode({ port: 2, weight: 1e308 }))!;
     const split = { tag: 'version', value: '8', weight: 50, seed: 's' };
-    const servers = toTemplateServers([at(1), raw, at(3, { tags: { version: '8' } })], split);
+    const servers = toTemplateServers(
+      [instanceOnPort(1), raw, instanceOnPort(3, { tags: { version: '8' } })],
+      split,
+    );
     expect(servers.map(({ weight }) => weight)).toEqual([128, 128, 256]);
   });
 
   it('template weights are scaled to at most 256, and weight 0 excludes a server unless all are 0', () => {
-    const weights = (...said: number[]) =>
-      toTemplateServers(said.map((weight, i) => at(i + 1, { weight }))).map(({ weight }) => weight);
-    expect(weights(100, 50)).toEqual([100, 50]);
-    expect(weights(100, 0)).toEqual([100]);
-    expect(weights(0, 0)).toEqual([1, 1]);
-    expect(weights(100_000, 50_000, 1)).toEqual([256, 128, 1]);
+    const getServerWeights = (...instanceWeights: number[]) =>
+      toTemplateServers(instanceWeights.map((weight, i) => instanceOnPort(i + 1, { weight }))).map(
+        ({ weight }) => weight,
+      );
+    expect(getServerWeights(100, 50)).toEqual([100, 50]);
+    expect(getServerWeights(100, 0)).toEqual([100]);
+    expect(getServerWeights(0, 0)).toEqual([1, 1]);
+    expect(getServerWeights(100_000, 50_000, 1)).toEqual([256, 128, 1]);
   });
 
   it('instances with the same address and port are merged into one server with the summed weight', () => {
-    expect(toTemplateServers([at(1), at(1, { id: 'b' }), at(2)])).toMatchObject([
+    expect(
+      toTemplateServers([instanceOnPort(1), instanceOnPort(1, { id: 'b' }), instanceOnPort(2)]),
+    ).toMatchObject([
       { port: 1, weight: 200 },
       { port: 2, weight: 100 },
     ]);
   });
 
   it('the hostPort template variable puts an IPv6 address in brackets', () => {
-    const [server] = toTemplateServers([at(1, { address: 'fd00::1' })]);
+    const [server] = toTemplateServers([instanceOnPort(1, { address: 'fd00::1' })]);
     expect(server).toMatchObject({ address: 'fd00::1', hostPort: '[fd00::1]:1' });
   });
 });
 
 test('the bundled Envoy template renders a valid ClusterLoadAssignment (EDS) response', () => {
   const file = new URL('../../../../cluster/render/envoy.mustache', import.meta.url);
-  const made = (web: readonly Instance[]) => parse(render(readFileSync(file, 'utf8'), { web }));
-  const place = (port: number) => ({
+  const renderEnvoyConfig = (web: readonly Instance[]) =>
+    parse(render(readFileSync(file, 'utf8'), { web }));
+  const lbEndpoint = (port: number) => ({
     endpoint: { address: { socket_address: { address: '10.0.0.1', port_value: port } } },
     load_balancing_weight: 100,
   });
@@ -129,8 +150,12 @@ test('the bundled Envoy template renders a valid ClusterLoadAssignment (EDS) res
     cluster_name: 'web',
     endpoints: [{ lb_endpoints: endpoints }],
   });
-  expect(made([at(1), at(2)])).toEqual({ resources: [assignment([place(1), place(2)])] });
-  const named = at(2, { address: 'web.example.com' });
-  expect(made([at(1), named])).toEqual({ resources: [assignment([place(1)])] });
-  expect(made([])).toEqual({ resources: [assignment([])] });
+  expect(renderEnvoyConfig([instanceOnPort(1), instanceOnPort(2)])).toEqual({
+    resources: [assignment([lbEndpoint(1), lbEndpoint(2)])],
+  });
+  const hostNameInstance = instanceOnPort(2, { address: 'web.example.com' });
+  expect(renderEnvoyConfig([instanceOnPort(1), hostNameInstance])).toEqual({
+    resources: [assignment([lbEndpoint(1)])],
+  });
+  expect(renderEnvoyConfig([])).toEqual({ resources: [assignment([])] });
 });

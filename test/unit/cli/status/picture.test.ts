@@ -8,28 +8,38 @@ import type { MemberStatusView } from '../../../../src/client/index.js';
 import type { MemberView } from '../../../../src/format/member-health.js';
 import { NOW } from '../why/departures.js';
 
-function facts(view: object | undefined, more: Partial<StatusSnapshot> = {}): StatusSnapshot {
+function makeStatus(
+  view: object | undefined,
+  overrides: Partial<StatusSnapshot> = {},
+): StatusSnapshot {
   const member = { name: 'r1', address: 'r1:8655', role: 'leader', voter: true };
-  const shown = { leader: 'r1', hasQuorum: true, term: 4, disk: 'ok', diskFreeBytes: 0, ...view };
+  const memberView = {
+    leader: 'r1',
+    hasQuorum: true,
+    term: 4,
+    disk: 'ok',
+    diskFreeBytes: 0,
+    ...view,
+  };
   return {
-    reference: { name: 'r1', ...shown } as unknown as MemberStatusView,
-    members: [{ member, view: view && shown } as unknown as MemberView],
+    reference: { name: 'r1', ...memberView } as unknown as MemberStatusView,
+    members: [{ member, view: view && memberView } as unknown as MemberView],
     unhealthy: [],
     unhealthyAt: NOW,
     events: [],
     now: NOW,
     callers: { current: 3, behind: 1, stale: 0 },
-    ...more,
+    ...overrides,
   };
 }
 
-const work = (uptimeMs: number, requests: number, cpuMs: number) => {
+const makeCounters = (uptimeMs: number, requests: number, cpuMs: number) => {
   return { uptimeMs, requests, cpuMs, longestRequestMs: 12.4, connections: 2 };
 };
 
 test('request rate and CPU usage are computed since the previous refresh, and omitted after a restart', () => {
-  const before = facts(work(10_000, 5_000, 1_000));
-  const lines = renderStatus(facts(work(12_000, 5_300, 2_000)), before);
+  const previousStatus = makeStatus(makeCounters(10_000, 5_000, 1_000));
+  const lines = renderStatus(makeStatus(makeCounters(12_000, 5_300, 2_000)), previousStatus);
   expect(lines[0]).toMatchInlineSnapshot(
     `"r1 leads, term 4; one more failure stops writes   14:05:31"`,
   );
@@ -37,12 +47,12 @@ test('request rate and CPU usage are computed since the previous refresh, and om
   expect(lines.find((line) => line.startsWith('callers'))).toMatchInlineSnapshot(
     `"callers  3 current, 1 behind, 0 stale"`,
   );
-  const anew = renderStatus(facts(work(500, 3, 100)), before);
-  expect(anew[3]).toMatch(/ - +12ms +-$/);
+  const afterRestart = renderStatus(makeStatus(makeCounters(500, 3, 100)), previousStatus);
+  expect(afterRestart[3]).toMatch(/ - +12ms +-$/);
 });
 
 test('the dashboard shows service health as unknown when there is no quorum', () => {
-  const lines = renderStatus(facts({ hasQuorum: false }, { unhealthy: undefined }), undefined);
+  const lines = renderStatus(makeStatus({ hasQuorum: false }, { unhealthy: undefined }), undefined);
   expect(lines[0]).toMatchInlineSnapshot(
     `"no quorum; no writes: 1 of 1 voters answers, and they have no leader   14:05:31"`,
   );
@@ -52,7 +62,7 @@ test('the dashboard shows service health as unknown when there is no quorum', ()
 });
 
 test('the dashboard shows caller counts as unknown, not as zero, when they are unavailable', () => {
-  const lines = renderStatus(facts(work(1, 1, 1), { callers: undefined }), undefined);
+  const lines = renderStatus(makeStatus(makeCounters(1, 1, 1), { callers: undefined }), undefined);
   expect(lines.find((line) => line.startsWith('callers'))).toMatchInlineSnapshot(
     `"callers  not known now"`,
   );
@@ -62,7 +72,7 @@ test('the most recent events fill the remaining rows of the terminal', () => {
   const events = Array.from({ length: 50 }, (_, i) => {
     return { type: 'start', time: NOW, member: `r${i}` } as const;
   });
-  const lines = renderStatus(facts(work(1, 1, 1), { events }), undefined, 20);
+  const lines = renderStatus(makeStatus(makeCounters(1, 1, 1), { events }), undefined, 20);
   expect(lines).toHaveLength(20);
   expect(lines.at(-1)).toContain('r49');
 });

@@ -37,9 +37,12 @@ describe('session ID parsing', () => {
     expect(parseSessionId('332')).toBe(332);
   });
 
-  it.each(['0', '0x', '-1', '14c', '0x20000000000000', '1.5', ''])('rejects %j as a session ID', (text) => {
-    expect(() => parseSessionId(text)).toThrow('0x14c');
-  });
+  it.each(['0', '0x', '-1', '14c', '0x20000000000000', '1.5', ''])(
+    'rejects %j as a session ID',
+    (text) => {
+      expect(() => parseSessionId(text)).toThrow('0x14c');
+    },
+  );
 });
 
 describe('ACL entry parsing', () => {

@@ -92,8 +92,8 @@ describe('node data', () => {
   });
 
   it('JSON output preserves a byte order mark in node data', () => {
-    const marked = Buffer.from('\ufeffa');
-    expect(Buffer.from(toPayloadJson({ data: marked }).data, 'utf8')).toEqual(marked);
+    const dataWithBom = Buffer.from('\ufeffa');
+    expect(Buffer.from(toPayloadJson({ data: dataWithBom }).data, 'utf8')).toEqual(dataWithBom);
   });
 
   it('node data printed to a terminal has its control characters escaped', () => {
@@ -106,9 +106,9 @@ describe('node data', () => {
   });
 
   it('node data is read byte for byte from a text argument or an @file argument', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'rollcall-payload-'));
-    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-    const file = join(folder, 'data');
+    const dir = mkdtempSync(join(tmpdir(), 'rollcall-payload-'));
+    onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+    const file = join(dir, 'data');
     writeFileSync(file, binary);
     expect(Buffer.from(await readPayload(`@${file}`))).toEqual(Buffer.from(binary));
     expect(Buffer.from(await readPayload('text'))).toEqual(Buffer.from('text'));
@@ -116,11 +116,11 @@ describe('node data', () => {
   });
 
   it('rejects a data file that is missing or larger than 1 MiB', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'rollcall-payload-'));
-    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-    const large = join(folder, 'large');
-    writeFileSync(large, Buffer.alloc(1024 * 1024 + 1));
-    await expect(readPayload(`@${join(folder, 'none')}`)).rejects.toBeInstanceOf(UsageError);
-    await expect(readPayload(`@${large}`)).rejects.toThrow('1 MiB');
+    const dir = mkdtempSync(join(tmpdir(), 'rollcall-payload-'));
+    onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+    const largeFile = join(dir, 'large');
+    writeFileSync(largeFile, Buffer.alloc(1024 * 1024 + 1));
+    await expect(readPayload(`@${join(dir, 'none')}`)).rejects.toBeInstanceOf(UsageError);
+    await expect(readPayload(`@${largeFile}`)).rejects.toThrow('1 MiB');
   });
 });

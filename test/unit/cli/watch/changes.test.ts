@@ -22,29 +22,55 @@ import {
 
 beforeEach(useVirtualTimers);
 
-const AT = 1_700_000_000_000;
+const EVENT_TIME = 1_700_000_000_000;
 const revision = asRevision;
 
-function made(id: string, created: number): Instance {
+function makeInstance(id: string, created: number): Instance {
   return instance({ id, createRevision: revision(created), revision: revision(created) });
 }
 
-function snapshot(at: number, instances: readonly Instance[], resync = false): InstanceEvent {
-  return { type: 'snapshot', time: AT, revision: revision(at), instances, resync };
+function snapshot(
+  eventRevision: number,
+  instances: readonly Instance[],
+  resync = false,
+): InstanceEvent {
+  return {
+    type: 'snapshot',
+    time: EVENT_TIME,
+    revision: revision(eventRevision),
+    instances,
+    resync,
+  };
 }
 
-function join(at: number, id: string, resync = false): InstanceEvent {
-  return { type: 'join', time: AT, revision: revision(at), instance: made(id, at), resync };
+function join(eventRevision: number, id: string, resync = false): InstanceEvent {
+  return {
+    type: 'join',
+    time: EVENT_TIME,
+    revision: revision(eventRevision),
+    instance: makeInstance(id, eventRevision),
+    resync,
+  };
 }
 
-function leave(at: number, instance: Instance, resync = false): InstanceEvent {
-  return { type: 'leave', time: AT, revision: revision(at), instance, reason: 'closed', resync };
+function leave(eventRevision: number, instance: Instance, resync = false): InstanceEvent {
+  return {
+    type: 'leave',
+    time: EVENT_TIME,
+    revision: revision(eventRevision),
+    instance,
+    reason: 'closed',
+    resync,
+  };
 }
 
-type Read = InstanceList | RollcallError;
+type ReadResult = InstanceList | RollcallError;
 
-async function see(events: readonly InstanceEvent[], reads: Read[] = []): Promise<string[]> {
-  const roll: InstanceSource = {
+async function collectChanges(
+  events: readonly InstanceEvent[],
+  reads: ReadResult[] = [],
+): Promise<string[]> {
+  const client: InstanceSource = {
     async *watchInstances() {
       yield* events;
     },
@@ -55,95 +81,125 @@ async function see(events: readonly InstanceEvent[], reads: Read[] = []): Promis
       return read;
     },
   };
-  const seen: string[] = [];
+  const changes: string[] = [];
   const watch = async () => {
-    for await (const change of watchInstanceChanges(roll, 'web', new AbortController().signal)) {
-      seen.push(describe(change));
+    for await (const change of watchInstanceChanges(client, 'web', new AbortController().signal)) {
+      changes.push(formatChange(change));
     }
   };
   await advanceUntilSettled(watch());
-  return seen;
+  return changes;
 }
 
-function describe({ event, instances }: Change): string {
+function formatChange({ event, instances }: Change): string {
   const ids = instances.map(({ id }) => id).join(',');
   return `${event.type} ${event.revision} [${ids}]`;
 }
 
 it('emits the initial list, then each change with the resulting list in registration order', async () => {
-  const a = made('a', 3);
-  const events = [snapshot(5, [made('b', 1), a]), join(6, 'c'), leave(7, a)];
-  expect(await see(events)).toEqual(['snapshot 5 [b,a]', 'join 6 [b,a,c]', 'leave 7 [b,c]']);
+  const a = makeInstance('a', 3);
+  const events = [snapshot(5, [makeInstance('b', 1), a]), join(6, 'c'), leave(7, a)];
+  expect(await collectChanges(events)).toEqual([
+    'snapshot 5 [b,a]',
+    'join 6 [b,a,c]',
+    'leave 7 [b,c]',
+  ]);
 });
 
 it('emits no change for stale and live events', async () => {
-  const stale: InstanceEvent = { type: 'stale', time: AT, revision: revision(5), ageMs: 2_000 };
-  const live: InstanceEvent = { type: 'live', time: AT, revision: revision(6) };
-  expect(await see([snapshot(5, [made('a', 1)]), stale, live])).toEqual(['snapshot 5 [a]']);
+  const stale: InstanceEvent = {
+    type: 'stale',
+    time: EVENT_TIME,
+    revision: revision(5),
+    ageMs: 2_000,
+  };
+  const live: InstanceEvent = { type: 'live', time: EVENT_TIME, revision: revision(6) };
+  expect(await collectChanges([snapshot(5, [makeInstance('a', 1)]), stale, live])).toEqual([
+    'snapshot 5 [a]',
+  ]);
 });
 
 it('after a resync, emits only the new list and not the individual differences', async () => {
-  const a = made('a', 1);
+  const a = makeInstance('a', 1);
   const events = [snapshot(5, [a]), leave(9, a, true), join(8, 'b', true), snapshot(9, [], true)];
-  const read = { instances: [made('b', 8)], revision: 9 };
-  expect(await see(events, [read])).toEqual(['snapshot 5 [a]', 'snapshot 9 [b]']);
+  const read = { instances: [makeInstance('b', 8)], revision: 9 };
+  expect(await collectChanges(events, [read])).toEqual(['snapshot 5 [a]', 'snapshot 9 [b]']);
 });
 
 it('emits an empty list without a confirming read when a leave event removes the last instance', async () => {
-  const a = made('a', 1);
-  expect(await see([snapshot(5, [a]), leave(6, a)])).toEqual(['snapshot 5 [a]', 'leave 6 []']);
+  const a = makeInstance('a', 1);
+  expect(await collectChanges([snapshot(5, [a]), leave(6, a)])).toEqual([
+    'snapshot 5 [a]',
+    'leave 6 []',
+  ]);
 });
 
 it('emits an empty snapshot only after a linearizable read has confirmed it', async () => {
-  const unsure = new RollcallError('NO_QUORUM', 'nobody leads');
-  const reads = [unsure, { instances: [], revision: 7 }];
-  expect(await see([snapshot(5, [])], reads)).toEqual(['snapshot 7 []']);
+  const noQuorumError = new RollcallError('NO_QUORUM', 'nobody leads');
+  const reads = [noQuorumError, { instances: [], revision: 7 }];
+  expect(await collectChanges([snapshot(5, [])], reads)).toEqual(['snapshot 7 []']);
 });
 
 it('uses the confirming read when a lagging member reports an empty list, and emits no change twice', async () => {
-  const a = made('a', 4);
+  const a = makeInstance('a', 4);
   const events = [snapshot(3, []), join(4, 'a'), join(6, 'b')];
   const reads = [{ instances: [a], revision: 5 }];
-  expect(await see(events, reads)).toEqual(['snapshot 5 [a]', 'join 6 [a,b]']);
+  expect(await collectChanges(events, reads)).toEqual(['snapshot 5 [a]', 'join 6 [a,b]']);
 });
 
 it('ignores a confirming read whose revision is older than the snapshot', async () => {
-  const a = made('a', 4);
+  const a = makeInstance('a', 4);
   const reads = [
     { instances: [], revision: 3 },
     { instances: [a], revision: 6 },
   ];
-  expect(await see([snapshot(5, [])], reads)).toEqual(['snapshot 6 [a]']);
+  expect(await collectChanges([snapshot(5, [])], reads)).toEqual(['snapshot 6 [a]']);
 });
 
 it('fails with DENIED when the confirming read is not permitted', async () => {
   const denied = new RollcallError('DENIED', 'not for you');
-  await expect(see([snapshot(5, [])], [denied])).rejects.toThrow(errorWith('DENIED'));
+  await expect(collectChanges([snapshot(5, [])], [denied])).rejects.toThrow(errorWith('DENIED'));
 });
 
 it('emits a snapshot from a different cluster epoch even if its revision is lower', async () => {
-  const former = { ...snapshot(90, [made('a', 3)]), clusterEpoch: 'c1.1' } as InstanceEvent;
-  const other = { ...snapshot(4, [made('b', 3)], true), clusterEpoch: 'c2.1' } as InstanceEvent;
-  const seen = ['snapshot 90 [a]', 'snapshot 4 [b]', 'join 5 [b,c]'];
-  expect(await see([former, other, join(5, 'c')])).toEqual(seen);
+  const oldClusterSnapshot = {
+    ...snapshot(90, [makeInstance('a', 3)]),
+    clusterEpoch: 'c1.1',
+  } as InstanceEvent;
+  const newClusterSnapshot = {
+    ...snapshot(4, [makeInstance('b', 3)], true),
+    clusterEpoch: 'c2.1',
+  } as InstanceEvent;
+  const changes = ['snapshot 90 [a]', 'snapshot 4 [b]', 'join 5 [b,c]'];
+  expect(await collectChanges([oldClusterSnapshot, newClusterSnapshot, join(5, 'c')])).toEqual(
+    changes,
+  );
 });
 
 it('after a cluster epoch change, gives servers time to re-register before trusting an empty list', async () => {
-  const former = { ...snapshot(90, [made('a', 3)]), clusterEpoch: 'c1.1' } as InstanceEvent;
-  const other = { ...snapshot(1, [], true), clusterEpoch: 'c2.1' } as InstanceEvent;
+  const oldClusterSnapshot = {
+    ...snapshot(90, [makeInstance('a', 3)]),
+    clusterEpoch: 'c1.1',
+  } as InstanceEvent;
+  const newClusterSnapshot = { ...snapshot(1, [], true), clusterEpoch: 'c2.1' } as InstanceEvent;
   const startedAt = virtualTime.nowMs();
-  const reads = [{ instances: [made('a', 3)], revision: 3, clusterEpoch: 'c2.1' }];
-  expect(await see([former, other, join(3, 'a')], reads)).toEqual([
-    'snapshot 90 [a]',
-    'snapshot 3 [a]',
-  ]);
+  const reads = [{ instances: [makeInstance('a', 3)], revision: 3, clusterEpoch: 'c2.1' }];
+  expect(
+    await collectChanges([oldClusterSnapshot, newClusterSnapshot, join(3, 'a')], reads),
+  ).toEqual(['snapshot 90 [a]', 'snapshot 3 [a]']);
   expect(virtualTime.nowMs() - startedAt).toBeGreaterThan(2_900);
 });
 
 it('drops the previous instance list when a brand-new cluster at revision 0 replaces the old one', async () => {
-  const former = { ...snapshot(90, [made('a', 3)]), clusterEpoch: 'c1.1' } as InstanceEvent;
-  const untouched = { ...snapshot(0, [], true), clusterEpoch: 'c2.1' } as InstanceEvent;
+  const oldClusterSnapshot = {
+    ...snapshot(90, [makeInstance('a', 3)]),
+    clusterEpoch: 'c1.1',
+  } as InstanceEvent;
+  const emptyClusterSnapshot = { ...snapshot(0, [], true), clusterEpoch: 'c2.1' } as InstanceEvent;
   const reads = [{ instances: [], revision: 0, clusterEpoch: 'c2.1' }];
-  const seen = await see([former, untouched, join(4, 'b')], reads);
-  expect(seen).toEqual(['snapshot 90 [a]', 'snapshot 0 []', 'join 4 [b]']);
+  const changes = await collectChanges(
+    [oldClusterSnapshot, emptyClusterSnapshot, join(4, 'b')],
+    reads,
+  );
+  expect(changes).toEqual(['snapshot 90 [a]', 'snapshot 0 []', 'join 4 [b]']);
 });

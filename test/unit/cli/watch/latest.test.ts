@@ -11,7 +11,7 @@ beforeEach(useVirtualTimers);
 /**
  * An async iterable whose values the test pushes. `undefined` ends it, and an Error makes it throw.
  */
-class Source implements AsyncIterable<number> {
+class ManualSource implements AsyncIterable<number> {
   readonly #values: (number | Error | undefined)[] = [];
   #wake: () => void = () => {};
 
@@ -35,10 +35,10 @@ class Source implements AsyncIterable<number> {
   }
 }
 
-const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const yieldToEventLoop = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 it('latestOf yields each value separately when the consumer keeps up', async () => {
-  const source = new Source();
+  const source = new ManualSource();
   const latest = coalesceLatest([source], 0);
   source.push(1);
   expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 1, isMerged: false });
@@ -47,19 +47,19 @@ it('latestOf yields each value separately when the consumer keeps up', async () 
 });
 
 it('latestOf coalesces the values that arrive while the consumer is busy into the newest one', async () => {
-  const source = new Source();
+  const source = new ManualSource();
   const latest = coalesceLatest([source], 0);
   source.push(1);
   await advanceUntilSettled(latest.next());
   source.push(2, 3, 4);
-  await settle();
+  await yieldToEventLoop();
   expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 4, isMerged: true });
   source.push(5);
   expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 5, isMerged: false });
 });
 
 it('latestOf debounces every value except the first', async () => {
-  const source = new Source();
+  const source = new ManualSource();
   const latest = coalesceLatest([source], 40);
   source.push(1);
   expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 1, isMerged: false });
@@ -72,7 +72,7 @@ it('latestOf debounces every value except the first', async () => {
 });
 
 it('latestOf caps the debounce delay when values arrive continuously', async () => {
-  const source = new Source();
+  const source = new ManualSource();
   const latest = coalesceLatest([source], 20);
   source.push(0);
   await advanceUntilSettled(latest.next());
@@ -83,18 +83,18 @@ it('latestOf caps the debounce delay when values arrive continuously', async () 
 });
 
 it('latestOf yields its pending value when the source ends, and then ends', async () => {
-  const source = new Source();
+  const source = new ManualSource();
   source.push(1, 2, undefined);
-  const seen: LatestValue<number>[] = [];
+  const updates: LatestValue<number>[] = [];
   const read = async () => {
-    for await (const each of coalesceLatest([source], 0)) seen.push(each);
+    for await (const update of coalesceLatest([source], 0)) updates.push(update);
   };
   await advanceUntilSettled(read());
-  expect(seen.at(-1)?.value).toBe(2);
+  expect(updates.at(-1)?.value).toBe(2);
 });
 
 it('latestOf rejects when its source throws', async () => {
-  const source = new Source();
+  const source = new ManualSource();
   const latest = coalesceLatest([source], 0);
   source.push(1);
   await advanceUntilSettled(latest.next());
@@ -103,13 +103,13 @@ it('latestOf rejects when its source throws', async () => {
 });
 
 it('latestOf skips an incomplete state when a complete one follows immediately', async () => {
-  const source = new Source();
+  const source = new ManualSource();
   const latest = coalesceLatest([source], 0, (value) => value % 10 === 0);
   source.push(8, 9, 10);
   expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 10, isMerged: true });
   const next = latest.next();
   source.push(19);
-  await settle();
+  await yieldToEventLoop();
   source.push(20, undefined);
   expect((await advanceUntilSettled(next)).value).toEqual({ value: 20, isMerged: true });
   expect((await advanceUntilSettled(latest.next())).done).toBe(true);

@@ -49,8 +49,8 @@ it('a hook gets the change in environment variables, which are empty where they 
     ROLLCALL_REVISION: '9',
     ROLLCALL_URLS: 'http://10.0.0.1:80',
   });
-  const several = toEnvVariables(toMergedNotification('web', LEAVE));
-  expect(several).toMatchObject({
+  const mergedVariables = toEnvVariables(toMergedNotification('web', LEAVE));
+  expect(mergedVariables).toMatchObject({
     ROLLCALL_EVENT: 'changes',
     ROLLCALL_ID: '',
     ROLLCALL_REASON: '',
@@ -87,13 +87,13 @@ it('the URL list contains a URL shared by several instances only once', () => {
 });
 
 it('the URL list omits instances with weight 0 and versions that a traffic split keeps idle', () => {
-  const zero = instance({ id: 'zero', port: 2, weight: 0 });
+  const zeroWeightInstance = instance({ id: 'zero', port: 2, weight: 0 });
   const canary = instance({ id: 'canary', port: 3, tags: { version: '8' } });
   const split = { tag: 'version', value: '8', weight: 0, seed: 's' };
   const urls = (weight: number) =>
     toNotification('web', {
       ...LEAVE,
-      instances: [BLUE, zero, canary],
+      instances: [BLUE, zeroWeightInstance, canary],
       split: { ...split, weight },
     }).urls;
   expect([0, 5, 50, 100].map(urls)).toEqual([

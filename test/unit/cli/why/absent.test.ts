@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { describeDeparted } from '../../../../src/cli/commands/why.js';
 import { departure, NOW } from './departures.js';
 
-const here = (...ids: string[]) => ({ service: 'web', registeredIds: new Set(ids) });
+const withRegistered = (...ids: string[]) => ({ service: 'web', registeredIds: new Set(ids) });
 
 test('lists each instance that left and has not returned once, most recent first', () => {
   const departures = [
@@ -15,7 +15,7 @@ test('lists each instance that left and has not returned once, most recent first
     departure({ id: 'c', time: NOW - 70_000 }),
     departure({ id: 'a', time: NOW - 60_000, reason: 'closed' }),
   ];
-  const lines = describeDeparted({ ...here('c'), departures }, NOW);
+  const lines = describeDeparted({ ...withRegistered('c'), departures }, NOW);
   expect(lines).toMatchInlineSnapshot(`
     [
       "1 instance of web is registered; 2 others left:",
@@ -28,12 +28,12 @@ test('lists each instance that left and has not returned once, most recent first
 
 test('reports that no instance is missing when all have returned or none has left', () => {
   const departures = [departure({ id: 'a' })];
-  expect(describeDeparted({ ...here('a', 'b'), departures }, NOW)).toMatchInlineSnapshot(`
+  expect(describeDeparted({ ...withRegistered('a', 'b'), departures }, NOW)).toMatchInlineSnapshot(`
     [
       "2 instances of web are registered; all departed instances have registered again.",
     ]
   `);
-  expect(describeDeparted({ ...here('a'), departures: [] }, NOW)).toMatchInlineSnapshot(`
+  expect(describeDeparted({ ...withRegistered('a'), departures: [] }, NOW)).toMatchInlineSnapshot(`
     [
       "1 instance of web is registered; no instance has left recently.",
     ]
@@ -43,7 +43,7 @@ test('reports that no instance is missing when all have returned or none has lef
 test('lists only the ten most recent of many departures and points to `rollcall events` for the rest', () => {
   const ids = Array.from({ length: 50 }, (_, i) => `i${i}`);
   const departures = ids.map((id, i) => departure({ id, time: NOW - 90_000 + i * 1_000 }));
-  const lines = describeDeparted({ ...here('a'), departures }, NOW);
+  const lines = describeDeparted({ ...withRegistered('a'), departures }, NOW);
   expect(lines[0]).toMatchInlineSnapshot(
     `"1 instance of web is registered; at least 50 others left:"`,
   );

@@ -15,7 +15,7 @@ import { asRevision } from '../../../../src/model/ids.js';
 import { instance } from '../../../support/instance.js';
 import { departure, NOW, override } from './departures.js';
 
-function facts(fields: Partial<InstanceDetails> = {}): InstanceDetails {
+function makeWhyInput(fields: Partial<InstanceDetails> = {}): InstanceDetails {
   const departures = fields.departures ?? [];
   const record = {
     departures: departures.length,
@@ -23,29 +23,32 @@ function facts(fields: Partial<InstanceDetails> = {}): InstanceDetails {
     ids: departures.map(({ id }) => id),
   };
   const hints = { lostTokens: [], rejections: [] };
-  const nothing = { current: undefined, override: undefined, departures, ...hints };
-  return { service: 'web', id: 'a', ...nothing, record, ...fields };
+  const defaults = { current: undefined, override: undefined, departures, ...hints };
+  return { service: 'web', id: 'a', ...defaults, record, ...fields };
 }
 
-function here(joinedTime: number, revision: number): InstanceDetails['current'] {
+function registeredSince(joinedTime: number, revision: number): InstanceDetails['current'] {
   const fields = { id: 'a', revision: asRevision(revision), createRevision: asRevision(revision) };
   return { instance: instance(fields), joinedTime, changedTime: joinedTime, session: 400 };
 }
 
 describe('an instance that is STARTING', () => {
-  it.each(['connection refused', undefined])('explains why an instance is STARTING and names its registrar (check error: %s)', (connectError) => {
-    const starting = { connectError, registrar: 'rollcall register pid 7 on host1' };
-    const current = { ...here(NOW, 5000)!, starting };
-    const [, line] = describeWhy(facts({ current }), NOW);
-    expect(line).toMatchSnapshot();
-    expect(line).toContain('rollcall register pid 7 on host1');
-  });
+  it.each(['connection refused', undefined])(
+    'explains why an instance is STARTING and names its registrar (check error: %s)',
+    (connectError) => {
+      const starting = { connectError, registrar: 'rollcall register pid 7 on host1' };
+      const current = { ...registeredSince(NOW, 5000)!, starting };
+      const [, line] = describeWhy(makeWhyInput({ current }), NOW);
+      expect(line).toMatchSnapshot();
+      expect(line).toContain('rollcall register pid 7 on host1');
+    },
+  );
 });
 
 it('explains that an instance is DOWN because callers cannot reach its address', () => {
-  const { instance: found, ...rest } = here(NOW, 5000)!;
-  const current = { ...rest, instance: { ...found, address: 'fe80::1%eth0' } };
-  const [, line] = describeWhy(facts({ current }), NOW);
+  const { instance: registeredInstance, ...rest } = registeredSince(NOW, 5000)!;
+  const current = { ...rest, instance: { ...registeredInstance, address: 'fe80::1%eth0' } };
+  const [, line] = describeWhy(makeWhyInput({ current }), NOW);
   expect(line).toMatchInlineSnapshot(
     `"It is DOWN because callers cannot reach the address in its node: address "fe80::1%eth0": an IPv6 zone id is only valid locally; specify an address without one."`,
   );
@@ -66,13 +69,16 @@ const REASONS: readonly Case[] = [
 ];
 
 describe('an instance that left', () => {
-  it.each(REASONS)('explains a departure with reason %s and fields %j, and gives a hint', (reason, fields) => {
-    const left = departure({ reason, ...fields });
-    const lines = describeWhy(facts({ departures: [left] }), NOW);
-    expect(lines).toMatchSnapshot();
-    expect(lines[3]).toContain(getDepartureHint(left));
-    expect(getDepartureHint(left).length).toBeGreaterThan(20);
-  });
+  it.each(REASONS)(
+    'explains a departure with reason %s and fields %j, and gives a hint',
+    (reason, fields) => {
+      const lastDeparture = departure({ reason, ...fields });
+      const lines = describeWhy(makeWhyInput({ departures: [lastDeparture] }), NOW);
+      expect(lines).toMatchSnapshot();
+      expect(lines[3]).toContain(getDepartureHint(lastDeparture));
+      expect(getDepartureHint(lastDeparture).length).toBeGreaterThan(20);
+    },
+  );
 
   it('each departure reason has a distinct explanation and hint', () => {
     const reasons = [
@@ -83,17 +89,17 @@ describe('an instance that left', () => {
       'replaced',
       'restored',
     ] as const;
-    const told = reasons.map((reason) => {
-      return describeWhy(facts({ departures: [departure({ reason })] }), NOW)[1];
+    const explanations = reasons.map((reason) => {
+      return describeWhy(makeWhyInput({ departures: [departure({ reason })] }), NOW)[1];
     });
-    expect(new Set(told).size).toBe(reasons.length);
-    const advice = reasons.map((reason) => getDepartureHint(departure({ reason })));
-    expect(new Set(advice).size).toBe(reasons.length);
+    expect(new Set(explanations).size).toBe(reasons.length);
+    const hints = reasons.map((reason) => getDepartureHint(departure({ reason })));
+    expect(new Set(hints).size).toBe(reasons.length);
   });
 
   it('an unknown departure reason from a newer member is shown by name, with a hint to upgrade', () => {
-    const left = departure({ reason: 'abducted' as 'closed' });
-    const lines = describeWhy(facts({ departures: [left] }), NOW);
+    const lastDeparture = departure({ reason: 'abducted' as 'closed' });
+    const lines = describeWhy(makeWhyInput({ departures: [lastDeparture] }), NOW);
     expect(lines[1]).toContain('abducted');
     expect(lines[3]).toMatchInlineSnapshot(
       `"Advice: the member is newer than this CLI: upgrade the CLI."`,
@@ -101,8 +107,8 @@ describe('an instance that left', () => {
   });
 
   it('an instance that left and returned is shown as registered, with the length of its absence', () => {
-    const current = here(NOW - 191_000, 5320);
-    const lines = describeWhy(facts({ departures: [departure()], current }), NOW);
+    const current = registeredSince(NOW - 191_000, 5320);
+    const lines = describeWhy(makeWhyInput({ departures: [departure()], current }), NOW);
     expect(lines[0]).toMatchInlineSnapshot(
       `"web/a is registered: UP at 127.0.0.1:41873, for 3m11s (since 14:02:20), revision 5320; session 0x190."`,
     );
@@ -115,19 +121,19 @@ describe('an instance that left', () => {
   });
 
   it('an instance that left and returned gets a hint only if it is flapping', () => {
-    const current = here(NOW - 1_000, 5320);
-    const advised = (departures: DepartureView[]) =>
-      describeWhy(facts({ departures, current }), NOW)
+    const current = registeredSince(NOW - 1_000, 5320);
+    const includesHint = (departures: DepartureView[]) =>
+      describeWhy(makeWhyInput({ departures, current }), NOW)
         .join('\n')
         .includes(getDepartureHint(departure()));
-    expect(advised([departure()])).toBe(false);
-    expect(advised([departure(), departure(), departure()])).toBe(true);
+    expect(includesHint([departure()])).toBe(false);
+    expect(includesHint([departure(), departure(), departure()])).toBe(true);
   });
 
   it('an instance that replaced its own registration is explained as a normal restart', () => {
-    const current = here(NOW - 500_000, 4000);
-    const left = departure({ reason: 'replaced', actor: '10.0.0.5:8080' });
-    const lines = describeWhy(facts({ departures: [left], current }), NOW);
+    const current = registeredSince(NOW - 500_000, 4000);
+    const lastDeparture = departure({ reason: 'replaced', actor: '10.0.0.5:8080' });
+    const lines = describeWhy(makeWhyInput({ departures: [lastDeparture], current }), NOW);
     expect(lines[1]).toMatchInlineSnapshot(
       `"It was replaced 3m20s ago (14:02:11), revision 5312: it registered again from the same address and port."`,
     );
@@ -137,9 +143,9 @@ describe('an instance that left', () => {
   });
 
   it('an instance whose ID was taken over is shown as replaced, with its position in the order kept', () => {
-    const current = here(NOW - 500_000, 4000);
-    const left = departure({ reason: 'replaced', actor: '10.0.0.6:8080' });
-    const lines = describeWhy(facts({ departures: [left], current }), NOW);
+    const current = registeredSince(NOW - 500_000, 4000);
+    const lastDeparture = departure({ reason: 'replaced', actor: '10.0.0.6:8080' });
+    const lines = describeWhy(makeWhyInput({ departures: [lastDeparture], current }), NOW);
     expect(lines).toMatchInlineSnapshot(`
       [
         "web/a is registered: UP at 127.0.0.1:41873, for 8m20s (since 13:57:11), revision 4000; session 0x190.",
@@ -151,10 +157,10 @@ describe('an instance that left', () => {
   });
 
   it('three departures within an hour are reported as flapping, not counting replacements', () => {
-    const times = [3_000_000, 200_000, 100_000].map((ago) => NOW - ago);
+    const times = [3_000_000, 200_000, 100_000].map((ageMs) => NOW - ageMs);
     const reasons = ['expired', 'disconnected', 'expired'] as const;
     const departures = times.map((time, i) => departure({ time, reason: reasons[i]! }));
-    const lines = describeWhy(facts({ departures }), NOW);
+    const lines = describeWhy(makeWhyInput({ departures }), NOW);
     expect(lines).toMatchInlineSnapshot(`
       [
         "web/a is not registered.",
@@ -164,8 +170,14 @@ describe('an instance that left', () => {
         "It is flapping: it left 3 times within 50m (2 expired, 1 disconnected).",
       ]
     `);
-    const calm = [departures[0]!, departures[1]!, departure({ reason: 'replaced' })];
-    expect(describeWhy(facts({ departures: calm }), NOW)).toMatchInlineSnapshot(`
+    const nonFlappingDepartures = [
+      departures[0]!,
+      departures[1]!,
+      departure({ reason: 'replaced' }),
+    ];
+    expect(
+      describeWhy(makeWhyInput({ departures: nonFlappingDepartures }), NOW),
+    ).toMatchInlineSnapshot(`
       [
         "web/a is not registered.",
         "It was replaced 3m20s ago (14:02:11), revision 5312: another registration took its id.",
@@ -173,8 +185,11 @@ describe('an instance that left', () => {
         "Advice: two processes use the id a: if both should run, give each its own with --id.",
       ]
     `);
-    const old = departures.map((one) => ({ ...one, time: one.time - 3_600_000 }));
-    expect(describeWhy(facts({ departures: old }), NOW)).toMatchInlineSnapshot(`
+    const oldDepartures = departures.map((recentDeparture) => ({
+      ...recentDeparture,
+      time: recentDeparture.time - 3_600_000,
+    }));
+    expect(describeWhy(makeWhyInput({ departures: oldDepartures }), NOW)).toMatchInlineSnapshot(`
       [
         "web/a is not registered.",
         "It left 1h1m ago (13:03:51), revision 5312: its session 0x14c expired: no heartbeat for 10s, last attached through r2.",
@@ -187,43 +202,63 @@ describe('an instance that left', () => {
 
 describe('a server whose token was revoked or replaced', () => {
   const entry = (subject: string, revision: number): AuditView => {
-    const by = { actor: 'ann@ops1', reason: '', time: NOW };
-    return { action: 'access', subject, revision: asRevision(revision), ...by };
+    const auditFields = { actor: 'ann@ops1', reason: '', time: NOW };
+    return { action: 'access', subject, revision: asRevision(revision), ...auditFields };
   };
-  const made = entry('token web', 3_000);
-  const left = departure({ createRevision: 4_000, revision: 5_312 });
+  const tokenCreated = entry('token web', 3_000);
+  const lastDeparture = departure({ createRevision: 4_000, revision: 5_312 });
 
   it.each([
     ['revoked', entry('token web removed', 5_000)],
     ['replaced', entry('token web', 5_000)],
-  ])('an expired session is attributed to the token, not to a hung process, when the token was %s', (_, loss) => {
-    const found = findLostTokens([entry('token shop removed', 5_001), loss, made], left);
-    expect(found.map(({ revision }) => revision)).toEqual([5_001, 5_000]);
-    const lines = describeWhy(facts({ departures: [left], lostTokens: found }), NOW);
-    expect(lines[3]).toMatchSnapshot();
-  });
+  ])(
+    'an expired session is attributed to the token, not to a hung process, when the token was %s',
+    (_, tokenLoss) => {
+      const tokenLosses = findLostTokens(
+        [entry('token shop removed', 5_001), tokenLoss, tokenCreated],
+        lastDeparture,
+      );
+      expect(tokenLosses.map(({ revision }) => revision)).toEqual([5_001, 5_000]);
+      const lines = describeWhy(
+        makeWhyInput({ departures: [lastDeparture], lostTokens: tokenLosses }),
+        NOW,
+      );
+      expect(lines[3]).toMatchSnapshot();
+    },
+  );
 
   it('a departure is not attributed to tokens that were only created, or were revoked before it registered or after it left', () => {
-    expect(findLostTokens([entry('token shop', 5_000), made], left)).toEqual([]);
-    const anew = [entry('token web', 5_000), entry('token web removed', 3_500), made];
-    expect(findLostTokens(anew, left)).toEqual([]);
-    expect(findLostTokens([entry('token web removed', 6_000), made], left)).toEqual([]);
-    expect(findLostTokens([entry('token web removed', 3_900), made], left)).toEqual([]);
+    expect(findLostTokens([entry('token shop', 5_000), tokenCreated], lastDeparture)).toEqual([]);
+    const recreatedToken = [
+      entry('token web', 5_000),
+      entry('token web removed', 3_500),
+      tokenCreated,
+    ];
+    expect(findLostTokens(recreatedToken, lastDeparture)).toEqual([]);
+    expect(
+      findLostTokens([entry('token web removed', 6_000), tokenCreated], lastDeparture),
+    ).toEqual([]);
+    expect(
+      findLostTokens([entry('token web removed', 3_900), tokenCreated], lastDeparture),
+    ).toEqual([]);
   });
 });
 
 describe('operator overrides', () => {
   it('a block override is shown with its actor, reason, expiry and the command that removes it', () => {
-    const word = override({ action: 'deregister' });
-    const lines = describeWhy(facts({ override: word, departures: [departure()] }), NOW);
+    const blockOverride = override({ action: 'deregister' });
+    const lines = describeWhy(
+      makeWhyInput({ override: blockOverride, departures: [departure()] }),
+      NOW,
+    );
     expect(lines[1]).toMatchInlineSnapshot(
       `"An operator has blocked it from registering, until 14:15:31 (10m) (ann@ops1, "new disk", revision 5400); undo it with \`rollcall undrain web/a\`."`,
     );
   });
 
   it('a drain override is shown in the state of the instance', () => {
-    const current = here(NOW - 191_000, 5320);
-    const lines = describeWhy(facts({ override: override({ until: 0 }), current }), NOW);
+    const current = registeredSince(NOW - 191_000, 5320);
+    const lines = describeWhy(makeWhyInput({ override: override({ until: 0 }), current }), NOW);
     expect(lines[0]).toMatchInlineSnapshot(
       `"web/a is registered: DRAINING (set by an operator) at 127.0.0.1:41873; its self-reported state is UP, for 3m11s (since 14:02:20), revision 5320; session 0x190."`,
     );
@@ -232,9 +267,9 @@ describe('operator overrides', () => {
 });
 
 it('for an instance that never left, shows how far back the departure history reaches', () => {
-  const current = here(NOW - 1_000, 5320);
+  const current = registeredSince(NOW - 1_000, 5320);
   const record = { departures: 12, oldestTime: NOW - 7_200_000, ids: [] };
-  const lines = describeWhy(facts({ current, record }), NOW);
+  const lines = describeWhy(makeWhyInput({ current, record }), NOW);
   expect(lines[1]).toMatchInlineSnapshot(
     `"The cluster records the last 50 departures of web; it has 12, the oldest from 2h ago."`,
   );
@@ -258,7 +293,7 @@ describe('an instance lost in a bulk change, without its own departure record', 
   };
 
   it('shows when and why an instance was lost in a bulk change, and with how many others', () => {
-    const lines = describeWhy(facts({ bulkChange }), NOW);
+    const lines = describeWhy(makeWhyInput({ bulkChange }), NOW);
     expect(lines.slice(0, 3)).toMatchInlineSnapshot(`
       [
         "web/a is not registered.",
@@ -270,11 +305,11 @@ describe('an instance lost in a bulk change, without its own departure record', 
 
   it('is the latest and most complete one that any member reports', () => {
     const earlier = { ...bulkChange, time: NOW - 900_000, until: NOW - 900_000, count: 1 };
-    const part = { ...bulkChange, count: 80 };
-    const answers = [[part], [bulkChange], [earlier], []].map((events, i) => {
+    const partialEvent = { ...bulkChange, count: 80 };
+    const responses = [[partialEvent], [bulkChange], [earlier], []].map((events, i) => {
       return { member: `r${i}`, since: 0, events };
     });
-    expect(findBulkChange(answers)).toEqual(bulkChange);
-    expect(findBulkChange(answers.slice(3))).toBeUndefined();
+    expect(findBulkChange(responses)).toEqual(bulkChange);
+    expect(findBulkChange(responses.slice(3))).toBeUndefined();
   });
 });

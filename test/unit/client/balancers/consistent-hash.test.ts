@@ -9,7 +9,17 @@ import {
   createRendezvous,
   createRingHash,
 } from '../../../../src/client/balancers/consistent-hash.js';
-import { equals, idOf, idsOf, Lists, moved, ownersOf, picksOf, seeded, terms } from './support.js';
+import {
+  equalWeightPicks,
+  getKeyOwners,
+  getPickedId,
+  measureKeyMovement,
+  PickLists,
+  pickIds,
+  policyOptions,
+  seededRandom,
+  weightedPicks,
+} from './support.js';
 
 const KEYS: readonly string[] = Array.from({ length: 10_000 }, (_, i) => `user:${i}`);
 
@@ -17,19 +27,19 @@ describe.each([
   ['ring-hash', createRingHash],
   ['rendezvous', createRendezvous],
 ])('%s', (_, create) => {
-  const ownersIn = (picks: readonly WeightedEndpoint[]) =>
-    ownersOf(create(terms()).createPicker(picks), KEYS);
+  const mapKeysToOwners = (picks: readonly WeightedEndpoint[]) =>
+    getKeyOwners(create(policyOptions()).createPicker(picks), KEYS);
 
   test('maps a key to the same instance for every client, regardless of list order', () => {
-    const picks = equals(30);
-    const here = ownersIn(picks);
-    expect(ownersIn(picks)).toEqual(here);
-    expect(ownersIn(equals(30).reverse())).toEqual(here);
+    const picks = equalWeightPicks(30);
+    const expectedOwners = mapKeysToOwners(picks);
+    expect(mapKeysToOwners(picks)).toEqual(expectedOwners);
+    expect(mapKeysToOwners(equalWeightPicks(30).reverse())).toEqual(expectedOwners);
   });
 
   test('distributes keys in proportion to instance weights', () => {
     const weights = { a: 100, b: 200, c: 50, d: 400, e: 250 };
-    const owners = [...ownersIn(picksOf(weights)).values()];
+    const owners = [...mapKeysToOwners(weightedPicks(weights)).values()];
     for (const [id, weight] of Object.entries(weights)) {
       const share = owners.filter((owner) => owner === id).length / KEYS.length;
       expect(share / (weight / 1_000)).toBeGreaterThan(0.85);
@@ -37,34 +47,46 @@ describe.each([
     }
   });
 
-  test.each([3, 5, 10, 40])('remaps only the keys of the removed instance when one of %i leaves', (count) => {
-    const picks = equals(count);
-    const [before, after] = [ownersIn(picks), ownersIn(picks.toSpliced(1, 1))];
-    const { share, needless } = moved(before, after, 'i1');
-    expect(needless).toBe(0);
-    expect(share * count).toBeGreaterThan(0.8);
-    expect(share * count).toBeLessThan(1.2);
-  });
+  test.each([3, 5, 10, 40])(
+    'remaps only the keys of the removed instance when one of %i leaves',
+    (count) => {
+      const picks = equalWeightPicks(count);
+      const [before, after] = [mapKeysToOwners(picks), mapKeysToOwners(picks.toSpliced(1, 1))];
+      const { share, needless } = measureKeyMovement(before, after, 'i1');
+      expect(needless).toBe(0);
+      expect(share * count).toBeGreaterThan(0.8);
+      expect(share * count).toBeLessThan(1.2);
+    },
+  );
 
-  test.each([2, 5, 10, 40])('remaps keys only to the new instance when one is added to %i', (count) => {
-    const view = new Lists();
-    const before = ownersIn(view.equal(count));
-    const after = ownersIn([...view.equal(count), ...view.of({ joiner: 100 })]);
-    const { share, needless } = moved(before, after, 'joiner');
-    expect(needless).toBe(0);
-    expect(share * (count + 1)).toBeGreaterThan(0.8);
-    expect(share * (count + 1)).toBeLessThan(1.2);
-  });
+  test.each([2, 5, 10, 40])(
+    'remaps keys only to the new instance when one is added to %i',
+    (count) => {
+      const lists = new PickLists();
+      const before = mapKeysToOwners(lists.withEqualWeights(count));
+      const after = mapKeysToOwners([
+        ...lists.withEqualWeights(count),
+        ...lists.fromWeights({ joiner: 100 }),
+      ]);
+      const { share, needless } = measureKeyMovement(before, after, 'joiner');
+      expect(needless).toBe(0);
+      expect(share * (count + 1)).toBeGreaterThan(0.8);
+      expect(share * (count + 1)).toBeLessThan(1.2);
+    },
+  );
 
   test('spreads the keys of a removed instance evenly over the remaining ones', () => {
-    const picks = equals(10);
-    const before = ownersIn(picks);
-    const shares = picks.flatMap(({ instance: { id: leaver } }, place) => {
-      const after = ownersIn(picks.toSpliced(place, 1));
-      const heirs = KEYS.filter((key) => before.get(key) === leaver).map((key) => after.get(key)!);
-      const others = picks.filter((_, other) => other !== place);
+    const picks = equalWeightPicks(10);
+    const before = mapKeysToOwners(picks);
+    const shares = picks.flatMap(({ instance: { id: removedId } }, index) => {
+      const after = mapKeysToOwners(picks.toSpliced(index, 1));
+      const newOwners = KEYS.filter((key) => before.get(key) === removedId).map(
+        (key) => after.get(key)!,
+      );
+      const others = picks.filter((_, otherIndex) => otherIndex !== index);
       return others.map(
-        ({ instance: { id } }) => heirs.filter((h) => h === id).length / heirs.length,
+        ({ instance: { id } }) =>
+          newOwners.filter((ownerId) => ownerId === id).length / newOwners.length,
       );
     });
     // Each remaining instance should get one ninth. About 512 ring points and 1,000 keys give a
@@ -75,10 +97,10 @@ describe.each([
   });
 
   test('raising the weight of an instance remaps keys only to that instance', () => {
-    const view = new Lists();
-    const before = ownersIn(view.of({ a: 100, b: 100, c: 100, d: 100 }));
-    const after = ownersIn(view.of({ a: 100, b: 150, c: 100, d: 100 }));
-    const { share, needless } = moved(before, after, 'b');
+    const lists = new PickLists();
+    const before = mapKeysToOwners(lists.fromWeights({ a: 100, b: 100, c: 100, d: 100 }));
+    const after = mapKeysToOwners(lists.fromWeights({ a: 100, b: 150, c: 100, d: 100 }));
+    const { share, needless } = measureKeyMovement(before, after, 'b');
     expect(needless).toBe(0);
     expect(share).toBeGreaterThan(0.05);
     expect(share).toBeLessThan(0.12);
@@ -89,28 +111,33 @@ describe.each([
     const weight = fc.constantFrom(1, 60, 100, 100, 100, 700);
     const list = fc.dictionary(fc.constantFrom(...ids), weight, { minKeys: 1 });
     const property = fc.property(fc.array(list, { minLength: 1, maxLength: 6 }), (sequence) => {
-      const view = new Lists();
-      const policy = create(terms());
+      const lists = new PickLists();
+      const policy = create(policyOptions());
       const keys = KEYS.slice(0, 40);
-      const seen = sequence.map((weights) => ownersOf(policy.createPicker(view.of(weights)), keys));
-      const fresh = ownersOf(create(terms()).createPicker(picksOf(sequence.at(-1)!)), keys);
-      expect(seen.at(-1)).toEqual(fresh);
+      const ownersPerStep = sequence.map((weights) =>
+        getKeyOwners(policy.createPicker(lists.fromWeights(weights)), keys),
+      );
+      const freshOwners = getKeyOwners(
+        create(policyOptions()).createPicker(weightedPicks(sequence.at(-1)!)),
+        keys,
+      );
+      expect(ownersPerStep.at(-1)).toEqual(freshOwners);
     });
     fc.assert(property, { numRuns: 60 });
   });
 
   test('maps each key of an excluded instance as if that instance were not in the list', () => {
-    const picks = equals(10);
-    const picker = create(terms()).createPicker(picks);
-    const without = ownersIn(picks.slice(1));
+    const picks = equalWeightPicks(10);
+    const picker = create(policyOptions()).createPicker(picks);
+    const ownersWithoutExcluded = mapKeysToOwners(picks.slice(1));
     const exclude = ['i0'];
     for (const key of KEYS.slice(0, 500)) {
-      expect(idOf(picker.pick({ key, exclude }))).toBe(without.get(key));
+      expect(getPickedId(picker.pick({ key, exclude }))).toBe(ownersWithoutExcluded.get(key));
     }
   });
 
   test('spreads requests without a key evenly over all instances', () => {
-    const ids = idsOf(create(terms()).createPicker(equals(10)), 5_000);
+    const ids = pickIds(create(policyOptions()).createPicker(equalWeightPicks(10)), 5_000);
     for (let i = 0; i < 10; i++) {
       const share = ids.filter((id) => id === `i${i}`).length / ids.length;
       expect(share).toBeGreaterThan(0.08);
@@ -121,20 +148,21 @@ describe.each([
   test('never exceeds the load bound of an instance while others have capacity', () => {
     const list = fc.array(fc.constantFrom(50, 100, 100, 400), { minLength: 1, maxLength: 12 });
     const property = fc.property(list, fc.nat(), (weights, seed) => {
-      const picks = new Lists().entries(weights.map((weight, i) => [`i${i}`, weight]));
-      const picker = create(terms({ boundedLoad: 125 })).createPicker(picks);
-      const random = seeded(seed);
+      const picks = new PickLists().fromEntries(weights.map((weight, i) => [`i${i}`, weight]));
+      const picker = create(policyOptions({ boundedLoad: 125 })).createPicker(picks);
+      const random = seededRandom(seed);
       const total = weights.reduce((sum, weight) => sum + weight, 0);
-      const underWay: WeightedEndpoint[] = [];
+      const inFlight: WeightedEndpoint[] = [];
       for (let step = 0; step < 200; step++) {
         // Use few keys, so that instances reach their load bound.
         const pick = picker.pick({ key: `k${random.below(3)}` })!;
-        underWay.push(pick);
-        const bound = Math.ceil((1.25 * underWay.length * pick.weight) / total);
-        if (pick.load.active >= bound) expect.fail(`${pick.load.active} requests in flight, bound is ${bound}`);
+        inFlight.push(pick);
+        const bound = Math.ceil((1.25 * inFlight.length * pick.weight) / total);
+        if (pick.load.active >= bound)
+          expect.fail(`${pick.load.active} requests in flight, bound is ${bound}`);
         pick.load.active++;
         if (random.below(3) === 0) {
-          underWay.splice(random.below(underWay.length), 1)[0]!.load.active--;
+          inFlight.splice(random.below(inFlight.length), 1)[0]!.load.active--;
         }
       }
     });
@@ -142,30 +170,30 @@ describe.each([
   });
 
   test('enforces the load bound with 1000 instances, although in-flight requests are not recounted on every pick', () => {
-    const picks = equals(1_000);
-    const picker = create(terms({ boundedLoad: 125 })).createPicker(picks);
+    const picks = equalWeightPicks(1_000);
+    const picker = create(policyOptions({ boundedLoad: 125 })).createPicker(picks);
     for (let i = 0; i < 3_000; i++) picker.pick({ key: 'one for all' })!.load.active++;
-    const most = Math.max(...picks.map(({ load }) => load.active));
-    expect(most).toBeLessThanOrEqual(Math.ceil(1.25 * 3));
+    const maxActive = Math.max(...picks.map(({ load }) => load.active));
+    expect(maxActive).toBeLessThanOrEqual(Math.ceil(1.25 * 3));
   });
 
   test('routes a key back to its owner once that instance is below its load bound again', () => {
-    const picks = equals(4);
-    const picker = create(terms({ boundedLoad: 125 })).createPicker(picks);
-    const own = picker.pick({ key: 'k' })!;
-    own.load.active = 10;
-    expect(picker.pick({ key: 'k' })).not.toBe(own);
-    own.load.active = 0;
-    expect(picker.pick({ key: 'k' })).toBe(own);
+    const picks = equalWeightPicks(4);
+    const picker = create(policyOptions({ boundedLoad: 125 })).createPicker(picks);
+    const owner = picker.pick({ key: 'k' })!;
+    owner.load.active = 10;
+    expect(picker.pick({ key: 'k' })).not.toBe(owner);
+    owner.load.active = 0;
+    expect(picker.pick({ key: 'k' })).toBe(owner);
   });
 
   test('picks the owner of the key when all instances are full or the load bound is invalid', () => {
-    const picks = picksOf({ a: 100, b: 100 });
-    const own = create(terms()).createPicker(picks).pick({ key: 'k' })!;
+    const picks = weightedPicks({ a: 100, b: 100 });
+    const owner = create(policyOptions()).createPicker(picks).pick({ key: 'k' })!;
     for (const { load } of picks) load.active = 5;
     for (const boundedLoad of [Number.NaN, -1, 0, 50]) {
-      const picker = create(terms({ boundedLoad })).createPicker(picks);
-      expect(picker.pick({ key: 'k' })).toBe(own);
+      const picker = create(policyOptions({ boundedLoad })).createPicker(picks);
+      expect(picker.pick({ key: 'k' })).toBe(owner);
     }
   });
 });

@@ -9,29 +9,29 @@ import type { WeightedEndpoint } from '../../../../src/client/balancers/balancer
 import { createPolicy, isPolicyName } from '../../../../src/client/balancers/policies.js';
 import { POLICY_NAMES } from '../../../../src/model/settings.js';
 import {
-  countsOf,
-  deviations,
-  equals,
-  idOf,
-  Lists,
-  numbered,
-  picksOf,
-  seeded,
-  terms,
+  countPicks,
+  equalWeightPicks,
+  getPickedId,
+  numberedIds,
+  PickLists,
+  policyOptions,
+  seededRandom,
+  weightedPicks,
+  zScore,
 } from './support.js';
 
-const many = equals(20_000);
+const largePickList = equalWeightPicks(20_000);
 const names = POLICY_NAMES;
 
-function pickerOf(name: BalancerName, picks: readonly WeightedEndpoint[], boundedLoad = 125) {
-  return createPolicy(name, terms({ boundedLoad })).createPicker(picks);
+function createPicker(name: BalancerName, picks: readonly WeightedEndpoint[], boundedLoad = 125) {
+  return createPolicy(name, policyOptions({ boundedLoad })).createPicker(picks);
 }
 
 /**
  * Returns the IDs of the eligible instances: those with a positive weight, or all of them if none
  * has one.
  */
-function usable(picks: readonly WeightedEndpoint[]): Set<string> {
+function getEligibleIds(picks: readonly WeightedEndpoint[]): Set<string> {
   const weighted = picks.filter(({ weight }) => weight > 0);
   return new Set((weighted.length > 0 ? weighted : picks).map(({ instance }) => instance.id));
 }
@@ -40,10 +40,10 @@ const badWeights = fc.oneof(
   fc.constantFrom(0, -1, Number.NaN, 1e9, Number.POSITIVE_INFINITY, 1, 100, 1e-9, 5e-324, 1.7e308),
   fc.double(),
 );
-const someIds = fc.constantFrom(...numbered(12));
-const lists = fc.array(fc.tuple(someIds, badWeights), { maxLength: 16 });
+const idArbitrary = fc.constantFrom(...numberedIds(12));
+const lists = fc.array(fc.tuple(idArbitrary, badWeights), { maxLength: 16 });
 const requests = fc.record(
-  { exclude: fc.array(someIds, { maxLength: 14 }), key: fc.string() },
+  { exclude: fc.array(idArbitrary, { maxLength: 14 }), key: fc.string() },
   { requiredKeys: [] },
 );
 
@@ -54,39 +54,44 @@ test('there are seven balancing policies, and an Object.prototype key is not a p
 
 describe.each(names)('%s', (name) => {
   test('picks nothing from an empty list, and the only instance from a list of one', () => {
-    expect(pickerOf(name, []).pick()).toBeUndefined();
-    expect(pickerOf(name, []).pick({ key: 'k', exclude: ['a'] })).toBeUndefined();
-    expect(idOf(pickerOf(name, picksOf({ a: 0 })).pick({ key: 'k' }))).toBe('a');
+    expect(createPicker(name, []).pick()).toBeUndefined();
+    expect(createPicker(name, []).pick({ key: 'k', exclude: ['a'] })).toBeUndefined();
+    expect(getPickedId(createPicker(name, weightedPicks({ a: 0 })).pick({ key: 'k' }))).toBe('a');
   });
 
   test('always picks an eligible instance, even with invalid weights or duplicate IDs', () => {
-    const property = fc.property(lists, fc.array(requests, { maxLength: 20 }), (list, asked) => {
-      const picks = new Lists().entries(list);
-      const picker = pickerOf(name, picks);
-      const allowed = usable(picks);
-      for (const request of asked) {
-        const pick = picker.pick(request);
-        const left = [...allowed].filter((id) => request.exclude?.includes(id) !== true);
-        if (left.length === 0) expect(pick).toBeUndefined();
-        else expect(left).toContain(idOf(pick));
-        if (pick !== undefined) pick.load.active++;
-      }
-    });
+    const property = fc.property(
+      lists,
+      fc.array(requests, { maxLength: 20 }),
+      (list, pickRequests) => {
+        const picks = new PickLists().fromEntries(list);
+        const picker = createPicker(name, picks);
+        const allowed = getEligibleIds(picks);
+        for (const request of pickRequests) {
+          const pick = picker.pick(request);
+          const candidateIds = [...allowed].filter((id) => request.exclude?.includes(id) !== true);
+          if (candidateIds.length === 0) expect(pick).toBeUndefined();
+          else expect(candidateIds).toContain(getPickedId(pick));
+          if (pick !== undefined) pick.load.active++;
+        }
+      },
+    );
     fc.assert(property, { numRuns: 100 });
   });
 
   test('picks only from the latest list after any sequence of list changes', () => {
     const steps = fc.array(fc.tuple(lists, fc.array(requests, { maxLength: 6 })), { maxLength: 8 });
     const property = fc.property(steps, (sequence) => {
-      const view = new Lists();
-      const policy = createPolicy(name, terms({ boundedLoad: 125 }));
-      for (const [list, asked] of sequence) {
-        const picks = view.entries(list);
+      const pickLists = new PickLists();
+      const policy = createPolicy(name, policyOptions({ boundedLoad: 125 }));
+      for (const [list, pickRequests] of sequence) {
+        const picks = pickLists.fromEntries(list);
         const picker = policy.createPicker(picks);
-        for (const request of asked) {
+        for (const request of pickRequests) {
           const pick = picker.pick(request);
           if (pick === undefined) continue;
-          if (!picks.includes(pick)) expect.fail(`picked an instance that is not in the list: ${idOf(pick)}`);
+          if (!picks.includes(pick))
+            expect.fail(`picked an instance that is not in the list: ${getPickedId(pick)}`);
           pick.load.active += 1;
         }
         for (const { load } of picks) load.active = Math.max(0, load.active - 1);
@@ -96,35 +101,35 @@ describe.each(names)('%s', (name) => {
   });
 
   test('skips excluded instances, and picks nothing when all are excluded', () => {
-    const picks = picksOf({ a: 100, b: 10_000, c: 100 });
-    const picker = pickerOf(name, picks);
+    const picks = weightedPicks({ a: 100, b: 10_000, c: 100 });
+    const picker = createPicker(name, picks);
     for (let i = 0; i < 200; i++) {
-      expect(idOf(picker.pick({ exclude: ['b', 'c'] }))).toBe('a');
-      expect(idOf(picker.pick({ exclude: ['b', 'c'], key: `k${i}` }))).toBe('a');
+      expect(getPickedId(picker.pick({ exclude: ['b', 'c'] }))).toBe('a');
+      expect(getPickedId(picker.pick({ exclude: ['b', 'c'], key: `k${i}` }))).toBe('a');
     }
     expect(picker.pick({ exclude: ['a', 'b', 'c'] })).toBeUndefined();
-    const many = pickerOf(name, equals(100));
-    expect(idOf(many.pick({ exclude: numbered(99) }))).toBe('i99');
+    const largePicker = createPicker(name, equalWeightPicks(100));
+    expect(getPickedId(largePicker.pick({ exclude: numberedIds(99) }))).toBe('i99');
   });
 
   test('never picks an instance with weight 0 unless all weights are 0', () => {
-    const some = countsOf(pickerOf(name, picksOf({ a: 0, b: 1 })), 100);
-    expect([...some]).toEqual([['b', 100]]);
-    const none = countsOf(pickerOf(name, picksOf({ a: 0, b: 0 })), 100);
-    expect([...none.keys()].sort()).toEqual(['a', 'b']);
+    const mixedWeightCounts = countPicks(createPicker(name, weightedPicks({ a: 0, b: 1 })), 100);
+    expect([...mixedWeightCounts]).toEqual([['b', 100]]);
+    const zeroWeightCounts = countPicks(createPicker(name, weightedPicks({ a: 0, b: 0 })), 100);
+    expect([...zeroWeightCounts.keys()].sort()).toEqual(['a', 'b']);
   });
 
   test('spreads picks over a list of 20,000 instances', () => {
-    const picker = pickerOf(name, many, Number.POSITIVE_INFINITY);
-    const seen = new Set<string>();
-    const last = name === 'rendezvous' ? 300 : 40_000;
-    for (let i = 0; i < last; i++) seen.add(picker.pick()!.instance.id);
-    const chance = 1 - (1 - 1 / 20_000) ** last;
-    expect(seen.size / 20_000 / chance).toBeGreaterThan(0.95);
+    const picker = createPicker(name, largePickList, Number.POSITIVE_INFINITY);
+    const pickedIds = new Set<string>();
+    const pickCount = name === 'rendezvous' ? 300 : 40_000;
+    for (let i = 0; i < pickCount; i++) pickedIds.add(picker.pick()!.instance.id);
+    const expectedCoverage = 1 - (1 - 1 / 20_000) ** pickCount;
+    expect(pickedIds.size / 20_000 / expectedCoverage).toBeGreaterThan(0.95);
   });
 
   test('starves none of ten equally weighted instances', () => {
-    const counts = countsOf(pickerOf(name, equals(10)), 1_000);
+    const counts = countPicks(createPicker(name, equalWeightPicks(10)), 1_000);
     expect(counts.size).toBe(10);
     expect(Math.min(...counts.values())).toBeGreaterThan(50);
   });
@@ -135,18 +140,18 @@ describe.each(names.filter((name) => name !== 'round-robin'))(
   (name) => {
     test('distributes picks in proportion to instance weights', () => {
       const weights = { a: 100, b: 300, c: 50, d: 1, e: 1000 };
-      const [picks, trials, total] = [picksOf(weights), 50_000, 1451];
-      const counts = countsOf(pickerOf(name, picks, Number.POSITIVE_INFINITY), trials);
+      const [picks, trials, total] = [weightedPicks(weights), 50_000, 1451];
+      const counts = countPicks(createPicker(name, picks, Number.POSITIVE_INFINITY), trials);
       for (const [id, weight] of Object.entries(weights)) {
         // Ring points are placed pseudo-randomly, so ring-hash shares are off by a few percent
         // more.
-        const slack = name === 'ring-hash' ? 10 : 4.5;
-        expect(deviations(counts.get(id)!, trials, weight / total)).toBeLessThan(slack);
+        const maxDeviations = name === 'ring-hash' ? 10 : 4.5;
+        expect(zScore(counts.get(id)!, trials, weight / total)).toBeLessThan(maxDeviations);
       }
     });
 
     test('handles weights that differ by a factor of one billion', () => {
-      const counts = countsOf(pickerOf(name, picksOf({ a: 1e9, b: 1 })), 1_000);
+      const counts = countPicks(createPicker(name, weightedPicks({ a: 1e9, b: 1 })), 1_000);
       expect(counts.get('a')).toBeGreaterThan(998);
     });
   },
@@ -161,14 +166,15 @@ describe.each(names.filter((name) => name !== 'round-robin' && name !== 'ring-ha
   (name) => {
     test('the picks of many new clients follow the weights from the very first pick', () => {
       const [weights, callers] = [{ a: 100, b: 300 }, 2_000];
-      const picks = picksOf(weights);
+      const picks = weightedPicks(weights);
       const counts = [0, 0, 0];
       for (let seed = 1; seed <= callers; seed++) {
-        const policy = createPolicy(name, terms({ random: seeded(seed * 7_919) }));
+        const policy = createPolicy(name, policyOptions({ random: seededRandom(seed * 7_919) }));
         const picker = policy.createPicker(picks);
-        for (const turn of counts.keys()) if (idOf(picker.pick()) === 'b') counts[turn]!++;
+        for (const pickIndex of counts.keys())
+          if (getPickedId(picker.pick()) === 'b') counts[pickIndex]!++;
       }
-      for (const count of counts) expect(deviations(count, callers, 3 / 4)).toBeLessThan(4.5);
+      for (const count of counts) expect(zScore(count, callers, 3 / 4)).toBeLessThan(4.5);
     });
   },
 );

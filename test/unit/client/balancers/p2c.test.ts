@@ -5,32 +5,39 @@
 import { describe, expect, test } from 'vitest';
 import type { Picker, WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import { createP2c } from '../../../../src/client/balancers/p2c.js';
-import { countsOf, equals, idOf, picksOf, seeded, terms } from './support.js';
+import {
+  countPicks,
+  equalWeightPicks,
+  getPickedId,
+  policyOptions,
+  seededRandom,
+  weightedPicks,
+} from './support.js';
 
-function pickerOf(picks: readonly WeightedEndpoint[]): Picker {
-  return createP2c(terms()).createPicker(picks);
+function createPicker(picks: readonly WeightedEndpoint[]): Picker {
+  return createP2c(policyOptions()).createPicker(picks);
 }
 
 /**
  * Keeps `concurrency` requests in flight, completing them in random order. Returns the mean number
  * in flight per instance.
  */
-function meanActive(picks: readonly WeightedEndpoint[], concurrency: number): number[] {
-  const picker = pickerOf(picks);
-  const random = seeded(9);
-  const underWay = Array.from({ length: concurrency }, () => begun(picker));
+function measureMeanInFlight(picks: readonly WeightedEndpoint[], concurrency: number): number[] {
+  const picker = createPicker(picks);
+  const random = seededRandom(9);
+  const inFlight = Array.from({ length: concurrency }, () => startRequest(picker));
   const sums = picks.map(() => 0);
   const rounds = 20_000;
   for (let round = 0; round < rounds; round++) {
-    const ended = random.below(concurrency);
-    underWay[ended]!.load.active--;
-    underWay[ended] = begun(picker);
+    const completedIndex = random.below(concurrency);
+    inFlight[completedIndex]!.load.active--;
+    inFlight[completedIndex] = startRequest(picker);
     for (let i = 0; i < picks.length; i++) sums[i]! += picks[i]!.load.active;
   }
   return sums.map((sum) => sum / rounds);
 }
 
-function begun(picker: Picker): WeightedEndpoint {
+function startRequest(picker: Picker): WeightedEndpoint {
   const pick = picker.pick()!;
   pick.load.active++;
   return pick;
@@ -38,41 +45,41 @@ function begun(picker: Picker): WeightedEndpoint {
 
 describe('p2c', () => {
   test('p2c spreads in-flight requests evenly', () => {
-    const picks = equals(10);
-    const picker = pickerOf(picks);
-    for (let i = 0; i < 1_000; i++) begun(picker);
+    const picks = equalWeightPicks(10);
+    const picker = createPicker(picks);
+    for (let i = 0; i < 1_000; i++) startRequest(picker);
     const active = picks.map(({ load }) => load.active);
     expect(Math.max(...active) - Math.min(...active)).toBeLessThanOrEqual(4);
   });
 
   test('p2c always picks the idle instance out of two', () => {
-    const picks = picksOf({ hangs: 100, well: 100 });
+    const picks = weightedPicks({ hangs: 100, well: 100 });
     picks[0]!.load.active = 1;
-    const picker = pickerOf(picks);
-    expect([...countsOf(picker, 1_000)]).toEqual([['well', 1_000]]);
+    const picker = createPicker(picks);
+    expect([...countPicks(picker, 1_000)]).toEqual([['well', 1_000]]);
   });
 
   test('p2c avoids one hung instance out of ten', () => {
-    const picks = equals(10);
+    const picks = equalWeightPicks(10);
     picks[3]!.load.active = 50;
-    expect(countsOf(pickerOf(picks), 10_000).get('i3')).toBeUndefined();
+    expect(countPicks(createPicker(picks), 10_000).get('i3')).toBeUndefined();
   });
 
   test('p2c prefers an idle low-weight instance to a hung high-weight one', () => {
-    const picks = picksOf({ hangs: 300, well: 100 });
+    const picks = weightedPicks({ hangs: 300, well: 100 });
     picks[0]!.load.active = 100;
-    expect([...countsOf(pickerOf(picks), 1_000)]).toEqual([['well', 1_000]]);
+    expect([...countPicks(createPicker(picks), 1_000)]).toEqual([['well', 1_000]]);
   });
 
   test('p2c keeps preferring a high-weight instance that has only a few requests in flight', () => {
-    const picks = picksOf({ heavy: 100, light: 1 });
+    const picks = weightedPicks({ heavy: 100, light: 1 });
     picks[0]!.load.active = 20;
-    expect(countsOf(pickerOf(picks), 10_000).get('light')).toBeLessThan(400);
+    expect(countPicks(createPicker(picks), 10_000).get('light')).toBeLessThan(400);
   });
 
   test('p2c keeps in-flight requests proportional to the weights', () => {
     const weights = { a: 100, b: 200, c: 400 };
-    const [a, b, c] = meanActive(picksOf(weights), 70);
+    const [a, b, c] = measureMeanInFlight(weightedPicks(weights), 70);
     expect(a).toBeGreaterThan(8);
     expect(a).toBeLessThan(12);
     expect(b).toBeGreaterThan(17);
@@ -82,13 +89,14 @@ describe('p2c', () => {
   });
 
   test('p2c compares load only among the instances that are not excluded', () => {
-    const picks = picksOf({ a: 100, busy: 100, b: 100 });
+    const picks = weightedPicks({ a: 100, busy: 100, b: 100 });
     picks[1]!.load.active = 9;
     picks[0]!.load.active = 1;
-    const picker = pickerOf(picks);
-    for (let i = 0; i < 100; i++) expect(idOf(picker.pick({ exclude: ['b'] }))).not.toBe('b');
+    const picker = createPicker(picks);
+    for (let i = 0; i < 100; i++)
+      expect(getPickedId(picker.pick({ exclude: ['b'] }))).not.toBe('b');
     const counts = { a: 0, busy: 0 };
-    for (let i = 0; i < 1_000; i++) counts[idOf(picker.pick({ exclude: ['b'] })) as 'a']++;
+    for (let i = 0; i < 1_000; i++) counts[getPickedId(picker.pick({ exclude: ['b'] })) as 'a']++;
     expect(counts.busy).toBeLessThan(600);
   });
 });

@@ -16,22 +16,25 @@ import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 
 const CALLER = 7;
-const TERMS = {
+const BASE_CONFIG = {
   failover: undefined,
   panicPercent: 50,
   zone: '',
   overprovisioning: 140,
   subset: 20,
 } satisfies SelectionConfig & { subset: number };
-type Terms = SelectionConfig & { readonly subset: number };
+type SubsetConfig = SelectionConfig & { readonly subset: number };
 const loads = new LoadTracker();
 
-function candidates(count: number, told: (i: number) => Partial<Instance> = () => ({})) {
+function makeCandidates(
+  count: number,
+  getOverrides: (i: number) => Partial<Instance> = () => ({}),
+) {
   return Array.from({ length: count }, (_, i): Candidate => {
-    const found = instance({ id: `i${i}`, ...told(i) });
-    const { id, weight } = found;
+    const candidateInstance = instance({ id: `i${i}`, ...getOverrides(i) });
+    const { id, weight } = candidateInstance;
     return {
-      instance: found,
+      instance: candidateInstance,
       load: loads.getOrCreate(id),
       weight,
       isUsable: true,
@@ -40,26 +43,36 @@ function candidates(count: number, told: (i: number) => Partial<Instance> = () =
   });
 }
 
-function layered(list: readonly Candidate[], changes: Partial<Terms> = {}, caller = CALLER) {
-  const terms = { ...TERMS, ...changes };
-  return selectCandidates(selectSubset(list, terms, caller), terms);
+function layered(
+  list: readonly Candidate[],
+  overrides: Partial<SubsetConfig> = {},
+  caller = CALLER,
+) {
+  const config = { ...BASE_CONFIG, ...overrides };
+  return selectCandidates(selectSubset(list, config, caller), config);
 }
 
-function called(list: readonly Candidate[], changes: Partial<Terms> = {}, caller = CALLER) {
-  return layered(list, changes, caller).endpoints.map((pick) => pick.instance.id);
+function getSelectedIds(
+  list: readonly Candidate[],
+  overrides: Partial<SubsetConfig> = {},
+  caller = CALLER,
+) {
+  return layered(list, overrides, caller).endpoints.map((pick) => pick.instance.id);
 }
 
 /** Returns a copy of `list` in which the instances with these IDs are marked as unusable. */
-function without(list: readonly Candidate[], ids: readonly string[]): Candidate[] {
-  return list.map((each) => (ids.includes(each.instance.id) ? { ...each, isUsable: false } : each));
+function markUnusable(list: readonly Candidate[], ids: readonly string[]): Candidate[] {
+  return list.map((candidate) =>
+    ids.includes(candidate.instance.id) ? { ...candidate, isUsable: false } : candidate,
+  );
 }
 
 describe('distribution of callers over servers', () => {
-  function callersOf(servers: number, callers: number, subset: number): number[] {
-    const list = candidates(servers);
+  function countCallersPerServer(servers: number, callers: number, subset: number): number[] {
+    const list = makeCandidates(servers);
     const counts = new Map(list.map(({ instance: { id } }) => [id, 0]));
     for (let i = 0; i < callers; i++) {
-      for (const id of called(list, { subset }, hash32(`caller ${i}`)))
+      for (const id of getSelectedIds(list, { subset }, hash32(`caller ${i}`)))
         counts.set(id, counts.get(id)! + 1);
     }
     return [...counts.values()].sort((a, b) => a - b);
@@ -81,91 +94,100 @@ describe('distribution of callers over servers', () => {
       chance: 21.2,
     },
     { servers: 1_000, callers: 1_000, subset: 20, least: 7, most: 35, deviation: 4.5, chance: 4.4 },
-  ])('$callers callers spread over $servers servers as evenly as a random choice, with subsets of $subset', (row) => {
-    const { servers, callers, subset } = row;
-    const counts = callersOf(servers, callers, subset);
-    const mean = (callers * subset) / servers;
-    const variance = counts.reduce((sum, count) => sum + (count - mean) ** 2, 0) / servers;
-    const share = subset / servers;
-    expect({
-      servers,
-      callers,
-      subset,
-      least: counts[0],
-      most: counts.at(-1),
-      deviation: Number(Math.sqrt(variance).toFixed(1)),
-      chance: Number(Math.sqrt(callers * share * (1 - share)).toFixed(1)),
-    }).toEqual(row);
-  });
+  ])(
+    '$callers callers spread over $servers servers as evenly as a random choice, with subsets of $subset',
+    (row) => {
+      const { servers, callers, subset } = row;
+      const counts = countCallersPerServer(servers, callers, subset);
+      const mean = (callers * subset) / servers;
+      const variance = counts.reduce((sum, count) => sum + (count - mean) ** 2, 0) / servers;
+      const share = subset / servers;
+      expect({
+        servers,
+        callers,
+        subset,
+        least: counts[0],
+        most: counts.at(-1),
+        deviation: Number(Math.sqrt(variance).toFixed(1)),
+        chance: Number(Math.sqrt(callers * share * (1 - share)).toFixed(1)),
+      }).toEqual(row);
+    },
+  );
 });
 
 describe('subset stability', () => {
-  const anyCase = fc.record({
+  const caseArbitrary = fc.record({
     count: fc.integer({ min: 1, max: 80 }),
     subset: fc.integer({ min: 1, max: 30 }),
     caller: fc.nat(2 ** 32 - 1),
     at: fc.nat(79),
-    unfit: fc.uniqueArray(fc.nat(79), { maxLength: 5 }),
+    unhealthyIndexes: fc.uniqueArray(fc.nat(79), { maxLength: 5 }),
   });
 
   test('removing an instance replaces at most one entry of a subset, even if a few instances are unhealthy', () => {
     fc.assert(
-      fc.property(anyCase, ({ count, subset, caller, at, unfit }) => {
-        const all = without(
-          candidates(count),
-          unfit.map((i) => `i${i}`),
-        );
-        const less = all.toSpliced(at % count, 1);
-        fc.pre(unfit.length * 2 < count - 1 && unfit.length < subset);
-        const before = called(all, { subset }, caller);
-        const after = called(less, { subset }, caller);
-        expect(before).toHaveLength(
-          Math.min(subset, count - unfit.filter((i) => i < count).length),
-        );
-        expect(before.filter((id) => !after.includes(id)).length).toBeLessThanOrEqual(1);
-        expect(after.filter((id) => !before.includes(id)).length).toBeLessThanOrEqual(1);
-      }),
+      fc.property(
+        caseArbitrary,
+        ({ count, subset, caller, at: removedIndex, unhealthyIndexes }) => {
+          const all = markUnusable(
+            makeCandidates(count),
+            unhealthyIndexes.map((i) => `i${i}`),
+          );
+          const withOneRemoved = all.toSpliced(removedIndex % count, 1);
+          fc.pre(unhealthyIndexes.length * 2 < count - 1 && unhealthyIndexes.length < subset);
+          const before = getSelectedIds(all, { subset }, caller);
+          const after = getSelectedIds(withOneRemoved, { subset }, caller);
+          expect(before).toHaveLength(
+            Math.min(subset, count - unhealthyIndexes.filter((i) => i < count).length),
+          );
+          expect(before.filter((id) => !after.includes(id)).length).toBeLessThanOrEqual(1);
+          expect(after.filter((id) => !before.includes(id)).length).toBeLessThanOrEqual(1);
+        },
+      ),
     );
   });
 
   test('a subset does not depend on the order of the instance list', () => {
-    const list = candidates(100);
-    expect(called(list.toReversed()).toSorted()).toEqual(called(list).toSorted());
+    const list = makeCandidates(100);
+    expect(getSelectedIds(list.toReversed()).toSorted()).toEqual(getSelectedIds(list).toSorted());
   });
 });
 
 describe('replacing unusable instances in a subset', () => {
-  const list = candidates(100);
-  const own = called(list, { subset: 3 });
+  const list = makeCandidates(100);
+  const subsetIds = getSelectedIds(list, { subset: 3 });
 
   test('an ejected endpoint in a subset is replaced by the next one', () => {
-    const now = called(without(list, [own[1]!]), { subset: 3 });
-    expect(now).toHaveLength(3);
-    expect(own.filter((id) => now.includes(id))).toEqual([own[0], own[2]]);
+    const selectedIds = getSelectedIds(markUnusable(list, [subsetIds[1]!]), { subset: 3 });
+    expect(selectedIds).toHaveLength(3);
+    expect(subsetIds.filter((id) => selectedIds.includes(id))).toEqual([
+      subsetIds[0],
+      subsetIds[2],
+    ]);
   });
 
   test('a suspect instance stays in the subset', () => {
     expect(
-      called(
-        candidates(100, (i) => (`i${i}` === own[1] ? { suspect: true } : {})),
+      getSelectedIds(
+        makeCandidates(100, (i) => (`i${i}` === subsetIds[1] ? { suspect: true } : {})),
         { subset: 3 },
       ),
-    ).toEqual(own);
+    ).toEqual(subsetIds);
   });
 
   test('a half-open instance is called in addition to a full subset', () => {
-    const tried = list.map((each) =>
-      each.instance.id === own[1] ? { ...each, isHalfOpen: true } : each,
+    const withHalfOpen = list.map((candidate) =>
+      candidate.instance.id === subsetIds[1] ? { ...candidate, isHalfOpen: true } : candidate,
     );
-    const now = called(tried, { subset: 3 });
-    expect(now).toHaveLength(4);
-    expect(now).toEqual(expect.arrayContaining(own));
+    const selectedIds = getSelectedIds(withHalfOpen, { subset: 3 });
+    expect(selectedIds).toHaveLength(4);
+    expect(selectedIds).toEqual(expect.arrayContaining(subsetIds));
   });
 
   test('a subset of one replaces its unusable instance and keeps spare instances for retries', () => {
-    const [first] = called(list, { subset: 1 });
-    const [second, ...more] = called(without(list, [first!]), { subset: 1 });
-    expect(more).toEqual([]);
+    const [first] = getSelectedIds(list, { subset: 1 });
+    const [second, ...remainingIds] = getSelectedIds(markUnusable(list, [first!]), { subset: 1 });
+    expect(remainingIds).toEqual([]);
     expect(second).not.toBe(first);
     const spare = layered(list, { subset: 1 }).fallbacks.map((pick) => pick.instance.id);
     expect(spare).toHaveLength(9);
@@ -174,30 +196,37 @@ describe('replacing unusable instances in a subset', () => {
 });
 
 describe('subsetting when every instance fails', () => {
-  test.each([0, 50])('a caller tries at most twice its subset size when all instances fail, at panicPercent %i', (panicPercent) => {
-    const list = candidates(1_000);
-    const found = new Set<string>();
-    let now = layered(list, { panicPercent });
-    for (let round = 0; round < 50; round++) {
-      for (const { instance: each } of now.endpoints) found.add(each.id);
-      now = layered(without(list, [...found]), { panicPercent });
-    }
-    expect(now.isPanic).toBe(true);
-    expect(found.size).toBe(40);
-    expect(now.endpoints).toHaveLength(40);
-  });
+  test.each([0, 50])(
+    'a caller tries at most twice its subset size when all instances fail, at panicPercent %i',
+    (panicPercent) => {
+      const list = makeCandidates(1_000);
+      const visitedIds = new Set<string>();
+      let selection = layered(list, { panicPercent });
+      for (let round = 0; round < 50; round++) {
+        for (const { instance: pickedInstance } of selection.endpoints)
+          visitedIds.add(pickedInstance.id);
+        selection = layered(markUnusable(list, [...visitedIds]), { panicPercent });
+      }
+      expect(selection.isPanic).toBe(true);
+      expect(visitedIds.size).toBe(40);
+      expect(selection.endpoints).toHaveLength(40);
+    },
+  );
 
   test('a caller does not enter panic mode while half of the instances it has tried are healthy', () => {
-    const list = candidates(1_000);
-    const ill = without(list, called(list));
-    expect(layered(ill)).toMatchObject({ isPanic: false, endpoints: { length: 20 } });
+    const list = makeCandidates(1_000);
+    const withSubsetUnhealthy = markUnusable(list, getSelectedIds(list));
+    expect(layered(withSubsetUnhealthy)).toMatchObject({
+      isPanic: false,
+      endpoints: { length: 20 },
+    });
   });
 });
 
 describe('subsetting with zones', () => {
   const zones = (i: number) => ({ zone: ['a', 'b', 'c'][i % 3]! });
-  const list = candidates(300, zones);
-  const near = list.filter(({ instance: { zone } }) => zone === 'a');
+  const list = makeCandidates(300, zones);
+  const localCandidates = list.filter(({ instance: { zone } }) => zone === 'a');
   const count = (list: ReturnType<typeof layered>['endpoints'], zone: string) =>
     list.filter((pick) => pick.instance.zone === zone).length;
 
@@ -205,41 +234,43 @@ describe('subsetting with zones', () => {
     const { endpoints, fallbacks } = layered(list, { zone: 'a' });
     expect([endpoints.length, count(endpoints, 'a')]).toEqual([20, 20]);
     expect([fallbacks.length, count(fallbacks, 'a')]).toEqual([20, 0]);
-    const ids = near.map(({ instance: { id } }) => id);
-    const failed = layered(without(list, ids), { zone: 'a' });
+    const ids = localCandidates.map(({ instance: { id } }) => id);
+    const failed = layered(markUnusable(list, ids), { zone: 'a' });
     expect(failed.isPanic).toBe(false);
     expect(failed.endpoints).toEqual(fallbacks);
   });
 
   test('the failure of a large zone triggers panic mode instead of overloading a small zone', () => {
-    const lopsided = candidates(300, (i) => ({ zone: i < 270 ? 'a' : 'b' }));
+    const lopsided = makeCandidates(300, (i) => ({ zone: i < 270 ? 'a' : 'b' }));
     const ids = lopsided.slice(0, 270).map(({ instance: { id } }) => id);
-    expect(layered(without(lopsided, ids), { zone: 'a' }).isPanic).toBe(true);
+    expect(layered(markUnusable(lopsided, ids), { zone: 'a' }).isPanic).toBe(true);
   });
 
   test('all instances of the local zone are used when it is smaller than the subset size', () => {
-    const small = candidates(300, (i) => ({ zone: i < 5 ? 'a' : 'b' }));
-    expect(called(small, { zone: 'a' })).toEqual(['i0', 'i1', 'i2', 'i3', 'i4']);
-    expect(called(small, { zone: 'nowhere' })).toHaveLength(20);
+    const small = makeCandidates(300, (i) => ({ zone: i < 5 ? 'a' : 'b' }));
+    expect(getSelectedIds(small, { zone: 'a' })).toEqual(['i0', 'i1', 'i2', 'i3', 'i4']);
+    expect(getSelectedIds(small, { zone: 'nowhere' })).toHaveLength(20);
   });
 });
 
 test('each failover tier gets its own subset', () => {
   const role = (i: number) => ({ tags: { role: i % 2 === 0 ? 'primary' : 'replica' } });
-  const list = candidates(100, role);
+  const list = makeCandidates(100, role);
   const failover = ['primary', 'replica'];
   const { endpoints, tier } = layered(list, { failover });
   expect([endpoints.length, tier]).toEqual([20, 'primary']);
   const primaries = list.filter((_, i) => i % 2 === 0).map(({ instance: { id } }) => id);
-  const next = layered(without(list, primaries), { failover });
+  const next = layered(markUnusable(list, primaries), { failover });
   expect([next.endpoints.length, next.tier]).toEqual([20, 'replica']);
-  expect(called(list, { failover: 'place' })).toEqual(['i0']);
+  expect(getSelectedIds(list, { failover: 'place' })).toEqual(['i0']);
 });
 
 test('half-open instances of a higher failover tier are called in addition to the subset of the active tier', () => {
-  const list = candidates(100, (i) => ({ tags: { role: i < 3 ? 'primary' : 'replica' } }));
-  const tried = list.map((each, i) => (i < 3 ? { ...each, isHalfOpen: true } : each));
-  const { endpoints, fallbacks, inUse } = layered(tried, {
+  const list = makeCandidates(100, (i) => ({ tags: { role: i < 3 ? 'primary' : 'replica' } }));
+  const withHalfOpen = list.map((candidate, i) =>
+    i < 3 ? { ...candidate, isHalfOpen: true } : candidate,
+  );
+  const { endpoints, fallbacks, inUse } = layered(withHalfOpen, {
     failover: ['primary', 'replica'],
     subset: 5,
   });
@@ -248,29 +279,32 @@ test('half-open instances of a higher failover tier are called in addition to th
 });
 
 test('retries stay within the subset while any of its instances is healthy', () => {
-  const list = candidates(100);
-  const own = called(list, { subset: 3 });
-  const tried = list.map((each) =>
-    each.instance.id === own[0] ? { ...each, isHalfOpen: true } : each,
+  const list = makeCandidates(100);
+  const subsetIds = getSelectedIds(list, { subset: 3 });
+  const withHalfOpen = list.map((candidate) =>
+    candidate.instance.id === subsetIds[0] ? { ...candidate, isHalfOpen: true } : candidate,
   );
-  const { endpoints, healthy } = layered(tried, { subset: 3 });
-  expect(healthy).toEqual(endpoints.filter((pick) => pick.instance.id !== own[0]));
+  const { endpoints, healthy } = layered(withHalfOpen, { subset: 3 });
+  expect(healthy).toEqual(endpoints.filter((pick) => pick.instance.id !== subsetIds[0]));
 });
 
 test.each([0, 100, 1_000])('a subset size of %i selects all of 100 instances', (subset) => {
-  expect(called(candidates(100), { subset })).toHaveLength(100);
+  expect(getSelectedIds(makeCandidates(100), { subset })).toHaveLength(100);
 });
 
 test.each([
   { subset: 20, ratio: 2.8 },
   { subset: 2, ratio: 1.7 },
-])('servers with three times the weight get the expected larger share with subsets of $subset', ({ subset, ratio }) => {
-  const list = candidates(200, (i) => ({ weight: i % 2 === 0 ? 300 : 100 }));
-  const shares = { 100: 0, 300: 0 };
-  for (let i = 0; i < 500; i++) {
-    const { endpoints } = layered(list, { subset }, hash32(`caller ${i}`));
-    const total = endpoints.reduce((sum, { weight }) => sum + weight, 0);
-    for (const { weight } of endpoints) shares[weight as 100 | 300] += weight / total;
-  }
-  expect(Number((shares[300] / shares[100]).toFixed(1))).toBe(ratio);
-});
+])(
+  'servers with three times the weight get the expected larger share with subsets of $subset',
+  ({ subset, ratio }) => {
+    const list = makeCandidates(200, (i) => ({ weight: i % 2 === 0 ? 300 : 100 }));
+    const shares = { 100: 0, 300: 0 };
+    for (let i = 0; i < 500; i++) {
+      const { endpoints } = layered(list, { subset }, hash32(`caller ${i}`));
+      const total = endpoints.reduce((sum, { weight }) => sum + weight, 0);
+      for (const { weight } of endpoints) shares[weight as 100 | 300] += weight / total;
+    }
+    expect(Number((shares[300] / shares[100]).toFixed(1))).toBe(ratio);
+  },
+);

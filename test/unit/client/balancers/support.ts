@@ -10,7 +10,7 @@ import type { Random } from '../../../../src/lib/environment.js';
 import { instance } from '../../../support/instance.js';
 
 /** Returns a seeded pseudo-random generator, so that test failures are reproducible. */
-export function seeded(seed = 1): Random {
+export function seededRandom(seed = 1): Random {
   let state = seed;
   return {
     below(bound) {
@@ -22,53 +22,58 @@ export function seeded(seed = 1): Random {
   };
 }
 
-export function terms(changed: Partial<PolicyOptions> = {}): PolicyOptions {
-  return { random: seeded(), nowMs: () => 0, boundedLoad: Number.POSITIVE_INFINITY, ...changed };
+export function policyOptions(overrides: Partial<PolicyOptions> = {}): PolicyOptions {
+  return {
+    random: seededRandom(),
+    nowMs: () => 0,
+    boundedLoad: Number.POSITIVE_INFINITY,
+    ...overrides,
+  };
 }
 
 /**
  * Builds pick lists that share their load counters, like the successive lists of one service view.
  */
-export class Lists {
+export class PickLists {
   readonly loads = new LoadTracker();
 
-  of(weights: Readonly<Record<string, number>>): WeightedEndpoint[] {
-    return this.entries(Object.entries(weights));
+  fromWeights(weights: Readonly<Record<string, number>>): WeightedEndpoint[] {
+    return this.fromEntries(Object.entries(weights));
   }
 
   /** Builds a pick list from ID and weight pairs. Duplicate IDs are allowed. */
-  entries(weights: readonly (readonly [string, number])[]): WeightedEndpoint[] {
+  fromEntries(weights: readonly (readonly [string, number])[]): WeightedEndpoint[] {
     return weights.map(([id, weight]) => {
       return { instance: instance({ id, weight }), load: this.loads.getOrCreate(id), weight };
     });
   }
 
-  equal(count: number, prefix = 'i'): WeightedEndpoint[] {
-    return this.entries(numbered(count, prefix).map((id) => [id, 100]));
+  withEqualWeights(count: number, prefix = 'i'): WeightedEndpoint[] {
+    return this.fromEntries(numberedIds(count, prefix).map((id) => [id, 100]));
   }
 }
 
-export function numbered(count: number, prefix = 'i'): string[] {
+export function numberedIds(count: number, prefix = 'i'): string[] {
   return Array.from({ length: count }, (_, i) => `${prefix}${i}`);
 }
 
-export function picksOf(weights: Readonly<Record<string, number>>): WeightedEndpoint[] {
-  return new Lists().of(weights);
+export function weightedPicks(weights: Readonly<Record<string, number>>): WeightedEndpoint[] {
+  return new PickLists().fromWeights(weights);
 }
 
-export function equals(count: number): WeightedEndpoint[] {
-  return new Lists().equal(count);
+export function equalWeightPicks(count: number): WeightedEndpoint[] {
+  return new PickLists().withEqualWeights(count);
 }
 
-export function idOf(pick: WeightedEndpoint | undefined): string | undefined {
+export function getPickedId(pick: WeightedEndpoint | undefined): string | undefined {
   return pick?.instance.id;
 }
 
-export function idsOf(picker: Picker, count: number, request?: PickRequest): string[] {
+export function pickIds(picker: Picker, count: number, request?: PickRequest): string[] {
   return Array.from({ length: count }, () => picker.pick(request)!.instance.id);
 }
 
-export function countsOf(picker: Picker, count: number): Map<string, number> {
+export function countPicks(picker: Picker, count: number): Map<string, number> {
   const counts = new Map<string, number>();
   for (let i = 0; i < count; i++) {
     const { id } = picker.pick()!.instance;
@@ -81,16 +86,16 @@ export function countsOf(picker: Picker, count: number): Map<string, number> {
  * Returns how many standard deviations `count` is from the expected value for `trials` random picks
  * with probability `share`.
  */
-export function deviations(count: number, trials: number, share: number): number {
+export function zScore(count: number, trials: number, share: number): number {
   return Math.abs(count - trials * share) / Math.sqrt(trials * share * (1 - share));
 }
 
 /** Returns the ID of the instance that the picker selects for each key. */
-export function ownersOf(picker: Picker, keys: readonly string[]): Map<string, string> {
+export function getKeyOwners(picker: Picker, keys: readonly string[]): Map<string, string> {
   return new Map(keys.map((key) => [key, picker.pick({ key })!.instance.id]));
 }
 
-export interface Moved {
+export interface KeyMovement {
   /** Fraction of all keys that moved to another instance. */
   readonly share: number;
   /**
@@ -100,12 +105,14 @@ export interface Moved {
   readonly needless: number;
 }
 
-export function moved(
+export function measureKeyMovement(
   before: ReadonlyMap<string, string>,
   after: ReadonlyMap<string, string>,
-  changed: string,
-): Moved {
+  changedId: string,
+): KeyMovement {
   const keys = [...before.keys()].filter((key) => before.get(key) !== after.get(key));
-  const needless = keys.filter((key) => before.get(key) !== changed && after.get(key) !== changed);
+  const needless = keys.filter(
+    (key) => before.get(key) !== changedId && after.get(key) !== changedId,
+  );
   return { share: keys.length / before.size, needless: needless.length };
 }

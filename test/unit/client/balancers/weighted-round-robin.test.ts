@@ -5,13 +5,21 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createWeightedRoundRobin } from '../../../../src/client/balancers/round-robin.js';
-import { countsOf, equals, idsOf, Lists, picksOf, seeded, terms } from './support.js';
+import {
+  countPicks,
+  equalWeightPicks,
+  PickLists,
+  pickIds,
+  policyOptions,
+  seededRandom,
+  weightedPicks,
+} from './support.js';
 
 describe('weighted round robin', () => {
   test('weighted round robin gives each instance its share to within two picks', () => {
     const weights = { a: 100, b: 300, c: 50, d: 550 };
-    const counts = countsOf(
-      createWeightedRoundRobin(terms()).createPicker(picksOf(weights)),
+    const counts = countPicks(
+      createWeightedRoundRobin(policyOptions()).createPicker(weightedPicks(weights)),
       10_000,
     );
     for (const [id, weight] of Object.entries(weights)) {
@@ -20,13 +28,16 @@ describe('weighted round robin', () => {
   });
 
   test('weighted round robin cycles through equally weighted instances in a fixed order', () => {
-    const ids = idsOf(createWeightedRoundRobin(terms()).createPicker(equals(5)), 50);
+    const ids = pickIds(
+      createWeightedRoundRobin(policyOptions()).createPicker(equalWeightPicks(5)),
+      50,
+    );
     for (let i = 5; i < ids.length; i++) expect(ids[i]).toBe(ids[i - 5]);
   });
 
   test('weighted round robin interleaves the picks of a high-weight instance instead of bunching them', () => {
-    const ids = idsOf(
-      createWeightedRoundRobin(terms()).createPicker(picksOf({ a: 3, b: 1, c: 1 })),
+    const ids = pickIds(
+      createWeightedRoundRobin(policyOptions()).createPicker(weightedPicks({ a: 3, b: 1, c: 1 })),
       500,
     );
     expect(ids.join('')).not.toContain('aaaaa');
@@ -39,18 +50,22 @@ describe('weighted round robin', () => {
   test('weighted round robin keeps every instance within about two picks of its share at all times', () => {
     const weights = fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 2, maxLength: 6 });
     const property = fc.property(weights, fc.nat(), (list, seed) => {
-      const view = new Lists();
+      const pickLists = new PickLists();
       const total = list.reduce((sum, weight) => sum + weight, 0);
-      const picks = view.entries(list.map((weight, i) => [`i${i}`, weight]));
-      const picker = createWeightedRoundRobin(terms({ random: seeded(seed) })).createPicker(picks);
+      const picks = pickLists.fromEntries(list.map((weight, i) => [`i${i}`, weight]));
+      const picker = createWeightedRoundRobin(
+        policyOptions({ random: seededRandom(seed) }),
+      ).createPicker(picks);
       const counts = new Map<string, number>();
-      for (let turn = 1; turn <= 300; turn++) {
+      for (let pickCount = 1; pickCount <= 300; pickCount++) {
         const { instance } = picker.pick()!;
         counts.set(instance.id, (counts.get(instance.id) ?? 0) + 1);
         for (const { instance, weight } of picks) {
-          const due = (turn * weight) / total;
-          if (Math.abs((counts.get(instance.id) ?? 0) - due) > 2.5) {
-            expect.fail(`${instance.id} was picked ${counts.get(instance.id)} times, expected ${due}`);
+          const expectedCount = (pickCount * weight) / total;
+          if (Math.abs((counts.get(instance.id) ?? 0) - expectedCount) > 2.5) {
+            expect.fail(
+              `${instance.id} was picked ${counts.get(instance.id)} times, expected ${expectedCount}`,
+            );
           }
         }
       }
@@ -59,28 +74,40 @@ describe('weighted round robin', () => {
   });
 
   test('weighted round robin starts with a different instance in different clients', () => {
-    const firsts = Array.from({ length: 40 }, (_, seed) => {
-      const policy = createWeightedRoundRobin(terms({ random: seeded(seed + 1) }));
-      return policy.createPicker(equals(4)).pick()!.instance.id;
+    const firstPicks = Array.from({ length: 40 }, (_, seed) => {
+      const policy = createWeightedRoundRobin(policyOptions({ random: seededRandom(seed + 1) }));
+      return policy.createPicker(equalWeightPicks(4)).pick()!.instance.id;
     });
-    expect(new Set(firsts).size).toBe(4);
+    expect(new Set(firstPicks).size).toBe(4);
   });
 
   test('weighted round robin keeps the order of remaining instances when others are added or removed', () => {
-    const stay = { a: 100, b: 200, c: 300 };
-    const undisturbed = createWeightedRoundRobin(terms()).createPicker(picksOf(stay));
-    const view = new Lists();
-    const policy = createWeightedRoundRobin(terms());
-    const lists = [stay, { ...stay, d: 900 }, { ...stay, d: 900, e: 1 }, stay, { ...stay, e: 5 }];
-    const seen = lists.flatMap((list) => idsOf(policy.createPicker(view.of(list)), 37));
-    const ofStaying = seen.filter((id) => id in stay);
-    expect(ofStaying).toEqual(idsOf(undisturbed, ofStaying.length));
+    const stableWeights = { a: 100, b: 200, c: 300 };
+    const undisturbed = createWeightedRoundRobin(policyOptions()).createPicker(
+      weightedPicks(stableWeights),
+    );
+    const pickLists = new PickLists();
+    const policy = createWeightedRoundRobin(policyOptions());
+    const lists = [
+      stableWeights,
+      { ...stableWeights, d: 900 },
+      { ...stableWeights, d: 900, e: 1 },
+      stableWeights,
+      { ...stableWeights, e: 5 },
+    ];
+    const pickedIds = lists.flatMap((list) =>
+      pickIds(policy.createPicker(pickLists.fromWeights(list)), 37),
+    );
+    const stablePicks = pickedIds.filter((id) => id in stableWeights);
+    expect(stablePicks).toEqual(pickIds(undisturbed, stablePicks.length));
   });
 
   test('weighted round robin does not send a burst to an instance after its exclusion ends', () => {
-    const picker = createWeightedRoundRobin(terms()).createPicker(picksOf({ a: 1, b: 1 }));
-    expect(new Set(idsOf(picker, 100, { exclude: ['a'] }))).toEqual(new Set(['b']));
-    const after = idsOf(picker, 20).join('');
+    const picker = createWeightedRoundRobin(policyOptions()).createPicker(
+      weightedPicks({ a: 1, b: 1 }),
+    );
+    expect(new Set(pickIds(picker, 100, { exclude: ['a'] }))).toEqual(new Set(['b']));
+    const after = pickIds(picker, 20).join('');
     expect(after).not.toContain('aaa');
     expect(after).not.toContain('bbb');
   });

@@ -12,7 +12,7 @@ export interface ModelCall {
   readonly period: number;
 }
 
-interface Ended {
+interface CompletedCall {
   readonly endedMs: number;
   readonly fails: boolean;
   readonly isSlow: boolean;
@@ -20,20 +20,20 @@ interface Ended {
 
 export class BreakerModel {
   state: BreakerState = 'CLOSED';
-  readonly #terms: BreakerConfig;
+  readonly #options: BreakerConfig;
   #period = 0;
-  #ended: Ended[] = [];
+  #completedCalls: CompletedCall[] = [];
   #probes: ModelCall[] = [];
   #successes = 0;
-  #openings = 0;
+  #openCount = 0;
   #openUntilMs = 0;
   #closedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(terms: BreakerConfig) {
-    this.#terms = terms;
+  constructor(options: BreakerConfig) {
+    this.#options = options;
   }
 
-  pass(nowMs: number): BreakerState | undefined {
+  advanceTo(nowMs: number): BreakerState | undefined {
     if (this.state !== 'OPEN' || nowMs < this.#openUntilMs) return undefined;
     this.#period++;
     this.#probes = [];
@@ -46,8 +46,10 @@ export class BreakerModel {
     const call = { beganMs: nowMs, period: this.#period };
     if (this.state === 'CLOSED') return call;
     if (this.state === 'OPEN') return undefined;
-    const out = this.#probes.filter(({ beganMs }) => nowMs - beganMs < this.#terms.openMs);
-    if (out.length >= this.#terms.probes) return undefined;
+    const activeProbes = this.#probes.filter(
+      ({ beganMs }) => nowMs - beganMs < this.#options.openMs,
+    );
+    if (activeProbes.length >= this.#options.probes) return undefined;
     this.#probes.push(call);
     return call;
   }
@@ -59,35 +61,46 @@ export class BreakerModel {
   end(call: ModelCall, fails: boolean, nowMs: number): BreakerState | undefined {
     this.cancel(call);
     if (this.state === 'OPEN' || call.period !== this.#period) return undefined;
-    const isSlow = nowMs - call.beganMs >= this.#terms.slowMs;
-    if (this.state === 'HALF_OPEN') return this.#probed(fails || isSlow, nowMs);
-    this.#ended.push({ endedMs: nowMs, fails, isSlow });
-    return this.#isTooMuch({ fails, isSlow }, nowMs) ? this.#open(nowMs) : undefined;
+    const isSlow = nowMs - call.beganMs >= this.#options.slowMs;
+    if (this.state === 'HALF_OPEN') return this.#recordProbe(fails || isSlow, nowMs);
+    this.#completedCalls.push({ endedMs: nowMs, fails, isSlow });
+    return this.#shouldOpen({ fails, isSlow }, nowMs) ? this.#open(nowMs) : undefined;
   }
 
-  #probed(isBad: boolean, nowMs: number): BreakerState | undefined {
+  #recordProbe(isBad: boolean, nowMs: number): BreakerState | undefined {
     if (isBad) return this.#open(nowMs);
     this.#successes++;
-    if (this.#successes < this.#terms.probes) return undefined;
+    if (this.#successes < this.#options.probes) return undefined;
     this.#closedAtMs = nowMs;
-    this.#ended = [];
+    this.#completedCalls = [];
     this.state = 'CLOSED';
     return this.state;
   }
 
-  #isTooMuch({ fails, isSlow }: { fails: boolean; isSlow: boolean }, nowMs: number): boolean {
-    const { consecutiveFailures: row, windowMs, minCalls } = this.#terms;
-    const last = this.#ended.slice(-row);
-    if (fails && row > 0 && last.length === row && last.every((each) => each.fails)) return true;
+  #shouldOpen({ fails, isSlow }: { fails: boolean; isSlow: boolean }, nowMs: number): boolean {
+    const { consecutiveFailures: failureStreak, windowMs, minCalls } = this.#options;
+    const latestCalls = this.#completedCalls.slice(-failureStreak);
+    if (
+      fails &&
+      failureStreak > 0 &&
+      latestCalls.length === failureStreak &&
+      latestCalls.every((completed) => completed.fails)
+    )
+      return true;
     const bucketMs = windowMs / 10;
     const oldest = Math.floor(nowMs / bucketMs) - 9;
-    const recent = this.#ended.filter(({ endedMs }) => Math.floor(endedMs / bucketMs) >= oldest);
+    const recent = this.#completedCalls.filter(
+      ({ endedMs }) => Math.floor(endedMs / bucketMs) >= oldest,
+    );
     if (recent.length < minCalls || !(fails || isSlow)) return false;
-    const percent = (some: Ended[]): number => (some.length * 100) / recent.length;
-    const failed = percent(recent.filter((each) => each.fails));
-    const slow = percent(recent.filter((each) => each.isSlow));
-    const { failurePercent, slowPercent } = this.#terms;
-    return (failed > 0 && failed >= failurePercent) || (slow > 0 && slow >= slowPercent);
+    const percent = (subset: CompletedCall[]): number => (subset.length * 100) / recent.length;
+    const failedPercent = percent(recent.filter((completed) => completed.fails));
+    const slowCallPercent = percent(recent.filter((completed) => completed.isSlow));
+    const { failurePercent, slowPercent } = this.#options;
+    return (
+      (failedPercent > 0 && failedPercent >= failurePercent) ||
+      (slowCallPercent > 0 && slowCallPercent >= slowPercent)
+    );
   }
 
   /**
@@ -95,11 +108,11 @@ export class BreakerModel {
    * that always returns 0.
    */
   #open(nowMs: number): BreakerState {
-    const { openMs, maxOpenMs } = this.#terms;
-    if (this.state === 'CLOSED' && nowMs - this.#closedAtMs >= maxOpenMs) this.#openings = 0;
-    this.#openUntilMs = nowMs + Math.min(openMs * 2 ** this.#openings, maxOpenMs) / 2;
-    this.#openings++;
-    this.#ended = [];
+    const { openMs, maxOpenMs } = this.#options;
+    if (this.state === 'CLOSED' && nowMs - this.#closedAtMs >= maxOpenMs) this.#openCount = 0;
+    this.#openUntilMs = nowMs + Math.min(openMs * 2 ** this.#openCount, maxOpenMs) / 2;
+    this.#openCount++;
+    this.#completedCalls = [];
     this.state = 'OPEN';
     return this.state;
   }

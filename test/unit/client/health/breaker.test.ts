@@ -4,10 +4,13 @@ import { describe, expect, test } from 'vitest';
 import type { BreakerConfig } from '../../../../src/client/balancers/config.js';
 import { CircuitBreaker } from '../../../../src/client/health/breaker.js';
 import { BreakerModel, type ModelCall } from './breaker-model.js';
-import { BREAKER, LEAST, MOST } from './fixtures.js';
+import { BREAKER_OPTIONS, MAX_RANDOM, MIN_RANDOM } from './fixtures.js';
 
-function breaker(changes: Partial<BreakerConfig> = {}, random = MOST): CircuitBreaker {
-  return new CircuitBreaker({ ...BREAKER, ...changes }, random);
+function createBreaker(
+  overrides: Partial<BreakerConfig> = {},
+  random = MAX_RANDOM,
+): CircuitBreaker {
+  return new CircuitBreaker({ ...BREAKER_OPTIONS, ...overrides }, random);
 }
 
 function fail(target: CircuitBreaker, times: number, atMs: number): void {
@@ -15,7 +18,10 @@ function fail(target: CircuitBreaker, times: number, atMs: number): void {
 }
 
 /** Reports failures until the breaker opens, then advances time until it is half-open. */
-function openAgain(target: CircuitBreaker, nowMs: number): { openMs: number; untilMs: number } {
+function tripAndAwaitHalfOpen(
+  target: CircuitBreaker,
+  nowMs: number,
+): { openMs: number; untilMs: number } {
   for (let i = 0; i < 9 && target.state !== 'OPEN'; i++) fail(target, 1, nowMs);
   expect(target.state).toBe('OPEN');
   const untilMs = target.nextDueMs();
@@ -26,7 +32,7 @@ function openAgain(target: CircuitBreaker, nowMs: number): { openMs: number; unt
 
 describe('a closed breaker', () => {
   test('a breaker opens after consecutive failures, and a success resets the count', () => {
-    const target = breaker({ consecutiveFailures: 3, minCalls: 1_000 });
+    const target = createBreaker({ consecutiveFailures: 3, minCalls: 1_000 });
     fail(target, 2, 0);
     target.end('ok', 0, 0);
     fail(target, 2, 0);
@@ -38,7 +44,7 @@ describe('a closed breaker', () => {
   });
 
   test('a breaker opens at the failure rate threshold once it has seen the minimum number of calls', () => {
-    const target = breaker();
+    const target = createBreaker();
     for (let i = 0; i < 10; i++) target.end('ok', 0, i);
     for (let i = 0; i < 9; i++) expect(target.end('error', 0, i)).toBeUndefined();
     const change = target.end('error', 0, 20);
@@ -47,41 +53,41 @@ describe('a closed breaker', () => {
   });
 
   test('a breaker ignores failures that are older than its sliding window', () => {
-    const target = breaker();
+    const target = createBreaker();
     fail(target, 19, 0);
     fail(target, 1, 10_000);
     expect(target.state).toBe('CLOSED');
   });
 
   test('a breaker opens at the slow-call rate threshold only if slowMs is set', () => {
-    const target = breaker({ slowMs: 100, slowPercent: 80, minCalls: 10 });
+    const target = createBreaker({ slowMs: 100, slowPercent: 80, minCalls: 10 });
     for (let i = 0; i < 2; i++) target.end('ok', 99, 200);
     for (let i = 0; i < 7; i++) expect(target.end('ok', 100, 200)).toBeUndefined();
     expect(target.end('ok', 100, 200)?.reason).toMatchInlineSnapshot(
       `"80 % of 10 calls were slow"`,
     );
-    const patient = breaker({ minCalls: 1 });
-    expect(patient.end('ok', 1e9, 1e9)).toBeUndefined();
+    const breakerWithoutSlowLimit = createBreaker({ minCalls: 1 });
+    expect(breakerWithoutSlowLimit.end('ok', 1e9, 1e9)).toBeUndefined();
   });
 });
 
 describe('an open breaker', () => {
   test('a breaker stays open for a jittered 50% to 100% of openMs', () => {
     for (const [random, openMs] of [
-      [LEAST, 2_500],
-      [MOST, 5_000],
+      [MIN_RANDOM, 2_500],
+      [MAX_RANDOM, 5_000],
     ] as const) {
-      const target = breaker({ consecutiveFailures: 1 }, random);
-      expect(openAgain(target, 1_000).openMs).toBe(openMs);
+      const target = createBreaker({ consecutiveFailures: 1 }, random);
+      expect(tripAndAwaitHalfOpen(target, 1_000).openMs).toBe(openMs);
     }
   });
 
   test('a breaker doubles its open duration each time it reopens, up to the maximum', () => {
-    const target = breaker({ consecutiveFailures: 1, maxOpenMs: 18_000 });
+    const target = createBreaker({ consecutiveFailures: 1, maxOpenMs: 18_000 });
     let nowMs = 0;
     const times: number[] = [];
     for (let i = 0; i < 5; i++) {
-      const { openMs, untilMs } = openAgain(target, nowMs);
+      const { openMs, untilMs } = tripAndAwaitHalfOpen(target, nowMs);
       times.push(openMs);
       nowMs = untilMs;
     }
@@ -89,21 +95,21 @@ describe('an open breaker', () => {
   });
 
   test('a breaker resets its backoff only after it has been closed for the maximum open duration', () => {
-    const target = breaker({ consecutiveFailures: 1, probes: 1, maxOpenMs: 60_000 });
+    const target = createBreaker({ consecutiveFailures: 1, probes: 1, maxOpenMs: 60_000 });
     const close = (atMs: number): void => {
       target.begin(atMs);
       expect(target.end('ok', 0, atMs)?.state).toBe('CLOSED');
     };
-    const first = openAgain(target, 0);
+    const first = tripAndAwaitHalfOpen(target, 0);
     close(first.untilMs);
-    const second = openAgain(target, first.untilMs + 59_999);
+    const second = tripAndAwaitHalfOpen(target, first.untilMs + 59_999);
     expect(second.openMs).toBe(10_000);
     close(second.untilMs);
-    expect(openAgain(target, second.untilMs + 60_000).openMs).toBe(5_000);
+    expect(tripAndAwaitHalfOpen(target, second.untilMs + 60_000).openMs).toBe(5_000);
   });
 
   test('an open breaker ignores the results of calls that end while it is open', () => {
-    const target = breaker({ consecutiveFailures: 1 });
+    const target = createBreaker({ consecutiveFailures: 1 });
     fail(target, 1, 0);
     const dueMs = target.nextDueMs();
     expect(target.end('error', 5, 10)).toBeUndefined();
@@ -113,16 +119,16 @@ describe('an open breaker', () => {
 });
 
 describe('a half-open breaker', () => {
-  function halfOpen(changes: Partial<BreakerConfig> = {}): {
+  function createHalfOpenBreaker(overrides: Partial<BreakerConfig> = {}): {
     target: CircuitBreaker;
     nowMs: number;
   } {
-    const target = breaker({ consecutiveFailures: 1, ...changes });
-    return { target, nowMs: openAgain(target, 0).untilMs };
+    const target = createBreaker({ consecutiveFailures: 1, ...overrides });
+    return { target, nowMs: tripAndAwaitHalfOpen(target, 0).untilMs };
   }
 
   test('a half-open breaker admits a limited number of probes, and closes after that many successes', () => {
-    const { target, nowMs } = halfOpen();
+    const { target, nowMs } = createHalfOpenBreaker();
     expect([1, 2, 3, 4].map(() => target.begin(nowMs))).toEqual([true, true, true, false]);
     expect(target.end('ok', 10, nowMs + 10)).toBeUndefined();
     expect(target.begin(nowMs + 10)).toBe(true);
@@ -132,25 +138,25 @@ describe('a half-open breaker', () => {
   });
 
   test('a breaker resets its count of successful probes each time it becomes half-open', () => {
-    const { target, nowMs } = halfOpen({ probes: 2 });
+    const { target, nowMs } = createHalfOpenBreaker({ probes: 2 });
     target.begin(nowMs);
     target.end('ok', 0, nowMs);
-    const again = openAgain(target, nowMs);
-    target.begin(again.untilMs);
-    expect(target.end('ok', 0, again.untilMs)).toBeUndefined();
+    const reopened = tripAndAwaitHalfOpen(target, nowMs);
+    target.begin(reopened.untilMs);
+    expect(target.end('ok', 0, reopened.untilMs)).toBeUndefined();
   });
 
   test('a half-open breaker reopens after one failed probe, or one slow probe if slowMs is set', () => {
-    const failed = halfOpen();
+    const failed = createHalfOpenBreaker();
     failed.target.begin(failed.nowMs);
     expect(failed.target.end('error', 1, failed.nowMs + 1)?.state).toBe('OPEN');
-    const slow = halfOpen({ slowMs: 50 });
+    const slow = createHalfOpenBreaker({ slowMs: 50 });
     slow.target.begin(slow.nowMs);
     expect(slow.target.end('ok', 50, slow.nowMs + 50)?.state).toBe('OPEN');
   });
 
   test('a half-open breaker frees the slot of a cancelled probe', () => {
-    const { target, nowMs } = halfOpen({ probes: 1 });
+    const { target, nowMs } = createHalfOpenBreaker({ probes: 1 });
     target.begin(nowMs);
     expect(target.begin(nowMs)).toBe(false);
     target.cancel(5, nowMs + 5);
@@ -158,7 +164,7 @@ describe('a half-open breaker', () => {
   });
 
   test('a half-open breaker frees the slot of a probe that never ends after openMs', () => {
-    const { target, nowMs } = halfOpen({ probes: 1 });
+    const { target, nowMs } = createHalfOpenBreaker({ probes: 1 });
     target.begin(nowMs);
     expect(target.begin(nowMs + 4_999)).toBe(false);
     expect(target.begin(nowMs + 5_000)).toBe(true);
@@ -166,7 +172,7 @@ describe('a half-open breaker', () => {
   });
 
   test('a half-open breaker ignores results and cancellations of calls that began before it opened', () => {
-    const { target, nowMs } = halfOpen({ probes: 1 });
+    const { target, nowMs } = createHalfOpenBreaker({ probes: 1 });
     expect(target.begin(nowMs)).toBe(true);
     const beganMs = -1;
     for (const result of ['ok', 'error'] as const) {
@@ -177,7 +183,7 @@ describe('a half-open breaker', () => {
   });
 
   test('a breaker that has just closed ignores failures of calls that began before it opened', () => {
-    const { target, nowMs } = halfOpen({ probes: 1 });
+    const { target, nowMs } = createHalfOpenBreaker({ probes: 1 });
     target.begin(nowMs);
     target.end('ok', 1, nowMs + 1);
     expect(target.end('error', nowMs + 2, nowMs + 2)).toBeUndefined();
@@ -185,36 +191,40 @@ describe('a half-open breaker', () => {
   });
 
   test('a breaker resets its failure counts when it closes', () => {
-    const { target, nowMs } = halfOpen({ consecutiveFailures: 3, minCalls: 4, probes: 1 });
+    const { target, nowMs } = createHalfOpenBreaker({
+      consecutiveFailures: 3,
+      minCalls: 4,
+      probes: 1,
+    });
     target.begin(nowMs);
     expect(target.end('ok', 0, nowMs)?.state).toBe('CLOSED');
     fail(target, 2, nowMs);
     expect(target.state).toBe('CLOSED');
     fail(target, 1, nowMs);
     expect(target.state).toBe('OPEN');
-    const rate = halfOpen({ minCalls: 4, probes: 1 });
-    rate.target.reconfigure({ ...BREAKER, minCalls: 4, probes: 1 });
-    rate.target.begin(rate.nowMs);
-    rate.target.end('ok', 0, rate.nowMs);
-    fail(rate.target, 3, rate.nowMs);
-    expect(rate.target.state).toBe('CLOSED');
-    fail(rate.target, 1, rate.nowMs);
-    expect(rate.target.state).toBe('OPEN');
+    const rateBased = createHalfOpenBreaker({ minCalls: 4, probes: 1 });
+    rateBased.target.reconfigure({ ...BREAKER_OPTIONS, minCalls: 4, probes: 1 });
+    rateBased.target.begin(rateBased.nowMs);
+    rateBased.target.end('ok', 0, rateBased.nowMs);
+    fail(rateBased.target, 3, rateBased.nowMs);
+    expect(rateBased.target.state).toBe('CLOSED');
+    fail(rateBased.target, 1, rateBased.nowMs);
+    expect(rateBased.target.state).toBe('OPEN');
   });
 
   test('a half-open breaker recognizes its probes despite floating-point rounding of timestamps', () => {
-    const { target, nowMs } = halfOpen({ probes: 1 });
+    const { target, nowMs } = createHalfOpenBreaker({ probes: 1 });
     const beganMs = nowMs + 0.1 + 0.2;
     target.begin(beganMs);
-    const endsMs = beganMs + 1 / 3;
-    expect(target.end('ok', endsMs - beganMs, endsMs)?.state).toBe('CLOSED');
+    const endMs = beganMs + 1 / 3;
+    expect(target.end('ok', endMs - beganMs, endMs)?.state).toBe('CLOSED');
   });
 });
 
 test('a breaker keeps its state when it is reconfigured', () => {
-  const target = breaker({ consecutiveFailures: 1 });
+  const target = createBreaker({ consecutiveFailures: 1 });
   fail(target, 1, 0);
-  target.reconfigure({ ...BREAKER, windowMs: 500, probes: 1 });
+  target.reconfigure({ ...BREAKER_OPTIONS, windowMs: 500, probes: 1 });
   expect(target.state).toBe('OPEN');
   target.tick(target.nextDueMs());
   expect([target.begin(6_000), target.begin(6_000)]).toEqual([true, false]);
@@ -222,13 +232,13 @@ test('a breaker keeps its state when it is reconfigured', () => {
 
 /** All times are multiples of this tick, so that the model needs no rounding. */
 const TICK_MS = 5;
-const anyStep = fc.record({
-  passes: fc.oneof({ weight: 6, arbitrary: fc.nat(4) }, fc.nat(40)),
-  act: fc.constantFrom('begin', 'begin', 'end', 'end', 'cancel' as const),
-  which: fc.nat(20),
+const stepArbitrary = fc.record({
+  elapsedTicks: fc.oneof({ weight: 6, arbitrary: fc.nat(4) }, fc.nat(40)),
+  action: fc.constantFrom('begin', 'begin', 'end', 'end', 'cancel' as const),
+  callIndex: fc.nat(20),
   fails: fc.constantFrom(true, false, false),
 });
-const anyTerms = fc.record({
+const optionsArbitrary = fc.record({
   consecutiveFailures: fc.constantFrom(0, 2, 4),
   windowMs: fc.constantFrom(100, 400),
   minCalls: fc.integer({ min: 1, max: 6 }),
@@ -242,31 +252,35 @@ const anyTerms = fc.record({
 
 test('the circuit breaker matches its reference model under random operations', () => {
   fc.assert(
-    fc.property(anyTerms, fc.array(anyStep, { minLength: 100, maxLength: 200 }), (terms, steps) => {
-      const target = new CircuitBreaker(terms, LEAST);
-      const model = new BreakerModel(terms);
-      const underWay: ModelCall[] = [];
-      let nowMs = 0;
-      for (const { passes, act, which, fails } of steps) {
-        nowMs += passes * TICK_MS;
-        expect(target.tick(nowMs)?.state).toBe(model.pass(nowMs));
-        if (act === 'begin') {
-          const call = model.begin(nowMs);
-          expect(target.begin(nowMs)).toBe(call !== undefined);
-          if (call !== undefined) underWay.push(call);
-        } else if (underWay.length > 0) {
-          const [call] = underWay.splice(which % underWay.length, 1);
-          const latencyMs = nowMs - call!.beganMs;
-          if (act === 'cancel') {
-            target.cancel(latencyMs, nowMs);
-            model.cancel(call!);
-          } else {
-            const change = target.end(fails ? 'error' : 'ok', latencyMs, nowMs);
-            expect(change?.state).toBe(model.end(call!, fails, nowMs));
+    fc.property(
+      optionsArbitrary,
+      fc.array(stepArbitrary, { minLength: 100, maxLength: 200 }),
+      (options, steps) => {
+        const target = new CircuitBreaker(options, MIN_RANDOM);
+        const model = new BreakerModel(options);
+        const inFlight: ModelCall[] = [];
+        let nowMs = 0;
+        for (const { elapsedTicks, action, callIndex, fails } of steps) {
+          nowMs += elapsedTicks * TICK_MS;
+          expect(target.tick(nowMs)?.state).toBe(model.advanceTo(nowMs));
+          if (action === 'begin') {
+            const call = model.begin(nowMs);
+            expect(target.begin(nowMs)).toBe(call !== undefined);
+            if (call !== undefined) inFlight.push(call);
+          } else if (inFlight.length > 0) {
+            const [call] = inFlight.splice(callIndex % inFlight.length, 1);
+            const latencyMs = nowMs - call!.beganMs;
+            if (action === 'cancel') {
+              target.cancel(latencyMs, nowMs);
+              model.cancel(call!);
+            } else {
+              const change = target.end(fails ? 'error' : 'ok', latencyMs, nowMs);
+              expect(change?.state).toBe(model.end(call!, fails, nowMs));
+            }
           }
+          expect(target.state).toBe(model.state);
         }
-        expect(target.state).toBe(model.state);
-      }
-    }),
+      },
+    ),
   );
 });

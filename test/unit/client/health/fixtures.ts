@@ -17,7 +17,7 @@ import { asRevision } from '../../../../src/model/ids.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 
-export const BREAKER: BreakerConfig = {
+export const BREAKER_OPTIONS: BreakerConfig = {
   consecutiveFailures: 0,
   windowMs: 10_000,
   minCalls: 20,
@@ -28,7 +28,7 @@ export const BREAKER: BreakerConfig = {
   maxOpenMs: 300_000,
   probes: 3,
 };
-export const EJECTION: EjectionConfig = {
+export const EJECTION_OPTIONS: EjectionConfig = {
   consecutiveErrors: 5,
   sweepMs: 10_000,
   baseMs: 30_000,
@@ -39,13 +39,13 @@ export const EJECTION: EjectionConfig = {
   minRequests: 100,
   failurePercent: 0,
 };
-export const LIMITS: LimitConfig = { maxRequests: 2, maxServiceRequests: 3 };
+export const LIMIT_OPTIONS: LimitConfig = { maxRequests: 2, maxServiceRequests: 3 };
 
 /** Random sources that always return the lowest or the highest possible value. */
-export const LEAST: Random = { below: () => 0 };
-export const MOST: Random = { below: (bound) => bound - 1 };
+export const MIN_RANDOM: Random = { below: () => 0 };
+export const MAX_RANDOM: Random = { below: (bound) => bound - 1 };
 
-export function instances(count: number): Instance[] {
+export function makeInstances(count: number): Instance[] {
   return Array.from({ length: count }, (_, i) => instance({ id: `i${i}` }));
 }
 
@@ -53,43 +53,53 @@ export function instances(count: number): Instance[] {
  * Returns a new registration with the same instance ID, as if another server had replaced the
  * original.
  */
-export function successor(of: Instance): Instance {
-  const revision = asRevision(of.createRevision + 1);
-  return { ...of, revision, createRevision: revision, incarnation: revision };
+export function makeReplacement(original: Instance): Instance {
+  const revision = asRevision(original.createRevision + 1);
+  return { ...original, revision, createRevision: revision, incarnation: revision };
 }
 
 /**
  * Creates a health tracker with an initial instance list, and records the changes that it reports.
  */
-export function openBook(terms: Partial<HealthConfig>, list: readonly Instance[]) {
-  const all = {
+export function createHealthTracker(options: Partial<HealthConfig>, list: readonly Instance[]) {
+  const resolvedOptions = {
     ejection: undefined,
     breaker: undefined,
     serviceBreaker: undefined,
     limits: undefined,
     slowStartMs: 0,
-    ...terms,
+    ...options,
   };
-  const told: HealthChange[] = [];
-  const health = new HealthTracker(all, LEAST, (change) => told.push(change));
+  const healthChanges: HealthChange[] = [];
+  const health = new HealthTracker(resolvedOptions, MIN_RANDOM, (change) =>
+    healthChanges.push(change),
+  );
   health.setInstances(list, 0);
-  return { health, told, types: () => told.map(({ id, type }) => `${id ?? 'service'} ${type}`) };
+  return {
+    health,
+    healthChanges,
+    getChangeTypes: () => healthChanges.map(({ id, type }) => `${id ?? 'service'} ${type}`),
+  };
 }
 
 /** Records one call that ends at `atMs`, if the tracker admits it. */
-export function call(
+export function recordCall(
   health: HealthTracker,
   id: string,
-  { at, result = 'ok', tookMs = 0 }: { at: number; result?: 'ok' | 'error'; tookMs?: number },
+  {
+    atMs,
+    result = 'ok',
+    latencyMs = 0,
+  }: { atMs: number; result?: 'ok' | 'error'; latencyMs?: number },
 ): void {
-  if (health.begin(id, 0, at - tookMs) === 'go') health.end(id, result, tookMs, at);
+  if (health.begin(id, 0, atMs - latencyMs) === 'go') health.end(id, result, latencyMs, atMs);
 }
 
 /** Records failed calls. The default count is enough to eject the instance. */
-export function fail(
+export function recordFailures(
   health: HealthTracker,
   id: string,
-  { at, times = 5 }: { at: number; times?: number },
+  { atMs, times = 5 }: { atMs: number; times?: number },
 ): void {
-  for (let i = 0; i < times; i++) call(health, id, { at, result: 'error' });
+  for (let i = 0; i < times; i++) recordCall(health, id, { atMs, result: 'error' });
 }

@@ -12,11 +12,11 @@ import {
   OutlierDetector,
   type OutlierState,
 } from '../../../../src/client/health/outlier-detection.js';
-import { EJECTION } from './fixtures.js';
+import { EJECTION_OPTIONS } from './fixtures.js';
 
-function open(count: number, changes: Partial<EjectionConfig> = {}) {
+function setUpDetector(count: number, overrides: Partial<EjectionConfig> = {}) {
   const tracks = Array.from({ length: count }, () => createOutlierState(0));
-  const ejections = new OutlierDetector<OutlierState>({ ...EJECTION, ...changes });
+  const ejections = new OutlierDetector<OutlierState>({ ...EJECTION_OPTIONS, ...overrides });
   ejections.resize(count, 0);
   const fail = (track: OutlierState, times: number, atMs: number): (string | undefined)[] =>
     Array.from({ length: times }, () => ejections.recordResult(track, true, atMs));
@@ -26,13 +26,13 @@ function open(count: number, changes: Partial<EjectionConfig> = {}) {
 /**
  * Builds call counts for instances that each had 100 calls, with the given numbers of successes.
  */
-function rates(...succeeded: number[]): { calls: number; errors: number }[] {
-  return succeeded.map((success) => ({ calls: 100, errors: 100 - success }));
+function countsFromSuccessRates(...successPercents: number[]): { calls: number; errors: number }[] {
+  return successPercents.map((success) => ({ calls: 100, errors: 100 - success }));
 }
 
 describe('ejection', () => {
   test('an instance is ejected immediately after five consecutive errors, and a success resets the count', () => {
-    const { tracks, ejections, fail } = open(10);
+    const { tracks, ejections, fail } = setUpDetector(10);
     fail(tracks[0]!, 4, 0);
     ejections.recordResult(tracks[0]!, false, 0);
     expect(fail(tracks[0]!, 4, 0).every((reason) => reason === undefined)).toBe(true);
@@ -43,41 +43,41 @@ describe('ejection', () => {
   });
 
   test('consecutive errors do not eject an instance when consecutiveErrors is 0', () => {
-    const { tracks, fail } = open(10, { consecutiveErrors: 0 });
+    const { tracks, fail } = setUpDetector(10, { consecutiveErrors: 0 });
     fail(tracks[0]!, 1_000, 0);
     expect(tracks[0]!.isEjected).toBe(false);
   });
 
   test('the ejection time grows with each ejection up to maxMs, and shrinks after sweeps without one', () => {
-    const { tracks, ejections, fail } = open(10, { maxMs: 70_000 });
+    const { tracks, ejections, fail } = setUpDetector(10, { maxMs: 70_000 });
     const [track] = tracks as [OutlierState];
-    const lengths: number[] = [];
+    const durationsMs: number[] = [];
     let nowMs = 0;
-    const out = (): void => {
+    const ejectAndReadmit = (): void => {
       fail(track, 5, nowMs);
-      lengths.push(track.ejectedUntilMs - nowMs);
+      durationsMs.push(track.ejectedUntilMs - nowMs);
       nowMs = track.ejectedUntilMs;
       expect(ejections.readmitDue(nowMs - 1)).toEqual([]);
       expect(ejections.readmitDue(nowMs)).toEqual([track]);
     };
-    for (let i = 0; i < 4; i++) out();
-    expect(lengths).toEqual([30_000, 60_000, 70_000, 70_000]);
-    nowMs += 3 * EJECTION.sweepMs;
-    out();
-    expect(lengths.at(-1)).toBe(60_000);
-    nowMs += 100 * EJECTION.sweepMs;
-    out();
-    expect(lengths.at(-1)).toBe(30_000);
+    for (let i = 0; i < 4; i++) ejectAndReadmit();
+    expect(durationsMs).toEqual([30_000, 60_000, 70_000, 70_000]);
+    nowMs += 3 * EJECTION_OPTIONS.sweepMs;
+    ejectAndReadmit();
+    expect(durationsMs.at(-1)).toBe(60_000);
+    nowMs += 100 * EJECTION_OPTIONS.sweepMs;
+    ejectAndReadmit();
+    expect(durationsMs.at(-1)).toBe(30_000);
   });
 
   test('an ejection lasts at least baseMs even if maxMs is lower', () => {
-    const { tracks, fail } = open(10, { baseMs: 50_000, maxMs: 20_000 });
+    const { tracks, fail } = setUpDetector(10, { baseMs: 50_000, maxMs: 20_000 });
     fail(tracks[0]!, 5, 0);
     expect(tracks[0]!.ejectedUntilMs).toBe(50_000);
   });
 
   test('a readmitted instance starts with an error count of zero', () => {
-    const { tracks, ejections, fail } = open(10);
+    const { tracks, ejections, fail } = setUpDetector(10);
     fail(tracks[0]!, 5, 0);
     fail(tracks[0]!, 100, 1);
     ejections.readmitDue(30_000);
@@ -95,12 +95,15 @@ describe('ejection', () => {
     [20, 10, 2, 'an exact multiple'],
     [10, 100, 9, 'never all instances'],
     [20_000, 50, 10_000, 'a large service'],
-  ])('with %i instances and a limit of %i %%, at most %i are ejected: %s', (count, percent, most) => {
-    expect(getMaxEjected(count, percent)).toBe(most);
-  });
+  ])(
+    'with %i instances and a limit of %i %%, at most %i are ejected: %s',
+    (count, percent, maxEjected) => {
+      expect(getMaxEjected(count, percent)).toBe(maxEjected);
+    },
+  );
 
   test('a failing instance is not ejected until a slot is free when maxPercent is reached', () => {
-    const { tracks, ejections, fail } = open(10);
+    const { tracks, ejections, fail } = setUpDetector(10);
     fail(tracks[0]!, 5, 0);
     expect(fail(tracks[1]!, 50, 0).every((reason) => reason === undefined)).toBe(true);
     ejections.readmitDue(30_000);
@@ -110,7 +113,7 @@ describe('ejection', () => {
   });
 
   test('only instances that are UP are ejected and count toward maxPercent', () => {
-    const { tracks, ejections, fail } = open(10);
+    const { tracks, ejections, fail } = setUpDetector(10);
     tracks[0]!.isUp = false;
     fail(tracks[0]!, 9, 0);
     expect(tracks[0]!.isEjected).toBe(false);
@@ -124,7 +127,7 @@ describe('ejection', () => {
   });
 
   test('when the service shrinks, the instances whose ejection ends soonest are readmitted first', () => {
-    const { tracks, ejections, fail } = open(40);
+    const { tracks, ejections, fail } = setUpDetector(40);
     for (const [i, track] of tracks.slice(0, 4).entries()) fail(track, 5, i);
     expect(tracks.filter(({ isEjected }) => isEjected).length).toBe(4);
     expect(ejections.resize(29, 10)).toEqual(tracks.slice(0, 2));
@@ -132,89 +135,102 @@ describe('ejection', () => {
   });
 
   test('a sweep is scheduled only after a call, and only if a rate-based rule is enabled', () => {
-    const { tracks, ejections } = open(10);
+    const { tracks, ejections } = setUpDetector(10);
     expect(ejections.nextDueMs()).toBe(Infinity);
     ejections.recordResult(tracks[0]!, false, 500);
-    expect(ejections.nextDueMs()).toBe(500 + EJECTION.sweepMs);
-    ejections.sweepIfDue(tracks, 500 + EJECTION.sweepMs);
+    expect(ejections.nextDueMs()).toBe(500 + EJECTION_OPTIONS.sweepMs);
+    ejections.sweepIfDue(tracks, 500 + EJECTION_OPTIONS.sweepMs);
     expect(ejections.nextDueMs()).toBe(Infinity);
-    const other = open(10, { deviations: 0 });
-    other.ejections.recordResult(other.tracks[0]!, false, 0);
-    expect(other.ejections.nextDueMs()).toBe(Infinity);
+    const withoutRateRule = setUpDetector(10, { deviations: 0 });
+    withoutRateRule.ejections.recordResult(withoutRateRule.tracks[0]!, false, 0);
+    expect(withoutRateRule.ejections.nextDueMs()).toBe(Infinity);
   });
 
   test('a sweep ejects the worst instance, skips those that are not UP, and resets the call counts', () => {
-    const { tracks, ejections } = open(10, { consecutiveErrors: 0, failurePercent: 50 });
-    const run = (track: OutlierState, errors: number, atMs: number): void => {
+    const { tracks, ejections } = setUpDetector(10, { consecutiveErrors: 0, failurePercent: 50 });
+    const recordCalls = (track: OutlierState, errors: number, atMs: number): void => {
       for (let i = 0; i < 100; i++) ejections.recordResult(track, i < errors, atMs);
     };
-    for (const [i, errors] of [99, 90, 60, 0, 0, 0].entries()) run(tracks[i]!, errors, 0);
+    for (const [i, errors] of [99, 90, 60, 0, 0, 0].entries()) recordCalls(tracks[i]!, errors, 0);
     tracks[0]!.isUp = false;
-    const [verdict, ...others] = ejections.sweepIfDue(tracks, EJECTION.sweepMs);
-    expect([verdict?.state, others.length]).toEqual([tracks[1], 0]);
+    const [verdict, ...otherVerdicts] = ejections.sweepIfDue(tracks, EJECTION_OPTIONS.sweepMs);
+    expect([verdict?.state, otherVerdicts.length]).toEqual([tracks[1], 0]);
     expect(ejections.sweepIfDue(tracks, 1e9)).toEqual([]);
-    for (const track of tracks) run(track, 0, 20_000);
+    for (const track of tracks) recordCalls(track, 0, 20_000);
     expect(ejections.sweepIfDue(tracks, 30_000)).toEqual([]);
   });
 });
 
 describe('outliers', () => {
-  const judged = (counts: { calls: number; errors: number }[], changes = {}): number[] =>
-    findOutliers(counts, { ...EJECTION, ...changes }).map(({ state }) => counts.indexOf(state));
+  const findOutlierIndexes = (
+    counts: { calls: number; errors: number }[],
+    overrides = {},
+  ): number[] =>
+    findOutliers(counts, { ...EJECTION_OPTIONS, ...overrides }).map(({ state }) =>
+      counts.indexOf(state),
+    );
 
   test('an outlier has a success rate more than the configured standard deviations below the mean', () => {
     // The mean is 91.5 and the standard deviation 18.5, so the threshold is 56.3.
-    expect(judged(rates(100, 100, 100, 100, 100, 99, 98, 97, 83, 38))).toEqual([9]);
-    expect(judged(rates(100, 100, 100, 100, 100, 99, 98, 97, 83, 38), { deviations: 3 })).toEqual(
-      [],
-    );
+    expect(
+      findOutlierIndexes(countsFromSuccessRates(100, 100, 100, 100, 100, 99, 98, 97, 83, 38)),
+    ).toEqual([9]);
+    expect(
+      findOutlierIndexes(countsFromSuccessRates(100, 100, 100, 100, 100, 99, 98, 97, 83, 38), {
+        deviations: 3,
+      }),
+    ).toEqual([]);
   });
 
   test('there is no outlier when all instances have the same success rate, however low', () => {
-    expect(judged(rates(10, 10, 10, 10, 10, 10))).toEqual([]);
-    expect(judged(rates(100, 100, 100, 100, 100))).toEqual([]);
+    expect(findOutlierIndexes(countsFromSuccessRates(10, 10, 10, 10, 10, 10))).toEqual([]);
+    expect(findOutlierIndexes(countsFromSuccessRates(100, 100, 100, 100, 100))).toEqual([]);
   });
 
   test('outliers are detected only with the minimum number of instances, each with the minimum number of calls', () => {
-    const five = rates(100, 100, 100, 100, 0);
-    expect(judged(five)).toEqual([4]);
-    expect(judged(five.slice(1))).toEqual([]);
-    expect(judged([...five.slice(1), { calls: 99, errors: 0 }])).toEqual([]);
+    const fiveInstances = countsFromSuccessRates(100, 100, 100, 100, 0);
+    expect(findOutlierIndexes(fiveInstances)).toEqual([4]);
+    expect(findOutlierIndexes(fiveInstances.slice(1))).toEqual([]);
+    expect(findOutlierIndexes([...fiveInstances.slice(1), { calls: 99, errors: 0 }])).toEqual([]);
   });
 
   test('with failurePercent set, instances at or above that failure rate are outliers, worst first', () => {
-    const terms = { deviations: 0, failurePercent: 60 };
-    expect(judged(rates(40, 41, 10, 20, 100), terms)).toEqual([2, 3, 0]);
-    expect(judged(rates(0, 0, 0, 0, 0), { deviations: 0 })).toEqual([]);
+    const options = { deviations: 0, failurePercent: 60 };
+    expect(findOutlierIndexes(countsFromSuccessRates(40, 41, 10, 20, 100), options)).toEqual([
+      2, 3, 0,
+    ]);
+    expect(findOutlierIndexes(countsFromSuccessRates(0, 0, 0, 0, 0), { deviations: 0 })).toEqual(
+      [],
+    );
   });
 });
 
 test('under random operations, the number of ejected instances never exceeds maxPercent', () => {
   const step = fc.record({
-    passes: fc.nat(20_000),
-    which: fc.nat(50),
+    elapsedMs: fc.nat(20_000),
+    trackIndex: fc.nat(50),
     errors: fc.nat(120),
     up: fc.option(fc.nat(50), { freq: 6, nil: undefined }),
   });
-  const terms = { consecutiveErrors: 3, minRequests: 10, failurePercent: 50, baseMs: 15_000 };
+  const options = { consecutiveErrors: 3, minRequests: 10, failurePercent: 50, baseMs: 15_000 };
   fc.assert(
     fc.property(fc.nat(100), fc.array(step, { maxLength: 60 }), (maxPercent, steps) => {
-      const { tracks, ejections } = open(30, { ...terms, maxPercent });
+      const { tracks, ejections } = setUpDetector(30, { ...options, maxPercent });
       let nowMs = 0;
-      for (const { passes, which, errors, up } of steps) {
-        nowMs += passes;
+      for (const { elapsedMs, trackIndex, errors, up } of steps) {
+        nowMs += elapsedMs;
         ejections.readmitDue(nowMs);
         ejections.sweepIfDue(tracks, nowMs);
         if (up !== undefined) {
-          for (const [i, track] of tracks.entries()) track.isUp = (i * 7 + which) % 30 < up;
+          for (const [i, track] of tracks.entries()) track.isUp = (i * 7 + trackIndex) % 30 < up;
           ejections.resize(tracks.filter(({ isUp }) => isUp).length, nowMs);
         }
-        const track = tracks[which % tracks.length]!;
+        const track = tracks[trackIndex % tracks.length]!;
         for (let i = 0; i < 120; i++) ejections.recordResult(track, i >= 120 - errors, nowMs);
-        const present = tracks.filter(({ isUp }) => isUp);
-        const out = present.filter(({ isEjected }) => isEjected).length;
-        expect(out).toBeLessThanOrEqual(Math.max(1, (present.length * maxPercent) / 100));
-        if (present.length > 0) expect(out).toBeLessThan(present.length);
+        const upTracks = tracks.filter(({ isUp }) => isUp);
+        const ejectedCount = upTracks.filter(({ isEjected }) => isEjected).length;
+        expect(ejectedCount).toBeLessThanOrEqual(Math.max(1, (upTracks.length * maxPercent) / 100));
+        if (upTracks.length > 0) expect(ejectedCount).toBeLessThan(upTracks.length);
       }
     }),
   );

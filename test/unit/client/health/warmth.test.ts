@@ -4,20 +4,20 @@ import type { HealthTracker } from '../../../../src/client/health/health.js';
 import { asRevision } from '../../../../src/model/ids.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
-import { instances, openBook, successor } from './fixtures.js';
+import { createHealthTracker, makeInstances, makeReplacement } from './fixtures.js';
 
 const SLOW_START_MS = 10_000;
 const a = instance({ id: 'a' });
 const b = instance({ id: 'b' });
 const c = instance({ id: 'c' });
 
-function opened(...list: Instance[]): HealthTracker {
-  return openBook({ slowStartMs: SLOW_START_MS }, list).health;
+function createSlowStartTracker(...list: Instance[]): HealthTracker {
+  return createHealthTracker({ slowStartMs: SLOW_START_MS }, list).health;
 }
 
 describe('slow start', () => {
   test('slow start does not apply to the instances in the initial list of a view', () => {
-    const health = opened(a, b);
+    const health = createSlowStartTracker(a, b);
     expect([
       health.slowStartFactor('a', 0),
       health.slowStartFactor('b', 0),
@@ -26,29 +26,29 @@ describe('slow start', () => {
   });
 
   test('slow start ramps a new instance from 10% to full weight and leaves the others unchanged', () => {
-    const health = opened(a);
+    const health = createSlowStartTracker(a);
     health.setInstances([a, b], 1_000);
-    const at = [1_000, 1_999, 3_000, 6_000, 11_000, 99_000].map((ms) =>
+    const factors = [1_000, 1_999, 3_000, 6_000, 11_000, 99_000].map((ms) =>
       health.slowStartFactor('b', ms),
     );
-    expect(at).toEqual([0.1, 0.1, 0.2, 0.5, 1, 1]);
+    expect(factors).toEqual([0.1, 0.1, 0.2, 0.5, 1, 1]);
     expect(health.slowStartFactor('a', 1_000)).toBe(1);
   });
 
   test('slow start restarts when another server takes over an instance ID', () => {
-    const health = opened(a, b, c);
-    health.setInstances([a, successor(b), { ...c, incarnation: asRevision(9) }], 0);
+    const health = createSlowStartTracker(a, b, c);
+    health.setInstances([a, makeReplacement(b), { ...c, incarnation: asRevision(9) }], 0);
     expect(['a', 'b', 'c'].map((id) => health.slowStartFactor(id, 5_000))).toEqual([1, 0.5, 0.5]);
   });
 
   test('slow start does not restart when the weight or tags of an instance change', () => {
-    const health = opened(a, b);
+    const health = createSlowStartTracker(a, b);
     health.setInstances([a, { ...b, weight: 5, revision: asRevision(9) }], 0);
     expect(health.slowStartFactor('b', 0)).toBe(1);
   });
 
   test('slow start does not reduce any weight while all instances are new', () => {
-    const health = opened();
+    const health = createSlowStartTracker();
     health.setInstances([a, b], 0);
     expect([health.slowStartFactor('a', 0), health.slowStartFactor('b', 0)]).toEqual([1, 1]);
     health.setInstances([a, b, c], 5_000);
@@ -60,7 +60,7 @@ describe('slow start', () => {
   });
 
   test('slow start schedules periodic weight updates only while an instance is ramping up', () => {
-    const health = opened(a);
+    const health = createSlowStartTracker(a);
     health.setInstances([a, b], 0);
     const steps: number[] = [];
     for (let dueMs = health.nextDueMs(); dueMs < Infinity; dueMs = health.nextDueMs()) {
@@ -75,15 +75,15 @@ describe('slow start', () => {
   });
 
   test('slow start ends when the instance is removed', () => {
-    const health = opened(a);
+    const health = createSlowStartTracker(a);
     health.setInstances([a, b], 0);
     health.setInstances([a], 100);
     expect([health.slowStartFactor('b', 100), health.nextDueMs()]).toEqual([1, Infinity]);
   });
 
   test('slow start can be toggled at run time, and instances present at that time have full weight', () => {
-    const { health } = openBook({}, [a]);
-    const others = {
+    const { health } = createHealthTracker({}, [a]);
+    const otherFeaturesOff = {
       ejection: undefined,
       breaker: undefined,
       serviceBreaker: undefined,
@@ -91,17 +91,17 @@ describe('slow start', () => {
     };
     health.setInstances([a, b], 0);
     expect(health.slowStartFactor('b', 0)).toBe(1);
-    health.reconfigure({ ...others, slowStartMs: SLOW_START_MS }, 0);
+    health.reconfigure({ ...otherFeaturesOff, slowStartMs: SLOW_START_MS }, 0);
     health.setInstances([a, b, c], 0);
     expect([health.slowStartFactor('b', 0), health.slowStartFactor('c', 0)]).toEqual([1, 0.1]);
-    health.reconfigure({ ...others, slowStartMs: 0 }, 0);
+    health.reconfigure({ ...otherFeaturesOff, slowStartMs: 0 }, 0);
     expect([health.slowStartFactor('c', 0), health.nextDueMs()]).toEqual([1, Infinity]);
   });
 
   test('slow start handles a list of 20,000 instances', () => {
-    const many = instances(20_000);
-    const health = opened(...many);
-    health.setInstances([...many, a], 0);
+    const largeList = makeInstances(20_000);
+    const health = createSlowStartTracker(...largeList);
+    health.setInstances([...largeList, a], 0);
     expect([health.slowStartFactor('a', 0), health.slowStartFactor('i7', 0)]).toEqual([0.1, 1]);
   });
 });

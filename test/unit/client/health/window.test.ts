@@ -35,21 +35,21 @@ describe('a sliding window', () => {
   });
 
   test('a sliding window matches a model that stores every event', () => {
-    const step = fc.record({ kind: fc.nat(2), passes: fc.oneof(fc.nat(30), fc.nat(1500)) });
+    const step = fc.record({ kind: fc.nat(2), elapsedMs: fc.oneof(fc.nat(30), fc.nat(1500)) });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const counts = new SlidingCounts(3, 1000);
-        const all: { kind: number; bucket: number }[] = [];
+        const allEvents: { kind: number; bucket: number }[] = [];
         let nowMs = 0;
-        for (const { kind, passes } of steps) {
-          nowMs += passes;
+        for (const { kind, elapsedMs } of steps) {
+          nowMs += elapsedMs;
           const bucket = Math.floor(nowMs / 100);
-          all.push({ kind, bucket });
+          allEvents.push({ kind, bucket });
           counts.add(kind, nowMs);
-          const recent = all.filter((each) => each.bucket > bucket - 10);
-          for (const asked of [0, 1, 2]) {
-            const expected = recent.filter((each) => each.kind === asked).length;
-            expect(counts.total(asked, nowMs)).toBe(expected);
+          const recent = allEvents.filter((event) => event.bucket > bucket - 10);
+          for (const queriedKind of [0, 1, 2]) {
+            const expected = recent.filter((event) => event.kind === queriedKind).length;
+            expect(counts.total(queriedKind, nowMs)).toBe(expected);
           }
         }
       }),

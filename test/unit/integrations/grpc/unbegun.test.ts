@@ -5,19 +5,19 @@ import { PendingPicks } from '../../../../src/integrations/grpc/policy/picker.js
 
 test('only a pick whose call never starts is released, after ten seconds', () => {
   let nowMs = 0;
-  const unbegun = new PendingPicks(() => nowMs);
-  const givenBack: string[] = [];
+  const tracker = new PendingPicks(() => nowMs);
+  const released: string[] = [];
   const pick = (name: string) => {
-    const picked = { [Symbol.dispose]: () => void givenBack.push(name) } as PickHandle;
-    unbegun.add(picked);
+    const picked = { [Symbol.dispose]: () => void released.push(name) } as PickHandle;
+    tracker.add(picked);
     return picked;
   };
-  unbegun.markStarted(pick('begun'));
+  tracker.markStarted(pick('begun'));
   pick('lost');
   nowMs = 9_999;
   pick('later');
-  expect(givenBack).toEqual([]);
+  expect(released).toEqual([]);
   nowMs = 10_000;
   pick('last');
-  expect(givenBack).toEqual(['lost']);
+  expect(released).toEqual(['lost']);
 });

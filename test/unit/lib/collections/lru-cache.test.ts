@@ -2,14 +2,14 @@ import { expect, it } from 'vitest';
 import { LruCache } from '../../../../src/lib/collections/lru-cache.js';
 
 it('the LRU cache evicts the least recently used entry and returns its value', () => {
-  const recent = new LruCache<string, number>(2);
-  expect([recent.set('a', 1), recent.set('b', 2)]).toEqual([undefined, undefined]);
-  expect(recent.get('a')).toBe(1);
-  expect(recent.set('c', 3)).toBe(2);
-  expect(recent.set('a', 4)).toBeUndefined();
-  expect([recent.get('b'), ...recent.values(), recent.size]).toEqual([undefined, 3, 4, 2]);
-  recent.clear();
-  expect(recent.size).toBe(0);
+  const cache = new LruCache<string, number>(2);
+  expect([cache.set('a', 1), cache.set('b', 2)]).toEqual([undefined, undefined]);
+  expect(cache.get('a')).toBe(1);
+  expect(cache.set('c', 3)).toBe(2);
+  expect(cache.set('a', 4)).toBeUndefined();
+  expect([cache.get('b'), ...cache.values(), cache.size]).toEqual([undefined, 3, 4, 2]);
+  cache.clear();
+  expect(cache.size).toBe(0);
 });
 
 it('peek does not protect an entry from eviction, and delete frees a slot', () => {

@@ -12,44 +12,44 @@ test('the FIFO queue matches an array model under random operations', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const queue = new Fifo<number>();
-      let slow: number[] = [];
-      let next = 0;
+      let model: number[] = [];
+      let nextValue = 0;
       const push = () => {
-        queue.push(next);
-        slow.push(next++);
+        queue.push(nextValue);
+        model.push(nextValue++);
       };
       const drain = () => {
         for (let i = 0; i < 1_300; i++) {
-          const [actual, expected] = [queue.shift(), slow.shift()];
+          const [actual, expected] = [queue.shift(), model.shift()];
           if (actual !== expected) expect.fail(`shifted ${actual}, expected ${expected}`);
         }
       };
-      for (const one of steps) {
-        if (one === 'push') push();
-        if (one === 'many') for (let i = 0; i < 1_500; i++) push();
-        if (one === 'shift') expect(queue.shift()).toBe(slow.shift());
-        if (one === 'drain') drain();
-        if (one === 'clear') {
+      for (const operation of steps) {
+        if (operation === 'push') push();
+        if (operation === 'many') for (let i = 0; i < 1_500; i++) push();
+        if (operation === 'shift') expect(queue.shift()).toBe(model.shift());
+        if (operation === 'drain') drain();
+        if (operation === 'clear') {
           queue.clear();
-          slow = [];
+          model = [];
         }
-        expect(queue.length).toBe(slow.length);
-        expect(queue.peek()).toBe(slow[0]);
+        expect(queue.length).toBe(model.length);
+        expect(queue.peek()).toBe(model[0]);
       }
-      expect([...queue]).toEqual(slow);
+      expect([...queue]).toEqual(model);
     }),
     { numRuns: 100 },
   );
 });
 
-function entries(batch: EntryBatch): string[] {
+function decodeEntries(batch: EntryBatch): string[] {
   const decoder = new TextDecoder();
   return Array.from({ length: batch.count }, (_, i) =>
     decoder.decode(batch.bytes.subarray(batch.offsets[i], batch.offsets[i + 1])),
   );
 }
 
-function build(texts: readonly string[]): EntryBatch {
+function buildBatch(texts: readonly string[]): EntryBatch {
   const builder = new BatchBuilder();
   for (const text of texts) {
     builder.writer.raw(new TextEncoder().encode(text));
@@ -59,14 +59,17 @@ function build(texts: readonly string[]): EntryBatch {
 }
 
 test('dropping the first entries of a batch keeps the rest and rebases its offsets to zero', () => {
-  const some = fc.array(fc.stringMatching(/^[a-z]{0,5}$/), { minLength: 1, maxLength: 8 });
+  const textsArbitrary = fc.array(fc.stringMatching(/^[a-z]{0,5}$/), {
+    minLength: 1,
+    maxLength: 8,
+  });
   fc.assert(
-    fc.property(some, fc.nat(), (texts, n) => {
-      const batch = build(texts);
-      expect(entries(batch)).toEqual(texts);
+    fc.property(textsArbitrary, fc.nat(), (texts, n) => {
+      const batch = buildBatch(texts);
+      expect(decodeEntries(batch)).toEqual(texts);
       const skip = n % texts.length;
       const rest = dropFirst(batch, skip);
-      expect(entries(rest)).toEqual(texts.slice(skip));
+      expect(decodeEntries(rest)).toEqual(texts.slice(skip));
       expect(rest.offsets[0]).toBe(0);
       expect(rest.offsets[rest.count]).toBe(rest.bytes.length);
     }),
@@ -74,7 +77,7 @@ test('dropping the first entries of a batch keeps the rest and rebases its offse
 });
 
 test('dropping all entries of a batch fails an assertion', () => {
-  expect(() => dropFirst(build(['a']), 1)).toThrowErrorMatchingInlineSnapshot(
+  expect(() => dropFirst(buildBatch(['a']), 1)).toThrowErrorMatchingInlineSnapshot(
     `[AssertionError: slice outside the batch]`,
   );
 });
@@ -87,6 +90,6 @@ test('a batch builder resets after take() and does not modify the batch that it 
   expect([builder.count, builder.bytes]).toEqual([0, 0]);
   builder.writer.raw(Uint8Array.of(98));
   builder.endEntry();
-  expect(entries(builder.take())).toEqual(['b']);
-  expect(entries(first)).toEqual(['a']);
+  expect(decodeEntries(builder.take())).toEqual(['b']);
+  expect(decodeEntries(first)).toEqual(['a']);
 });

@@ -44,11 +44,11 @@ test('an atomic write to a symlink keeps the link and replaces or creates its ta
 test('a failed atomic write keeps the old file and leaves no temporary file', async () => {
   const { dir, pathTo, write } = setUpWrites();
   writeFileSync(pathTo('file'), 'old');
-  const failing = writeFileAtomic(pathTo('file'), FILE_MODE, async (file) => {
+  const failedWrite = writeFileAtomic(pathTo('file'), FILE_MODE, async (file) => {
     await file.writeFile('half');
     throw new Error('no more');
   });
-  await expect(failing).rejects.toThrow('no more');
+  await expect(failedWrite).rejects.toThrow('no more');
   expect(readFileSync(pathTo('file'), 'utf8')).toBe('old');
   await expect(write('.', 'x')).rejects.toMatchObject({ code: 'EISDIR' });
   expect(readdirSync(dir)).toEqual(['file']);

@@ -16,7 +16,7 @@ import {
   parseIpRange,
 } from '../../../../src/lib/net/address.js';
 
-const hex = (text: string) => Buffer.from(parseIp(text) ?? []).toString('hex');
+const parseToHex = (text: string) => Buffer.from(parseIp(text) ?? []).toString('hex');
 
 describe('IP address parsing', () => {
   it.each([
@@ -31,7 +31,7 @@ describe('IP address parsing', () => {
     ['::ffff:192.0.2.33', 'c0000221'],
     ['::FFFF:c000:221', 'c0000221'],
   ])('parses the IP address %s to the expected bytes', (text, bytes) => {
-    expect(hex(text)).toBe(bytes);
+    expect(parseToHex(text)).toBe(bytes);
   });
 
   it.each([
@@ -85,9 +85,9 @@ describe('CIDR ranges', () => {
   it('a CIDR range contains exactly the addresses that share its prefix bits', () => {
     fc.assert(
       fc.property(fc.ipV4(), fc.ipV4(), fc.nat(32), (a, b, bits) => {
-        const number = (text: string) => Buffer.from(parseIp(text)!).readUInt32BE();
+        const toUint32 = (text: string) => Buffer.from(parseIp(text)!).readUInt32BE();
         const shift = 2 ** (32 - bits);
-        const expected = Math.floor(number(a) / shift) === Math.floor(number(b) / shift);
+        const expected = Math.floor(toUint32(a) / shift) === Math.floor(toUint32(b) / shift);
         expect(isInRange(parseIp(b)!, parseIpRange(`${a}/${bits}`)!)).toBe(expected);
       }),
     );
@@ -124,9 +124,9 @@ describe('HOST:PORT', () => {
     ['[::1]:80', { host: '::1', port: 80 }],
     ['[fe80::1%eth0]:80', { host: 'fe80::1%eth0', port: 80 }],
     ['köln.example:8655', { host: 'köln.example', port: 8655 }],
-  ])('the HOST:PORT %s round-trips through parsing and formatting', (text, place) => {
-    expect(parseHostPort(text)).toEqual(place);
-    expect(formatHostPort(place.host, place.port)).toBe(text);
+  ])('the HOST:PORT %s round-trips through parsing and formatting', (text, hostPort) => {
+    expect(parseHostPort(text)).toEqual(hostPort);
+    expect(formatHostPort(hostPort.host, hostPort.port)).toBe(text);
   });
 
   it.each([

@@ -13,50 +13,54 @@ import {
   parseIpRanges,
 } from '../../../../src/protocols/dns/client-limiter.js';
 
-const near = () => new DnsClientLimiter(parseIpRanges(PRIVATE_RANGES)!);
+const createDefaultLimiter = () => new DnsClientLimiter(parseIpRanges(PRIVATE_RANGES)!);
 /**
  * Submits `queryCount` queries from one address and counts how many are answered, refused or
  * dropped.
  */
-function received(askers: DnsClientLimiter, address: string, times: number, nowMs = 0) {
+function sendQueries(limiter: DnsClientLimiter, address: string, queryCount: number, nowMs = 0) {
   const counts = { answered: 0, refused: 0, silent: 0 };
-  for (let i = 0; i < times; i++) {
-    const reception = askers.admit(address, nowMs);
-    counts[typeof reception === 'string' ? reception : 'answered'] += 1;
+  for (let i = 0; i < queryCount; i++) {
+    const decision = limiter.admit(address, nowMs);
+    counts[typeof decision === 'string' ? decision : 'answered'] += 1;
   }
   return counts;
 }
 
 test('DNS queries are allowed from loopback and private networks by default, or from the configured ranges', () => {
-  const isNear = (address: string) => near().isAllowed(address);
-  const [own, others] = [
+  const isAllowed = (address: string) => createDefaultLimiter().isAllowed(address);
+  const [privateAddresses, otherAddresses] = [
     ['127.0.0.1', '::1', '10.9.8.7', '172.31.0.1', '192.168.1.1', 'fd00::1', 'fe80::1%eth0'],
     ['8.8.8.8', '172.32.0.1', '2001:db8::1', '::2', 'nonsense', ''],
   ];
-  expect(own!.filter(isNear)).toEqual(own);
-  expect(others!.filter(isNear)).toEqual([]);
-  const few = new DnsClientLimiter(parseIpRanges('192.0.2.0/24, 2001:db8::/32')!);
-  expect(['192.0.2.9', '2001:db8::1', '127.0.0.1'].map((one) => few.isAllowed(one))).toEqual([
-    true,
-    true,
-    false,
-  ]);
+  expect(privateAddresses!.filter(isAllowed)).toEqual(privateAddresses);
+  expect(otherAddresses!.filter(isAllowed)).toEqual([]);
+  const customLimiter = new DnsClientLimiter(parseIpRanges('192.0.2.0/24, 2001:db8::/32')!);
+  expect(
+    ['192.0.2.9', '2001:db8::1', '127.0.0.1'].map((clientAddress) =>
+      customLimiter.isAllowed(clientAddress),
+    ),
+  ).toEqual([true, true, false]);
   expect(parseIpRanges('10.0.0.0/8,web')).toBeUndefined();
 });
 
 test('each DNS client has its own per-second query limit', () => {
-  const askers = near();
-  const most = DNS_QUERIES_PER_SECOND_MAX;
-  expect(received(askers, '10.0.0.1', most + 3)).toEqual({ answered: most, refused: 0, silent: 3 });
-  expect(received(askers, '10.0.0.2', 1).answered).toBe(1);
-  expect(received(askers, '10.0.0.1', 1, 999).silent).toBe(1);
-  expect(received(askers, '10.0.0.1', 1, 1_000).answered).toBe(1);
+  const limiter = createDefaultLimiter();
+  const limit = DNS_QUERIES_PER_SECOND_MAX;
+  expect(sendQueries(limiter, '10.0.0.1', limit + 3)).toEqual({
+    answered: limit,
+    refused: 0,
+    silent: 3,
+  });
+  expect(sendQueries(limiter, '10.0.0.2', 1).answered).toBe(1);
+  expect(sendQueries(limiter, '10.0.0.1', 1, 999).silent).toBe(1);
+  expect(sendQueries(limiter, '10.0.0.1', 1, 1_000).answered).toBe(1);
 });
 
 test('queries from disallowed addresses are refused, under one shared rate limit', () => {
-  const askers = near();
-  const most = DNS_REFUSALS_PER_SECOND_MAX;
-  expect(received(askers, '8.8.8.8', most - 1).refused).toBe(most - 1);
-  expect(received(askers, '9.9.9.9', 3)).toEqual({ answered: 0, refused: 1, silent: 2 });
-  expect(received(askers, '10.0.0.1', 1).answered).toBe(1);
+  const limiter = createDefaultLimiter();
+  const limit = DNS_REFUSALS_PER_SECOND_MAX;
+  expect(sendQueries(limiter, '8.8.8.8', limit - 1).refused).toBe(limit - 1);
+  expect(sendQueries(limiter, '9.9.9.9', 3)).toEqual({ answered: 0, refused: 1, silent: 2 });
+  expect(sendQueries(limiter, '10.0.0.1', 1).answered).toBe(1);
 });

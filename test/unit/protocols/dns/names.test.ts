@@ -5,31 +5,31 @@ import { selectEndpoints, toSrvTargets } from '../../../../src/protocols/dns/ins
 import { parseName, type ServiceIndex } from '../../../../src/protocols/dns/names.js';
 import { instance } from '../../../support/instance.js';
 
-function directoryOf(...services: string[]): ServiceIndex {
+function createServiceIndex(...services: string[]): ServiceIndex {
   return {
-    find: (name) => services.find((one) => one === name),
-    hasSuffix: (name) => services.some((one) => one.endsWith(`.${name}`)),
+    find: (name) => services.find((entry) => entry === name),
+    hasSuffix: (name) => services.some((entry) => entry.endsWith(`.${name}`)),
   };
 }
 
-const PLACE = { type: 'place' };
-const web = (choice = '', service = 'web') => ({ type: 'service', service, choice });
+const EMPTY_NON_TERMINAL = { type: 'place' };
+const serviceLookup = (choice = '', service = 'web') => ({ type: 'service', service, choice });
 
 test.each([
-  ['', PLACE],
-  ['web', web()],
-  ['canary.web', web('canary')],
-  ['v1.2.web', web('v1.2')],
-  ['_web._tcp', web()],
-  ['_web._udp', web()],
-  ['_web._canary', web('canary')],
-  ['primary.web', web('primary')],
-  ['_my.shop._tcp', web('', 'my.shop')],
-  ['my.shop', web('', 'my.shop')],
-  ['first.my.shop', web('first', 'my.shop')],
-  ['shop', PLACE],
-  ['_tcp', PLACE],
-  ['addr', PLACE],
+  ['', EMPTY_NON_TERMINAL],
+  ['web', serviceLookup()],
+  ['canary.web', serviceLookup('canary')],
+  ['v1.2.web', serviceLookup('v1.2')],
+  ['_web._tcp', serviceLookup()],
+  ['_web._udp', serviceLookup()],
+  ['_web._canary', serviceLookup('canary')],
+  ['primary.web', serviceLookup('primary')],
+  ['_my.shop._tcp', serviceLookup('', 'my.shop')],
+  ['my.shop', serviceLookup('', 'my.shop')],
+  ['first.my.shop', serviceLookup('first', 'my.shop')],
+  ['shop', EMPTY_NON_TERMINAL],
+  ['_tcp', EMPTY_NON_TERMINAL],
+  ['addr', EMPTY_NON_TERMINAL],
   ['ns.addr', { type: 'members' }],
   ['7f00000b.addr', { type: 'address', address: [127, 0, 0, 11] }],
   ['7f00000.addr', undefined],
@@ -38,71 +38,78 @@ test.each([
   ['nobody', undefined],
   ['web.nobody', undefined],
 ])('interprets the DNS name "%s" as documented', (name, meaning) => {
-  expect(parseName(name, directoryOf('web', 'my.shop'))).toEqual(meaning);
+  expect(parseName(name, createServiceIndex('web', 'my.shop'))).toEqual(meaning);
 });
 
-const UP = ['a', 'b', 'c'].map((id, i) =>
+const UP_INSTANCES = ['a', 'b', 'c'].map((id, i) =>
   instance({ id, address: `10.0.0.${i + 1}`, port: 80, revision: i + 1 } as never),
 );
-const with_ = (changes: Readonly<Record<string, object>>) =>
-  UP.map((one) => ({ ...one, ...changes[one.id] }));
-const idsOf = (...asked: Parameters<typeof selectEndpoints>) =>
-  selectEndpoints(...asked)
+const withOverrides = (overridesById: Readonly<Record<string, object>>) =>
+  UP_INSTANCES.map((entry) => ({ ...entry, ...overridesById[entry.id] }));
+const selectIds = (...args: Parameters<typeof selectEndpoints>) =>
+  selectEndpoints(...args)
     .map(({ id }) => id)
     .join('');
 
 test('DNS returns only instances that are UP, including suspects kept by self-preservation', () => {
-  expect(idsOf(with_({ a: { state: 'DRAINING' }, b: { suspect: true } }), '')).toBe('bc');
-  expect(idsOf(with_({ a: { state: 'STARTING' }, b: { state: 'DOWN' } }), '')).toBe('c');
+  expect(selectIds(withOverrides({ a: { state: 'DRAINING' }, b: { suspect: true } }), '')).toBe(
+    'bc',
+  );
+  expect(selectIds(withOverrides({ a: { state: 'STARTING' }, b: { state: 'DOWN' } }), '')).toBe(
+    'c',
+  );
 });
 
 test('the "first" label selects the earliest instance that is UP and not a suspect', () => {
-  expect(idsOf(UP, 'first')).toBe('a');
-  expect(idsOf(with_({ a: { state: 'DRAINING' } }), 'first')).toBe('b');
-  expect(idsOf(with_({ a: { suspect: true } }), 'first')).toBe('b');
+  expect(selectIds(UP_INSTANCES, 'first')).toBe('a');
+  expect(selectIds(withOverrides({ a: { state: 'DRAINING' } }), 'first')).toBe('b');
+  expect(selectIds(withOverrides({ a: { suspect: true } }), 'first')).toBe('b');
   expect(
-    idsOf(with_({ a: { suspect: true }, b: { suspect: true }, c: { suspect: true } }), 'first'),
+    selectIds(
+      withOverrides({ a: { suspect: true }, b: { suspect: true }, c: { suspect: true } }),
+      'first',
+    ),
   ).toBe('');
 });
 
 test('the "primary" label selects the non-suspect instance that took the role most recently', () => {
   const role = { tags: { role: 'primary' } };
-  expect(idsOf(UP, 'primary')).toBe('');
-  expect(idsOf(with_({ b: role }), 'primary')).toBe('b');
-  expect(idsOf(with_({ a: { ...role, revision: 9 }, b: role }), 'primary')).toBe('a');
-  expect(idsOf(with_({ a: role, b: { ...role, suspect: true, revision: 9 } }), 'primary')).toBe(
-    'a',
-  );
+  expect(selectIds(UP_INSTANCES, 'primary')).toBe('');
+  expect(selectIds(withOverrides({ b: role }), 'primary')).toBe('b');
+  expect(selectIds(withOverrides({ a: { ...role, revision: 9 }, b: role }), 'primary')).toBe('a');
+  expect(
+    selectIds(withOverrides({ a: role, b: { ...role, suspect: true, revision: 9 } }), 'primary'),
+  ).toBe('a');
 });
 
 test.each(['a', 'b', 'c'])(
   'of several primaries, %s is chosen if it took the role last, whatever the registration order',
   (latest) => {
-    const primaries = UP.map((one, i) => ({
-      ...one,
+    const primaries = UP_INSTANCES.map((entry, i) => ({
+      ...entry,
       tags: { role: 'primary' },
       createRevision: asRevision(i + 1),
-      revision: asRevision(one.id === latest ? 20 : 10 + i),
+      revision: asRevision(entry.id === latest ? 20 : 10 + i),
     }));
-    expect(idsOf(primaries, 'primary')).toBe(latest);
+    expect(selectIds(primaries, 'primary')).toBe(latest);
   },
 );
 
 test('a DNS label matches a tag by name, by name and value, or a role by its value alone', () => {
-  const tagged = with_({
+  const tagged = withOverrides({
     a: { tags: { version: '8' } },
     b: { tags: { Canary: '' } },
     c: { tags: { role: 'replica' } },
   });
-  const found = ['version-8', 'version=8', 'canary', 'replica', 'role-replica', 'version', '8'];
-  expect(found.map((tag) => idsOf(tagged, tag))).toEqual(['a', 'a', 'b', 'c', 'c', '', '']);
+  const tagLabels = ['version-8', 'version=8', 'canary', 'replica', 'role-replica', 'version', '8'];
+  expect(tagLabels.map((tag) => selectIds(tagged, tag))).toEqual(['a', 'a', 'b', 'c', 'c', '', '']);
 });
 
 test('SRV weights are scaled by 256 for HAProxy, capped at 16 bits, and never all zero', () => {
-  const weights = (...given: number[]) =>
+  const weights = (...instanceWeights: number[]) =>
     toSrvTargets(
       selectEndpoints(
-        given.map((weight) => instance({ address: '10.0.0.1', weight })),
+        instanceWeights.map((weight) => instance({ address: '10.0.0.1', weight })),
         '',
       ),
     ).map(({ weight }) => weight);

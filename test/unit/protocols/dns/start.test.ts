@@ -22,7 +22,7 @@ beforeEach(useVirtualTimers);
  * Sets up a DNS handler on a member that no leader has confirmed yet. The test delivers the watch
  * events by hand.
  */
-function newcomer() {
+function setUpStartingMember() {
   const context = createFakeMemberContext({ confirmationAgeMs: Number.POSITIVE_INFINITY });
   const sinks: Sink[] = [];
   const attachment = { submit() {}, acknowledge() {}, identify() {}, read() {}, close() {} };
@@ -30,41 +30,43 @@ function newcomer() {
     sinks.push(sink);
     return attachment as never;
   };
-  const door = new DnsHandler({
+  const handler = new DnsHandler({
     ...context,
     service: { ...context.service, attach },
     deps: createEnvironment(virtualTime),
   });
-  const ask = async (name: string) => {
-    const client = door.clientLimiter.admit('127.0.0.1', 0);
+  const queryRcode = async (name: string) => {
+    const client = handler.clientLimiter.admit('127.0.0.1', 0);
     if (typeof client === 'string') throw new Error(client);
-    const answer = await door.handleQuery({ message: encode(buildQuery(name, 'A')), client });
-    return (decode(answer!) as { readonly rcode?: string }).rcode;
+    const response = await handler.handleQuery({ message: encode(buildQuery(name, 'A')), client });
+    return (decode(response!) as { readonly rcode?: string }).rcode;
   };
   const deliver = (...batch: readonly object[]) => {
     for (const sink of sinks) sink.deliver(batch as readonly Delivery[]);
   };
-  return { door, ask, deliver };
+  return { handler, queryRcode, deliver };
 }
 
-const EMPTY = { type: 'snapshot', nodes: [], complete: true, restarted: false };
+const EMPTY_SNAPSHOT = { type: 'snapshot', nodes: [], complete: true, restarted: false };
 
 test('a DNS query waits for the catalog to load, and fails with SERVFAIL if that takes too long', async () => {
-  const { door, ask, deliver } = newcomer();
-  const waiting = ask('web.rollcall.internal');
-  deliver(EMPTY);
+  const { handler, queryRcode, deliver } = setUpStartingMember();
+  const waiting = queryRcode('web.rollcall.internal');
+  deliver(EMPTY_SNAPSHOT);
   expect(await advanceUntilSettled(waiting)).toBe('SERVFAIL');
-  const coming = ask('web.rollcall.internal');
+  const pendingQuery = queryRcode('web.rollcall.internal');
   deliver({ type: 'live', revision: 1 });
-  expect(await coming).toBe('NXDOMAIN');
-  door.close();
+  expect(await pendingQuery).toBe('NXDOMAIN');
+  handler.close();
 });
 
 test('DNS queries beyond the waiting limit fail with SERVFAIL immediately', async () => {
-  const { door, ask, deliver } = newcomer();
-  const waiting = Array.from({ length: DNS_WAITING_MAX }, () => ask('web.rollcall.internal'));
-  expect(await ask('web.rollcall.internal')).toBe('SERVFAIL');
-  deliver(EMPTY, { type: 'live', revision: 1 });
+  const { handler, queryRcode, deliver } = setUpStartingMember();
+  const waiting = Array.from({ length: DNS_WAITING_MAX }, () =>
+    queryRcode('web.rollcall.internal'),
+  );
+  expect(await queryRcode('web.rollcall.internal')).toBe('SERVFAIL');
+  deliver(EMPTY_SNAPSHOT, { type: 'live', revision: 1 });
   expect(new Set(await Promise.all(waiting))).toEqual(new Set(['NXDOMAIN']));
-  door.close();
+  handler.close();
 });

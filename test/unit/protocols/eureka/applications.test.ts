@@ -12,19 +12,19 @@ const COUNTS = { a: 250, b: 100, c: 0, B: 1, d: 749 };
 test('a large Eureka application list is encoded in chunks that yield to the event loop', async () => {
   const services = new Map(
     Object.entries(COUNTS).map(([service, count]) => {
-      const own = Array.from({ length: count }, (_, i) =>
+      const serviceInstances = Array.from({ length: count }, (_, i) =>
         instance({ service, id: `${service}${i}` }),
       );
-      return [service, own] as const;
+      return [service, serviceInstances] as const;
     }),
   );
-  let turns = 0;
-  let isOver = false;
-  const turn = () => {
-    turns++;
-    if (!isOver) setImmediate(turn);
+  let loopIterations = 0;
+  let isDone = false;
+  const countIteration = () => {
+    loopIterations++;
+    if (!isDone) setImmediate(countIteration);
   };
-  setImmediate(turn);
+  setImmediate(countIteration);
   const text = (
     await encodeApplications(
       { services, splits: new Map(), lastChangeRevision: 7 },
@@ -32,13 +32,13 @@ test('a large Eureka application list is encoded in chunks that yield to the eve
       systemTime,
     )
   ).toString();
-  isOver = true;
-  expect(turns).toBeGreaterThanOrEqual(10);
-  const { application, ...marks } = JSON.parse(text).applications;
-  expect(marks).toEqual({ versions__delta: '7', apps__hashcode: 'UP_1100_' });
-  const lengths = application.map((one: { name: string; instance: object[] }) => [
-    one.name,
-    one.instance.length,
+  isDone = true;
+  expect(loopIterations).toBeGreaterThanOrEqual(10);
+  const { application, ...versionFields } = JSON.parse(text).applications;
+  expect(versionFields).toEqual({ versions__delta: '7', apps__hashcode: 'UP_1100_' });
+  const lengths = application.map((app: { name: string; instance: object[] }) => [
+    app.name,
+    app.instance.length,
   ]);
   expect(lengths).toEqual([
     ['A', 250],

@@ -16,19 +16,26 @@ const SECRET = 's'.repeat(43);
 
 test('a stream with a one-year token is closed after exactly one year, despite the maximum timer delay', () => {
   let nowMs = 0;
-  let alarm: { readonly ms: number; readonly ring: () => void } | undefined;
-  const after = (ms: number, ring: () => void) => {
-    alarm = { ms, ring };
+  let pendingTimer: { readonly ms: number; readonly fire: () => void } | undefined;
+  const after = (ms: number, fire: () => void) => {
+    pendingTimer = { ms, fire };
     return () => {};
   };
   const hash = createHash('sha256').update(SECRET).digest('hex');
   const token = () => ({ kind: 'token', roles: [], hash, expiresAt: 365 * DAY_MS });
   const deps = { after, wallMs: () => nowMs, nowMs: () => nowMs };
   const access = { token, issuers: new Map(), hasNoRole: () => false };
-  const terms = { access, deps, logger: NOOP_LOGGER, metrics: { loginFailed: () => {} } };
-  const tokenAuthenticator = new TokenAuthenticator(terms as unknown as TokenAuthenticatorOptions);
-  const parts = { service: { access }, deps, tokenAuthenticator, ticker: { add: () => () => {} } };
-  const ends: unknown[] = [];
+  const authOptions = { access, deps, logger: NOOP_LOGGER, metrics: { loginFailed: () => {} } };
+  const tokenAuthenticator = new TokenAuthenticator(
+    authOptions as unknown as TokenAuthenticatorOptions,
+  );
+  const grpcContext = {
+    service: { access },
+    deps,
+    tokenAuthenticator,
+    ticker: { add: () => () => {} },
+  };
+  const streamErrors: unknown[] = [];
   const call = Object.assign(new EventEmitter(), {
     header: (name: string) =>
       name === 'authorization' ? `Bearer ${formatToken('web', SECRET)}` : undefined,
@@ -37,15 +44,15 @@ test('a stream with a one-year token is closed after exactly one year, despite t
     prove: () => {},
     known: () => true,
   });
-  call.on('error', ({ code }) => ends.push([nowMs / DAY_MS, code]));
-  withAuthentication(() => undefined, parts as unknown as GrpcContext)(call as never);
-  for (let looks = 0; alarm !== undefined && looks < 100; looks++) {
-    const { ms, ring } = alarm;
-    alarm = undefined;
+  call.on('error', ({ code }) => streamErrors.push([nowMs / DAY_MS, code]));
+  withAuthentication(() => undefined, grpcContext as unknown as GrpcContext)(call as never);
+  for (let timerCount = 0; pendingTimer !== undefined && timerCount < 100; timerCount++) {
+    const { ms, fire } = pendingTimer;
+    pendingTimer = undefined;
     nowMs += ms;
-    ring();
+    fire();
   }
-  expect(ends).toEqual([[365, status.UNAUTHENTICATED]]);
+  expect(streamErrors).toEqual([[365, status.UNAUTHENTICATED]]);
 });
 
 test('the token of a stream is revalidated only when an access rule has changed', () => {
@@ -53,13 +60,15 @@ test('the token of a stream is revalidated only when an access rule has changed'
   const token = vi.fn(() => ({ kind: 'token', roles: [], hash, expiresAt: 0 }));
   const access = { token, issuers: new Map(), hasNoRole: () => false, rulesVersion: {} };
   const deps = { after: () => () => {}, wallMs: () => 1, nowMs: () => 1 };
-  const terms = { access, deps, logger: NOOP_LOGGER, metrics: { loginFailed: () => {} } };
-  const looks: (() => void)[] = [];
-  const add = (_: number, look: () => void) => {
-    looks.push(look);
+  const authOptions = { access, deps, logger: NOOP_LOGGER, metrics: { loginFailed: () => {} } };
+  const checks: (() => void)[] = [];
+  const add = (_: number, check: () => void) => {
+    checks.push(check);
     return () => {};
   };
-  const tokenAuthenticator = new TokenAuthenticator(terms as unknown as TokenAuthenticatorOptions);
+  const tokenAuthenticator = new TokenAuthenticator(
+    authOptions as unknown as TokenAuthenticatorOptions,
+  );
   const call = Object.assign(new EventEmitter(), {
     header: (name: string) =>
       name === 'authorization' ? `Bearer ${formatToken('web', SECRET)}` : undefined,
@@ -68,11 +77,11 @@ test('the token of a stream is revalidated only when an access rule has changed'
     prove: () => {},
     known: () => true,
   });
-  const parts = { service: { access }, deps, tokenAuthenticator, ticker: { add } };
-  withAuthentication(() => undefined, parts as unknown as GrpcContext)(call as never);
-  for (let i = 0; i < 100; i++) looks[0]!();
+  const grpcContext = { service: { access }, deps, tokenAuthenticator, ticker: { add } };
+  withAuthentication(() => undefined, grpcContext as unknown as GrpcContext)(call as never);
+  for (let i = 0; i < 100; i++) checks[0]!();
   expect(token).toHaveBeenCalledTimes(2);
   access.rulesVersion = {};
-  looks[0]!();
+  checks[0]!();
   expect(token).toHaveBeenCalledTimes(3);
 });

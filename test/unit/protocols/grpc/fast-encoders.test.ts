@@ -24,33 +24,33 @@ import {
 import { codec } from '../../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../../src/rpc/message-types.js';
 import { MessageWriter } from '../../../../src/rpc/message-writer.js';
-import { full } from './full.js';
+import { decodeWithDefaults } from './full.js';
 
-const number = fc.oneof(
+const uint53Arbitrary = fc.oneof(
   fc.nat(300),
   fc.nat(),
   fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
   fc.constantFrom(0, 127, 128, 16_383, 16_384, 2 ** 31 - 1, 2 ** 31, 2 ** 32),
 );
-const revision = number.map(asRevision);
-const small = fc.oneof(fc.nat(300), fc.integer({ min: 0, max: 2 ** 32 - 1 }));
+const revision = uint53Arbitrary.map(asRevision);
+const uint32Arbitrary = fc.oneof(fc.nat(300), fc.integer({ min: 0, max: 2 ** 32 - 1 }));
 
 const stat: fc.Arbitrary<NodeStat> = fc.record({
   createRevision: revision,
   modifyRevision: revision,
   childrenRevision: revision,
-  createTime: number,
-  modifyTime: number,
-  version: small,
-  createCount: number,
-  aclVersion: small,
-  owner: number.map(asSessionId),
-  dataLength: small,
-  childCount: small,
+  createTime: uint53Arbitrary,
+  modifyTime: uint53Arbitrary,
+  version: uint32Arbitrary,
+  createCount: uint53Arbitrary,
+  aclVersion: uint32Arbitrary,
+  owner: uint53Arbitrary.map(asSessionId),
+  dataLength: uint32Arbitrary,
+  childCount: uint32Arbitrary,
   kind: fc.constantFrom(...NODE_KINDS),
-  ttlMs: number,
-  ordinal: small,
-  sequence: number,
+  ttlMs: uint53Arbitrary,
+  ordinal: uint32Arbitrary,
+  sequence: uint53Arbitrary,
   incarnation: revision,
 });
 const text = fc.string({ unit: 'grapheme', maxLength: 60 });
@@ -59,55 +59,69 @@ const override: fc.Arbitrary<Override> = fc.record({
   action: fc.constantFrom('drain' as const, 'deregister' as const),
   actor: text,
   reason: text,
-  until: number,
+  until: uint53Arbitrary,
   revision,
 });
 const event: fc.Arbitrary<TreeEvent> = fc
   .tuple(node, fc.constantFrom(...EVENT_TYPES), revision, fc.option(override, { nil: undefined }))
-  .map(([parts, type, at, over]) => ({
-    ...parts,
+  .map(([nodeFields, type, atRevision, eventOverride]) => ({
+    ...nodeFields,
     type,
-    revision: at,
+    revision: atRevision,
     ordinal: 0,
     cause: 'expiry' as const,
     aclId: 0,
-    ...(over !== undefined && { override: over }),
+    ...(eventOverride !== undefined && { override: eventOverride }),
   }));
 
-function same<Name extends keyof Messages>(
+function expectSameMessage<Name extends keyof Messages>(
   name: Name,
-  written: Buffer,
+  encodedBytes: Buffer,
   message: Outgoing<Messages[Name]>,
 ) {
-  expect(full(name, written)).toEqual(full(name, codec(name).encode(message)));
+  expect(decodeWithDefaults(name, encodedBytes)).toEqual(
+    decodeWithDefaults(name, codec(name).encode(message)),
+  );
 }
 
 describe('hand-written protobuf encoders', () => {
   it('the fast encoders for unary responses match the generic protobuf encoder', () => {
     fc.assert(
-      fc.property(node, revision, (each, at) => {
-        const { path, stat: own } = each;
-        const message = toStatMessage(own);
-        const created = { path, stat: message, revision: at };
-        same('CreateResponse', encodeMessage(writeCreateResponse, each, at), created);
-        same('SetResponse', encodeMessage(writeSetResponse, own, at), {
+      fc.property(node, revision, (treeNode, atRevision) => {
+        const { path, stat: nodeStat } = treeNode;
+        const message = toStatMessage(nodeStat);
+        const created = { path, stat: message, revision: atRevision };
+        expectSameMessage(
+          'CreateResponse',
+          encodeMessage(writeCreateResponse, treeNode, atRevision),
+          created,
+        );
+        expectSameMessage('SetResponse', encodeMessage(writeSetResponse, nodeStat, atRevision), {
           stat: message,
-          revision: at,
+          revision: atRevision,
         });
-        same('DeleteResponse', encodeMessage(writeDeleteResponse, at), { revision: at });
-        const got = { node: toNodeMessage(each), revision: at };
-        same('GetResponse', encodeMessage(writeGetResponse, each, at), got);
-        same('GetResponse', encodeMessage(writeGetResponse, undefined, at), { revision: at });
+        expectSameMessage('DeleteResponse', encodeMessage(writeDeleteResponse, atRevision), {
+          revision: atRevision,
+        });
+        const getResponse = { node: toNodeMessage(treeNode), revision: atRevision };
+        expectSameMessage(
+          'GetResponse',
+          encodeMessage(writeGetResponse, treeNode, atRevision),
+          getResponse,
+        );
+        expectSameMessage('GetResponse', encodeMessage(writeGetResponse, undefined, atRevision), {
+          revision: atRevision,
+        });
       }),
     );
   });
 
   it('the fast encoder for watch events matches the generic protobuf encoder', () => {
     fc.assert(
-      fc.property(fc.array(event, { maxLength: 20 }), revision, (events, at) => {
-        const batch = { revision: at, events };
-        const written = encodeMessage(writeWatchEvents, batch);
-        same('WatchResponse', written, { events: toEventsMessage(batch) });
+      fc.property(fc.array(event, { maxLength: 20 }), revision, (events, atRevision) => {
+        const batch = { revision: atRevision, events };
+        const encodedBytes = encodeMessage(writeWatchEvents, batch);
+        expectSameMessage('WatchResponse', encodedBytes, { events: toEventsMessage(batch) });
       }),
     );
   });
@@ -122,21 +136,25 @@ describe('hand-written protobuf encoders', () => {
 describe('stream frames', () => {
   it('stream frames encode responses the same way as the generic protobuf encoder', () => {
     fc.assert(
-      fc.property(node, revision, number, (each, at, id) => {
+      fc.property(node, revision, uint53Arbitrary, (treeNode, atRevision, id) => {
         const frames = new StreamFrames();
-        frames.addSet(id, { type: 'set', stat: each.stat }, at);
-        frames.addCreated(id, { type: 'created', path: each.path, stat: each.stat }, at);
-        frames.addDeleted(id, at);
-        frames.addNode(id, each, at);
-        const stats = toStatMessage(each.stat);
-        const answers = [
-          { set: { stat: stats, revision: at } },
-          { create: { path: each.path, stat: stats, revision: at } },
-          { delete: { revision: at } },
-          { get: { node: toNodeMessage(each), revision: at } },
+        frames.addSet(id, { type: 'set', stat: treeNode.stat }, atRevision);
+        frames.addCreated(
+          id,
+          { type: 'created', path: treeNode.path, stat: treeNode.stat },
+          atRevision,
+        );
+        frames.addDeleted(id, atRevision);
+        frames.addNode(id, treeNode, atRevision);
+        const stats = toStatMessage(treeNode.stat);
+        const responses = [
+          { set: { stat: stats, revision: atRevision } },
+          { create: { path: treeNode.path, stat: stats, revision: atRevision } },
+          { delete: { revision: atRevision } },
+          { get: { node: toNodeMessage(treeNode), revision: atRevision } },
         ];
-        const items = answers.map((answer) => ({ response: { id, ...answer } }));
-        same('StreamResponse', frames.take()[0]!, { items });
+        const items = responses.map((responseBody) => ({ response: { id, ...responseBody } }));
+        expectSameMessage('StreamResponse', frames.take()[0]!, { items });
       }),
     );
   });
@@ -149,8 +167,8 @@ describe('the message writer', () => {
       const start = writer.begin(0x0a);
       writer.bytes(0x12, Buffer.alloc(length, 7));
       writer.end(start);
-      const got = codec('GetResponse').decode(writer.take());
-      expect(got.node!.data).toHaveLength(length);
+      const getResponse = codec('GetResponse').decode(writer.take());
+      expect(getResponse.node!.data).toHaveLength(length);
       expect(writer.length).toBe(0);
     }
   });

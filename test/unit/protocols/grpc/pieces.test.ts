@@ -18,7 +18,7 @@ import {
 } from '../../../../src/protocols/grpc/watch-encoder.js';
 import { fromStatMessage, toEventsMessage } from '../../../../src/rpc/convert.js';
 import { codec, ERROR_TRAILER } from '../../../../src/rpc/definitions.js';
-import { full } from './full.js';
+import { decodeWithDefaults } from './full.js';
 
 const revision = asRevision(300);
 const batch: EventBatch = {
@@ -45,10 +45,12 @@ describe('hand-assembled stream frames', () => {
       const frames = new StreamFrames();
       frames.add({ touched: 5 });
       for (const bytes of encodeEventBatch(batch)) frames.addWatch(id, bytes);
-      const plain = { items: [{ touched: 5 }, { watch: { id, response: { events } } }] };
+      const plainMessage = { items: [{ touched: 5 }, { watch: { id, response: { events } } }] };
       const [frame] = frames.take();
-      const encoded = codec('StreamResponse').encode(plain);
-      expect(full('StreamResponse', frame!)).toEqual(full('StreamResponse', encoded));
+      const encoded = codec('StreamResponse').encode(plainMessage);
+      expect(decodeWithDefaults('StreamResponse', frame!)).toEqual(
+        decodeWithDefaults('StreamResponse', encoded),
+      );
     }
   });
 
@@ -60,9 +62,9 @@ describe('hand-assembled stream frames', () => {
   it('stream frames are split before they exceed the receive size limit', () => {
     const frames = new StreamFrames();
     for (let i = 0; i < 10; i++) frames.addWatch(1, Buffer.alloc(300_000));
-    const taken = frames.take();
-    expect(taken.length).toBeGreaterThan(4);
-    for (const frame of taken) expect(frame.length).toBeLessThan(1_000_000);
+    const takenFrames = frames.take();
+    expect(takenFrames.length).toBeGreaterThan(4);
+    for (const frame of takenFrames) expect(frame.length).toBeLessThan(1_000_000);
     expect(frames.take()).toEqual([]);
   });
 
@@ -78,20 +80,20 @@ describe('hand-assembled stream frames', () => {
 
   it('only the last chunk of a snapshot is flagged as complete', () => {
     const node = { path: '/n', data: Buffer.alloc(600_000), stat: fromStatMessage(undefined) };
-    const flagged = { resync: true, isForeign: false, restarted: false } as const;
-    const base = { type: 'snapshot', watch: 1, revision, ...flagged } as const;
-    const flags = (complete: boolean, count: number) =>
+    const snapshotFlags = { resync: true, isForeign: false, restarted: false } as const;
+    const base = { type: 'snapshot', watch: 1, revision, ...snapshotFlags } as const;
+    const getChunkFlags = (complete: boolean, count: number) =>
       encodeWatchSnapshot({ ...base, nodes: Array(count).fill(node), complete }).map((bytes) => {
         const { snapshot } = codec('WatchResponse').decode(bytes);
         return [snapshot!.nodes.length, snapshot!.complete, snapshot!.resync];
       });
-    expect(flags(true, 3)).toEqual([
+    expect(getChunkFlags(true, 3)).toEqual([
       [1, false, true],
       [1, false, true],
       [1, true, true],
     ]);
-    expect(flags(false, 1)).toEqual([[1, false, true]]);
-    expect(flags(true, 0)).toEqual([[0, true, true]]);
+    expect(getChunkFlags(false, 1)).toEqual([[1, false, true]]);
+    expect(getChunkFlags(true, 0)).toEqual([[0, true, true]]);
   });
 });
 
@@ -119,22 +121,22 @@ describe('gRPC statuses', () => {
   });
 
   it('gRPC status messages are truncated and free of lone surrogates, so that they fit in headers', () => {
-    const hostile = `${'a'.repeat(1023)}\u{1F600}${'b'.repeat(10_000)}\ud800`;
-    const { details } = toCallStatus(new RollcallError('NO_NODE', hostile));
+    const oversizedMessage = `${'a'.repeat(1023)}\u{1F600}${'b'.repeat(10_000)}\ud800`;
+    const { details } = toCallStatus(new RollcallError('NO_NODE', oversizedMessage));
     expect(() => encodeURI(details)).not.toThrow();
     expect(details.length).toBeLessThanOrEqual(1024);
   });
 });
 
 describe('register requests', () => {
-  const message = (fields: Partial<RegisterRequest> = {}): RegisterRequest => {
+  const makeRequest = (fields: Partial<RegisterRequest> = {}): RegisterRequest => {
     const { encode, decode } = codec('RegisterRequest');
     return decode(encode({ service: 's', port: 80, ...fields }));
   };
   const caller = { address: '10.1.2.3', registeredAt: 9 };
 
   it('a register request defaults its address and ID from the address of the caller', () => {
-    expect(toInstanceSpec(message(), caller)).toMatchObject({
+    expect(toInstanceSpec(makeRequest(), caller)).toMatchObject({
       id: '10.1.2.3-80',
       address: '10.1.2.3',
       protocol: 'http',
@@ -142,14 +144,14 @@ describe('register requests', () => {
       state: 'UP',
       registeredAt: 9,
     });
-    expect(toInstanceSpec(message({ weight: 0, state: 1 }), caller)).toMatchObject({
+    expect(toInstanceSpec(makeRequest({ weight: 0, state: 1 }), caller)).toMatchObject({
       weight: 0,
       state: 'STARTING',
     });
   });
 
   it('rejects a register request with a missing or invalid port, an unknown state or an invalid service name', () => {
-    for (const wrong of [
+    for (const invalidFields of [
       { port: 0 },
       { port: 65_536 },
       { ports: { x: 0 } },
@@ -157,7 +159,7 @@ describe('register requests', () => {
       { service: 'a/b' },
       { service: '' },
     ]) {
-      expect(toInstanceSpec(message(wrong), caller)).toBeInstanceOf(RollcallError);
+      expect(toInstanceSpec(makeRequest(invalidFields), caller)).toBeInstanceOf(RollcallError);
     }
   });
 
@@ -186,44 +188,44 @@ describe('session secrets', () => {
 
 describe('the gRPC stream writer', () => {
   it('the stream writer signals drain once, and only after it has reported backpressure', () => {
-    const done: (() => void)[] = [];
+    const writeCallbacks: (() => void)[] = [];
     const call = {
-      write: (_bytes: Buffer, taken: () => void) => done.push(taken) > 0,
+      write: (_bytes: Buffer, onWritten: () => void) => writeCallbacks.push(onWritten) > 0,
       end: () => {},
       connection: {},
       emit: () => true,
       once: () => {},
     };
-    let drained = 0;
-    const outlet = new StreamWriter(call, () => drained++);
-    const half = Buffer.alloc(ATTACHMENT_UNSENT_BYTES_MAX / 2 + 1);
-    outlet.write(half);
-    outlet.write(half);
-    expect(outlet.unsentBytes()).toBe(half.length * 2);
-    done.shift()!();
-    expect(drained).toBe(0);
-    done.shift()!();
-    expect(drained).toBe(1);
-    outlet.write(half);
-    done.shift()!();
-    expect(drained).toBe(1);
-    expect(outlet.unsentBytes()).toBe(0);
+    let drainCount = 0;
+    const streamWriter = new StreamWriter(call, () => drainCount++);
+    const halfBuffer = Buffer.alloc(ATTACHMENT_UNSENT_BYTES_MAX / 2 + 1);
+    streamWriter.write(halfBuffer);
+    streamWriter.write(halfBuffer);
+    expect(streamWriter.unsentBytes()).toBe(halfBuffer.length * 2);
+    writeCallbacks.shift()!();
+    expect(drainCount).toBe(0);
+    writeCallbacks.shift()!();
+    expect(drainCount).toBe(1);
+    streamWriter.write(halfBuffer);
+    writeCallbacks.shift()!();
+    expect(drainCount).toBe(1);
+    expect(streamWriter.unsentBytes()).toBe(0);
   });
 
   it('the stream writer ends only once, with the first error, and ignores later writes', () => {
-    const seen: string[] = [];
+    const calls: string[] = [];
     const call = {
-      write: () => seen.push('write') > 0,
-      end: () => void seen.push('end'),
+      write: () => calls.push('write') > 0,
+      end: () => void calls.push('end'),
       connection: {},
-      emit: () => seen.push('error') > 0,
+      emit: () => calls.push('error') > 0,
       once: () => {},
     };
-    const outlet = new StreamWriter(call, () => {});
-    outlet.fail(new RollcallError('NO_NODE', ''));
-    outlet.fail(new RollcallError('NO_NODE', ''));
-    outlet.end();
-    outlet.write(Buffer.alloc(1));
-    expect(seen).toEqual(['error']);
+    const streamWriter = new StreamWriter(call, () => {});
+    streamWriter.fail(new RollcallError('NO_NODE', ''));
+    streamWriter.fail(new RollcallError('NO_NODE', ''));
+    streamWriter.end();
+    streamWriter.write(Buffer.alloc(1));
+    expect(calls).toEqual(['error']);
   });
 });

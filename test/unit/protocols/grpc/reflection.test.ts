@@ -6,7 +6,7 @@ import {
 } from '../../../../src/protocols/grpc/reflection.js';
 import { services } from '../../../../src/rpc/definitions.js';
 
-const NOTHING: ReflectionRequest = {
+const EMPTY_REQUEST: ReflectionRequest = {
   host: '',
   fileByFilename: undefined,
   fileContainingSymbol: undefined,
@@ -14,13 +14,17 @@ const NOTHING: ReflectionRequest = {
   listServices: undefined,
 };
 
-const byFile = (name: string) =>
-  buildResponse({ ...NOTHING, fileByFilename: name, messageRequest: 'fileByFilename' });
-const bySymbol = (name: string) =>
-  buildResponse({ ...NOTHING, fileContainingSymbol: name, messageRequest: 'fileContainingSymbol' });
+const queryByFile = (name: string) =>
+  buildResponse({ ...EMPTY_REQUEST, fileByFilename: name, messageRequest: 'fileByFilename' });
+const queryBySymbol = (name: string) =>
+  buildResponse({
+    ...EMPTY_REQUEST,
+    fileContainingSymbol: name,
+    messageRequest: 'fileContainingSymbol',
+  });
 
 /** Loads the file descriptors with an independent protobuf library. */
-function load(files: readonly Uint8Array[]) {
+function loadDescriptors(files: readonly Uint8Array[]) {
   const set = Buffer.concat(
     files.flatMap((file) => {
       const length: number[] = [];
@@ -32,13 +36,13 @@ function load(files: readonly Uint8Array[]) {
   return loadFileDescriptorSetFromBuffer(set, { keepCase: false, longs: Number });
 }
 
-function filesOf(response: ReturnType<typeof buildResponse>): readonly Uint8Array[] {
+function getDescriptorFiles(response: ReturnType<typeof buildResponse>): readonly Uint8Array[] {
   return response.fileDescriptorResponse!.fileDescriptorProto! as readonly Uint8Array[];
 }
 
 it('gRPC reflection lists all services', () => {
   const { listServicesResponse } = buildResponse({
-    ...NOTHING,
+    ...EMPTY_REQUEST,
     listServices: '',
     messageRequest: 'listServices',
   });
@@ -54,7 +58,7 @@ it('gRPC reflection lists all services', () => {
 });
 
 it('a client built from the reflection descriptors produces requests that the server decodes correctly', () => {
-  const loaded = load(filesOf(bySymbol('rollcall.v1.Sessions.Stream')));
+  const loaded = loadDescriptors(getDescriptorFiles(queryBySymbol('rollcall.v1.Sessions.Stream')));
   const service = loaded['rollcall.v1.Sessions'] as unknown as Record<
     string,
     { path: string; requestSerialize(message: object): Buffer; responseStream: boolean }
@@ -66,30 +70,30 @@ it('a client built from the reflection descriptors produces requests that the se
   const register = { service: 'web', tags: { a: 'b' }, ports: { m: 1 }, weight: 0 };
   // The library represents a map in its wire form, as a list of entries.
   const entries = { tags: [{ key: 'a', value: 'b' }], ports: [{ key: 'm', value: 1 }] };
-  const asWritten = { ...register, ...entries };
+  const wireForm = { ...register, ...entries };
   const bytes = service.Stream!.requestSerialize({
     acked_seq: 3,
-    operations: [{ id: 1, register: asWritten }],
+    operations: [{ id: 1, register: wireForm }],
   });
   const decoded = services.Sessions.Stream.requestDeserialize(bytes);
   expect(decoded).toMatchObject({ ackedSeq: 3, operations: [{ id: 1, register }] });
 });
 
 it('gRPC reflection returns a file by name with all its imports, including well-known types', () => {
-  expect(filesOf(byFile('rollcall/v1/sessions.proto'))).toHaveLength(5);
+  expect(getDescriptorFiles(queryByFile('rollcall/v1/sessions.proto'))).toHaveLength(5);
   for (const name of ['timestamp', 'struct', 'any', 'duration', 'empty', 'wrappers']) {
-    const files = filesOf(byFile(`google/protobuf/${name}.proto`));
+    const files = getDescriptorFiles(queryByFile(`google/protobuf/${name}.proto`));
     expect(files).toHaveLength(1);
     expect(Buffer.from(files[0]!).includes(`google/protobuf/${name}.proto`)).toBe(true);
   }
-  expect(load(filesOf(byFile('grpc/health/v1/health.proto')))).toHaveProperty([
-    'grpc.health.v1.Health',
-  ]);
+  expect(
+    loadDescriptors(getDescriptorFiles(queryByFile('grpc/health/v1/health.proto'))),
+  ).toHaveProperty(['grpc.health.v1.Health']);
 });
 
 it('gRPC reflection returns NOT_FOUND for unknown files and symbols, and UNIMPLEMENTED for extensions', () => {
-  expect(byFile('nowhere.proto').errorResponse).toMatchObject({ errorCode: 5 });
-  expect(bySymbol('rollcall.v1.Nothing').errorResponse).toMatchObject({ errorCode: 5 });
-  const extensions = { ...NOTHING, messageRequest: 'allExtensionNumbersOfType' };
+  expect(queryByFile('nowhere.proto').errorResponse).toMatchObject({ errorCode: 5 });
+  expect(queryBySymbol('rollcall.v1.Nothing').errorResponse).toMatchObject({ errorCode: 5 });
+  const extensions = { ...EMPTY_REQUEST, messageRequest: 'allExtensionNumbersOfType' };
   expect(buildResponse(extensions).errorResponse).toMatchObject({ errorCode: 12 });
 });

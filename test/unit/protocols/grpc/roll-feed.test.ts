@@ -18,25 +18,25 @@ import { spec } from '../../../support/instance.js';
 const PATH = '/services/s';
 const { JOIN, CHANGE, LEAVE } = ChangeType;
 
-function dataOf(id: string, weight: number): Uint8Array {
+function encodeTestInstance(id: string, weight: number): Uint8Array {
   return encodeInstance(spec({ id, weight, zone: weight % 2 === 0 ? 'even' : 'odd' }));
 }
 
 /** The nodes of one service, changed one at a time by the test. */
-class Roll {
+class FakeService {
   readonly nodes = new Map<string, TreeNode>();
   revision = 0;
 
   /** Creates the instance if it does not exist, and otherwise changes or deletes it. */
-  change(id: string, act: 'change' | 'leave'): TreeEvent {
+  change(id: string, action: 'change' | 'leave'): TreeEvent {
     const path = `${PATH}/${id}`;
-    const held = this.nodes.get(path);
+    const existing = this.nodes.get(path);
     const revision = asRevision(++this.revision);
     const type: EventType =
-      held === undefined ? 'created' : act === 'leave' ? 'deleted' : 'changed';
-    const createRevision = held?.stat.createRevision ?? revision;
+      existing === undefined ? 'created' : action === 'leave' ? 'deleted' : 'changed';
+    const createRevision = existing?.stat.createRevision ?? revision;
     const stat = { ...fromStatMessage(undefined), createRevision, modifyRevision: revision };
-    const data = type === 'deleted' ? held!.data : dataOf(id, this.revision);
+    const data = type === 'deleted' ? existing!.data : encodeTestInstance(id, this.revision);
     if (type === 'deleted') this.nodes.delete(path);
     else this.nodes.set(path, { path, data, stat });
     return { type, path, revision, ordinal: 0, stat, data, cause: 'client', aclId: 0 };
@@ -49,54 +49,56 @@ class Roll {
   }
 }
 
-const eventsOf = (event: TreeEvent): Delivery => ({
+const toEventsDelivery = (event: TreeEvent): Delivery => ({
   type: 'events',
   watch: 1,
   batch: { revision: event.revision, events: [event] },
 });
 
 /** A subscriber that applies the messages it receives and asserts that they are consistent. */
-class Reader extends FeedReader {
-  readonly roll = new Map<string, number>();
+class CheckingSubscriber extends FeedReader {
+  readonly createRevisionById = new Map<string, number>();
   readonly messages: SubscribeResponse[] = [];
   readonly #zone: string;
 
   constructor(zone = '') {
-    super(PATH, zone === '' ? undefined : { zone }, (message) => this.#hear(message));
+    super(PATH, zone === '' ? undefined : { zone }, (message) => this.#applyMessage(message));
     this.#zone = zone;
   }
 
-  #hear(message: SubscribeResponse): void {
+  #applyMessage(message: SubscribeResponse): void {
     this.messages.push(message);
     if (message.snapshot !== undefined) {
-      this.roll.clear();
+      this.createRevisionById.clear();
       for (const { id, createRevision } of message.snapshot.instances)
-        this.roll.set(id, createRevision);
+        this.createRevisionById.set(id, createRevision);
     }
     for (const { type, instance } of message.changes?.changes ?? []) {
       const { id, createRevision, zone } = instance!;
-      expect([id, type !== JOIN]).toEqual([id, this.roll.has(id)]);
-      if (type === LEAVE) this.roll.delete(id);
+      expect([id, type !== JOIN]).toEqual([id, this.createRevisionById.has(id)]);
+      if (type === LEAVE) this.createRevisionById.delete(id);
       else {
-        if (type === CHANGE) expect(this.roll.get(id)).toBe(createRevision);
+        if (type === CHANGE) expect(this.createRevisionById.get(id)).toBe(createRevision);
         if (this.#zone !== '') expect(zone).toBe(this.#zone);
-        this.roll.set(id, createRevision);
+        this.createRevisionById.set(id, createRevision);
       }
     }
   }
 }
 
-function expected(roll: Roll, zone: string): Map<string, number> {
-  const held = [...roll.nodes.values()].filter(({ data }) =>
+function getExpectedInstances(service: FakeService, zone: string): Map<string, number> {
+  const nodesInZone = [...service.nodes.values()].filter(({ data }) =>
     Buffer.from(data).includes(`"zone":"${zone}`),
   );
-  return new Map(held.map(({ path, stat }) => [path.slice(PATH.length + 1), stat.createRevision]));
+  return new Map(
+    nodesInZone.map(({ path, stat }) => [path.slice(PATH.length + 1), stat.createRevision]),
+  );
 }
 
 const step = fc.record({
   id: fc.constantFrom('a', 'b', 'c', 'd'),
-  act: fc.constantFrom('change' as const, 'leave' as const),
-  hasRoom: fc.boolean(),
+  action: fc.constantFrom('change' as const, 'leave' as const),
+  hasCapacity: fc.boolean(),
   pulls: fc.nat(3),
   snapshot: fc.integer({ min: 0, max: 20 }).map((n) => n === 0),
 });
@@ -106,18 +108,18 @@ describe('a subscriber of any speed', () => {
     const zones = fc.constantFrom('', 'even');
     fc.assert(
       fc.property(zones, fc.array(step, { maxLength: 60 }), (zone, steps) => {
-        const roll = new Roll();
-        const reader = new Reader(zone);
-        roll.change('a', 'change');
-        reader.deliver(roll.snapshot(), true);
-        for (const { id, act, hasRoom, pulls, snapshot } of steps) {
-          const event = roll.change(id, act);
-          reader.deliver(snapshot ? roll.snapshot(true) : eventsOf(event), hasRoom);
+        const service = new FakeService();
+        const reader = new CheckingSubscriber(zone);
+        service.change('a', 'change');
+        reader.deliver(service.snapshot(), true);
+        for (const { id, action, hasCapacity, pulls, snapshot } of steps) {
+          const event = service.change(id, action);
+          reader.deliver(snapshot ? service.snapshot(true) : toEventsDelivery(event), hasCapacity);
           reader.pull(pulls);
           expect(reader.feed.size).toBeLessThanOrEqual(4 * 4);
         }
         reader.pull();
-        expect(reader.roll).toEqual(expected(roll, zone));
+        expect(reader.createRevisionById).toEqual(getExpectedInstances(service, zone));
         expect(reader.feed.size).toBe(0);
       }),
       { numRuns: 300 },
@@ -125,11 +127,12 @@ describe('a subscriber of any speed', () => {
   });
 
   it('a subscriber that keeps up receives every change without coalescing', () => {
-    const roll = new Roll();
-    const reader = new Reader();
-    reader.deliver(roll.snapshot(), true);
+    const service = new FakeService();
+    const reader = new CheckingSubscriber();
+    reader.deliver(service.snapshot(), true);
     reader.pull();
-    for (let i = 0; i < 10; i++) reader.deliver(eventsOf(roll.change('a', 'change')), true);
+    for (let i = 0; i < 10; i++)
+      reader.deliver(toEventsDelivery(service.change('a', 'change')), true);
     const changes = reader.messages.flatMap((message) => message.changes ?? []);
     expect(changes.map(({ revision, coalesced }) => [revision, coalesced])).toEqual(
       Array.from({ length: 10 }, (_, i) => [i + 1, false]),
@@ -142,26 +145,29 @@ describe('a filtered subscriber that resumes from a revision', () => {
    * Returns the changes received for one instance that alternates between zones. It matches the
    * filter when its weight is even.
    */
-  function heardOf(acts: readonly ('change' | 'leave')[], begun: number): [number, string][] {
-    const roll = new Roll();
-    const told: [number, string][] = [];
+  function collectChanges(
+    actions: readonly ('change' | 'leave')[],
+    resumeIndex: number,
+  ): [number, string][] {
+    const service = new FakeService();
+    const received: [number, string][] = [];
     const reader = new FeedReader(PATH, { zone: 'even' }, ({ changes }) => {
-      for (const { type, reason } of changes!.changes) told.push([type, reason]);
+      for (const { type, reason } of changes!.changes) received.push([type, reason]);
     });
-    for (const [i, act] of acts.entries()) {
-      const delivery = eventsOf(roll.change('a', act));
-      if (i >= begun) reader.deliver(delivery);
+    for (const [i, action] of actions.entries()) {
+      const delivery = toEventsDelivery(service.change('a', action));
+      if (i >= resumeIndex) reader.deliver(delivery);
     }
-    return told;
+    return received;
   }
 
   it('a resumed subscriber gets one leave for an instance that does not match its filter, and a join when it matches', () => {
-    const acts = ['change', 'change', 'change', 'change'] as const;
-    expect(heardOf(acts, 2)).toEqual([
+    const actions = ['change', 'change', 'change', 'change'] as const;
+    expect(collectChanges(actions, 2)).toEqual([
       [LEAVE, 'filtered'],
       [JOIN, ''],
     ]);
-    expect(heardOf([...acts, 'leave', 'change', 'change', 'change'], 4)).toEqual([
+    expect(collectChanges([...actions, 'leave', 'change', 'change', 'change'], 4)).toEqual([
       [LEAVE, 'deregistered'],
       [JOIN, ''],
       [LEAVE, 'filtered'],
@@ -170,55 +176,59 @@ describe('a filtered subscriber that resumes from a revision', () => {
   });
 
   it('a subscriber gets no event for an instance that registers without matching its filter', () => {
-    expect(heardOf(['change', 'leave'], 0)).toEqual([]);
+    expect(collectChanges(['change', 'leave'], 0)).toEqual([]);
   });
 });
 
 describe('a slow subscriber', () => {
-  function slow(): { roll: Roll; reader: Reader } {
-    const roll = new Roll();
-    roll.change('old', 'change');
-    const reader = new Reader();
-    reader.deliver(roll.snapshot(), true);
+  function setUpSlowSubscriber(): { service: FakeService; reader: CheckingSubscriber } {
+    const service = new FakeService();
+    service.change('old', 'change');
+    const reader = new CheckingSubscriber();
+    reader.deliver(service.snapshot(), true);
     reader.pull();
     reader.messages.length = 0;
-    return { roll, reader };
+    return { service, reader };
   }
 
-  const heard = ({ messages }: Reader) =>
+  const getReceivedChanges = ({ messages }: CheckingSubscriber) =>
     messages.flatMap(({ changes }) =>
       (changes?.changes ?? []).map(({ type, instance }) => [type, instance!.id]),
     );
 
   it('many changes of one instance are coalesced into one for a slow subscriber, at the latest revision', () => {
-    const { roll, reader } = slow();
-    for (let i = 0; i < 1_000; i++) reader.deliver(eventsOf(roll.change('old', 'change')), false);
+    const { service, reader } = setUpSlowSubscriber();
+    for (let i = 0; i < 1_000; i++)
+      reader.deliver(toEventsDelivery(service.change('old', 'change')), false);
     expect(reader.feed.size).toBe(1);
     reader.pull();
-    expect(heard(reader)).toEqual([[CHANGE, 'old']]);
-    expect(reader.messages[0]!.changes).toMatchObject({ revision: roll.revision, coalesced: true });
-    expect(reader.messages[0]!.changes!.changes[0]!.instance!.weight).toBe(roll.revision);
+    expect(getReceivedChanges(reader)).toEqual([[CHANGE, 'old']]);
+    expect(reader.messages[0]!.changes).toMatchObject({
+      revision: service.revision,
+      coalesced: true,
+    });
+    expect(reader.messages[0]!.changes!.changes[0]!.instance!.weight).toBe(service.revision);
   });
 
   it('instances that join and leave before a slow subscriber reads are neither buffered nor reported', () => {
-    const { roll, reader } = slow();
+    const { service, reader } = setUpSlowSubscriber();
     for (let i = 0; i < 1_000; i++) {
-      reader.deliver(eventsOf(roll.change(`brief-${i}`, 'change')), false);
-      reader.deliver(eventsOf(roll.change(`brief-${i}`, 'leave')), false);
+      reader.deliver(toEventsDelivery(service.change(`brief-${i}`, 'change')), false);
+      reader.deliver(toEventsDelivery(service.change(`brief-${i}`, 'leave')), false);
     }
     expect(reader.feed.size).toBe(0);
     reader.pull();
-    expect(heard(reader)).toEqual([]);
+    expect(getReceivedChanges(reader)).toEqual([]);
   });
 
   it('a slow subscriber sees a re-registered ID as a leave and a join, and a new ID as one join', () => {
-    const { roll, reader } = slow();
-    reader.deliver(eventsOf(roll.change('old', 'leave')), false);
-    reader.deliver(eventsOf(roll.change('new', 'change')), false);
-    reader.deliver(eventsOf(roll.change('new', 'change')), false);
-    reader.deliver(eventsOf(roll.change('old', 'change')), false);
+    const { service, reader } = setUpSlowSubscriber();
+    reader.deliver(toEventsDelivery(service.change('old', 'leave')), false);
+    reader.deliver(toEventsDelivery(service.change('new', 'change')), false);
+    reader.deliver(toEventsDelivery(service.change('new', 'change')), false);
+    reader.deliver(toEventsDelivery(service.change('old', 'change')), false);
     reader.pull();
-    expect(heard(reader)).toEqual([
+    expect(getReceivedChanges(reader)).toEqual([
       [LEAVE, 'old'],
       [JOIN, 'new'],
       [JOIN, 'old'],
@@ -226,46 +236,46 @@ describe('a slow subscriber', () => {
   });
 
   it('a slow subscriber gets no bookmark or live message while changes are still pending', () => {
-    const { roll, reader } = slow();
-    reader.deliver(eventsOf(roll.change('old', 'change')), false);
+    const { service, reader } = setUpSlowSubscriber();
+    reader.deliver(toEventsDelivery(service.change('old', 'change')), false);
     reader.deliver({ type: 'stale', ageMs: 2_000 }, false);
-    reader.deliver({ type: 'bookmark', revision: asRevision(roll.revision) }, false);
-    reader.deliver({ type: 'live', revision: asRevision(roll.revision) }, false);
+    reader.deliver({ type: 'bookmark', revision: asRevision(service.revision) }, false);
+    reader.deliver({ type: 'live', revision: asRevision(service.revision) }, false);
     expect(reader.messages.map(({ kind }) => kind)).toEqual(['stale']);
     reader.pull();
     expect(reader.messages.map(({ kind }) => kind)).toEqual(['stale', 'changes', 'live']);
-    reader.deliver({ type: 'bookmark', revision: asRevision(roll.revision) }, true);
-    expect(reader.messages.at(-1)?.bookmark).toBe(roll.revision);
+    reader.deliver({ type: 'bookmark', revision: asRevision(service.revision) }, true);
+    expect(reader.messages.at(-1)?.bookmark).toBe(service.revision);
   });
 
   it('a pending live message is dropped if the subscription becomes stale again before it is sent', () => {
-    const { roll, reader } = slow();
-    reader.deliver(eventsOf(roll.change('old', 'change')), false);
-    reader.deliver({ type: 'live', revision: asRevision(roll.revision) }, false);
+    const { service, reader } = setUpSlowSubscriber();
+    reader.deliver(toEventsDelivery(service.change('old', 'change')), false);
+    reader.deliver({ type: 'live', revision: asRevision(service.revision) }, false);
     reader.deliver({ type: 'stale', ageMs: 2_000 }, false);
     reader.pull();
     expect(reader.messages.map(({ kind }) => kind)).toEqual(['stale', 'changes']);
   });
 
   it('a subscriber whose backlog was dropped gets a resync snapshot, and no changes before it', () => {
-    const { roll, reader } = slow();
-    reader.deliver(eventsOf(roll.change('old', 'change')), false);
+    const { service, reader } = setUpSlowSubscriber();
+    reader.deliver(toEventsDelivery(service.change('old', 'change')), false);
     expect(reader.feed.dropPendingChanges()).toBe(true);
     expect(reader.feed.dropPendingChanges()).toBe(false);
-    reader.deliver(eventsOf(roll.change('new', 'change')), true);
+    reader.deliver(toEventsDelivery(service.change('new', 'change')), true);
     reader.pull();
     expect([reader.messages, reader.feed.needsSnapshot]).toEqual([[], true]);
-    reader.deliver(roll.snapshot(), true);
-    reader.deliver(eventsOf(roll.change('newer', 'change')), true);
+    reader.deliver(service.snapshot(), true);
+    reader.deliver(toEventsDelivery(service.change('newer', 'change')), true);
     reader.pull();
     expect(reader.messages.map(({ kind }) => kind)).toEqual(['snapshot', 'settings', 'changes']);
     expect(reader.messages[0]!.snapshot!.resync).toBe(true);
-    expect(reader.roll).toEqual(expected(roll, ''));
+    expect(reader.createRevisionById).toEqual(getExpectedInstances(service, ''));
   });
 });
 
 describe('service settings in a subscription', () => {
-  const node = (revision: number, version: number, text: string): TreeEvent => ({
+  const settingsEvent = (revision: number, version: number, text: string): TreeEvent => ({
     type: 'changed',
     path: PATH,
     revision: asRevision(revision),
@@ -277,15 +287,15 @@ describe('service settings in a subscription', () => {
   });
 
   it('service settings are sent after the snapshot and on every change, coalesced for a slow subscriber', () => {
-    const reader = new Reader();
-    reader.deliver(new Roll().snapshot(), true);
+    const reader = new CheckingSubscriber();
+    reader.deliver(new FakeService().snapshot(), true);
     reader.pull();
-    reader.deliver(eventsOf(node(5, 1, '{"policy":"p2c"}')), true);
-    reader.deliver(eventsOf(node(6, 2, '{"policy":"random"}')), false);
-    reader.deliver(eventsOf(node(7, 3, '{"policy":"hash"}')), false);
+    reader.deliver(toEventsDelivery(settingsEvent(5, 1, '{"policy":"p2c"}')), true);
+    reader.deliver(toEventsDelivery(settingsEvent(6, 2, '{"policy":"random"}')), false);
+    reader.deliver(toEventsDelivery(settingsEvent(7, 3, '{"policy":"hash"}')), false);
     reader.pull();
-    const told = reader.messages.flatMap(({ settings }) => settings ?? []);
-    expect(told.map(({ policy, version, revision }) => [policy, version, revision])).toEqual([
+    const received = reader.messages.flatMap(({ settings }) => settings ?? []);
+    expect(received.map(({ policy, version, revision }) => [policy, version, revision])).toEqual([
       ['', 0, 0],
       ['p2c', 1, 5],
       ['hash', 3, 7],
@@ -293,11 +303,14 @@ describe('service settings in a subscription', () => {
   });
 
   it('a subscriber receives empty settings when the service is deleted', () => {
-    const reader = new Reader();
-    reader.deliver(eventsOf(node(5, 1, '{"policy":"p2c"}')), true);
-    reader.deliver(eventsOf({ ...node(8, 1, '{"policy":"p2c"}'), type: 'deleted' }), true);
-    const told = reader.messages.flatMap(({ settings }) => settings ?? []);
-    expect(told.map(({ policy, revision }) => [policy, revision])).toEqual([
+    const reader = new CheckingSubscriber();
+    reader.deliver(toEventsDelivery(settingsEvent(5, 1, '{"policy":"p2c"}')), true);
+    reader.deliver(
+      toEventsDelivery({ ...settingsEvent(8, 1, '{"policy":"p2c"}'), type: 'deleted' }),
+      true,
+    );
+    const received = reader.messages.flatMap(({ settings }) => settings ?? []);
+    expect(received.map(({ policy, revision }) => [policy, revision])).toEqual([
       ['p2c', 5],
       ['', 0],
     ]);

@@ -14,24 +14,24 @@ import {
 import { ResponseScheduler } from '../../../../src/protocols/http-common/request-limits.js';
 
 /** Creates a fake event loop whose iterations the test runs by hand. */
-function manualLoop() {
+function createManualLoop() {
   const deferred: (() => void)[] = [];
-  const turn = async () => {
+  const runIteration = async () => {
     for (const run of deferred.splice(0)) run();
     await new Promise(setImmediate);
   };
-  return { defer: (run: () => void) => void deferred.push(run), turn };
+  return { defer: (run: () => void) => void deferred.push(run), runIteration };
 }
 
 test('encodeInSlices encodes one slice per event-loop iteration', async () => {
-  const loop = manualLoop();
+  const loop = createManualLoop();
   const items = Array.from({ length: 2.5 * HTTP_INSTANCES_AT_ONCE_MAX }, (_, i) => i);
-  const textOf = vi.fn(String);
-  const body = encodeInSlices(joinLazily(items, textOf, ','), loop);
-  expect(textOf).toHaveBeenCalledTimes(HTTP_INSTANCES_AT_ONCE_MAX);
-  await loop.turn();
-  expect(textOf).toHaveBeenCalledTimes(2 * HTTP_INSTANCES_AT_ONCE_MAX);
-  await loop.turn();
+  const formatItem = vi.fn(String);
+  const body = encodeInSlices(joinLazily(items, formatItem, ','), loop);
+  expect(formatItem).toHaveBeenCalledTimes(HTTP_INSTANCES_AT_ONCE_MAX);
+  await loop.runIteration();
+  expect(formatItem).toHaveBeenCalledTimes(2 * HTTP_INSTANCES_AT_ONCE_MAX);
+  await loop.runIteration();
   expect(String(await body)).toBe(items.join());
 });
 
@@ -47,10 +47,10 @@ test('BodyCache encodes once for each list and key, also for concurrent requests
 test.each([
   ['small', 1, HTTP_CACHED_BODIES_MAX],
   ['large', 2 * HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, HTTP_CACHED_BODIES_SIZE_FACTOR],
-])('BodyCache evicts the oldest of too many %s bodies', async (_, bytes, kept) => {
+])('BodyCache evicts the oldest of too many %s bodies', async (_, bytes, capacity) => {
   const [cache, list] = [new BodyCache(), {}];
   const encode = vi.fn(async () => Buffer.alloc(bytes));
-  for (let key = 0; key <= kept; key++) await cache.get(list, `${key}`, encode);
+  for (let key = 0; key <= capacity; key++) await cache.get(list, `${key}`, encode);
   encode.mockClear();
   await cache.get(list, '1', encode);
   expect(encode).not.toHaveBeenCalled();
@@ -61,13 +61,16 @@ test.each([
 test.each([
   ['small', 10, HTTP_RESPONSES_AT_ONCE_MAX],
   ['large', HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, 1],
-])('the response scheduler resumes a bounded number of %s responses per event-loop iteration', async (_, bytes, perTurn) => {
-  const loop = manualLoop();
-  const turns = new ResponseScheduler(loop, { share: Number.POSITIVE_INFINITY });
-  let resumed = 0;
-  for (let i = 0; i < 100; i++) void turns.wait(bytes).then(() => resumed++);
-  await loop.turn();
-  expect(resumed).toBe(perTurn);
-  await loop.turn();
-  expect(resumed).toBe(2 * perTurn);
-});
+])(
+  'the response scheduler resumes a bounded number of %s responses per event-loop iteration',
+  async (_, bytes, perIteration) => {
+    const loop = createManualLoop();
+    const scheduler = new ResponseScheduler(loop, { share: Number.POSITIVE_INFINITY });
+    let resumed = 0;
+    for (let i = 0; i < 100; i++) void scheduler.wait(bytes).then(() => resumed++);
+    await loop.runIteration();
+    expect(resumed).toBe(perIteration);
+    await loop.runIteration();
+    expect(resumed).toBe(2 * perIteration);
+  },
+);

@@ -35,40 +35,40 @@ interface Fields {
 /**
  * A fake tree with one service, which delivers watch events as a member would to any other client.
  */
-class Rig {
+class Fixture {
   readonly nodes = new Map<string, TreeNode>();
   /** Paths for which ZooKeeper clients were notified since the test last cleared this list. */
-  told: string[] = [];
+  notifiedPaths: string[] = [];
   readonly enabled: CuratorEnabledFlag;
   #sink: Sink | undefined;
   readonly #watches = new Map<number, string>();
-  #later: (() => void)[] = [];
+  #deferred: (() => void)[] = [];
   readonly #timers = new Set<() => void>();
   /** Number of snapshots of the service's instances that were requested. */
-  loads = 0;
+  snapshotRequests = 0;
   #revision = 1;
   #fields: Record<string, string> = {};
 
   constructor() {
     const attach = (_: unknown, sink: Sink) => {
       this.#sink = sink;
-      const submit = (requests: readonly Request[]) => requests.forEach(this.#take);
+      const submit = (requests: readonly Request[]) => requests.forEach(this.#handleRequest);
       return { submit, close: () => this.#watches.clear() };
     };
-    const after = (_: number, act: () => void) => {
-      this.#timers.add(act);
-      return () => this.#timers.delete(act);
+    const after = (_: number, callback: () => void) => {
+      this.#timers.add(callback);
+      return () => this.#timers.delete(callback);
     };
-    const ports = { defer: (act: () => void) => this.#later.push(act), after };
+    const ports = { defer: (callback: () => void) => this.#deferred.push(callback), after };
     const onFault = (error: unknown) => {
       throw error;
     };
     const service = { attach } as unknown as Service;
     this.enabled = new CuratorEnabledFlag({ service, onFault, deps: ports as never }, (paths) => {
-      this.told.push(...paths);
+      this.notifiedPaths.push(...paths);
     });
     this.enabled.start();
-    this.#settle();
+    this.#runDeferred();
   }
 
   get isWatchingService(): boolean {
@@ -77,21 +77,21 @@ class Rig {
 
   fail(): void {
     this.enabled.fail();
-    this.#settle();
+    this.#runDeferred();
   }
 
   runTimers(): void {
     const due = [...this.#timers];
     this.#timers.clear();
-    for (const act of due) act();
-    this.#settle();
+    for (const callback of due) callback();
+    this.#runDeferred();
   }
 
   split(weight: number | undefined): void {
     this.#fields =
       weight === undefined ? {} : toSplitFields({ tag: 'version', value: '8', weight, seed: 's' });
     this.#revision++;
-    this.#tell('changed', this.#web);
+    this.#emitEvent('changed', this.#serviceNode);
   }
 
   /** Creates or updates an instance, or removes it if `fields` is undefined. */
@@ -100,65 +100,73 @@ class Rig {
     const state = fields?.isUp === false ? 'DOWN' : 'UP';
     const tags = { version: fields?.version ?? '' };
     const weight = fields?.weight ?? 100;
-    const plain = instanceNode({ service: 'web', id, state, tags, weight }, { modifyRevision });
-    const mark = fields?.suspect === 'probe' ? ({ source: 'probe' } as const) : undefined;
-    const node = fields?.suspect ? { ...plain, data: markAsSuspect(plain.data, mark)! } : plain;
-    const before = this.nodes.get(node.path);
+    const plainNode = instanceNode({ service: 'web', id, state, tags, weight }, { modifyRevision });
+    const suspectMarker = fields?.suspect === 'probe' ? ({ source: 'probe' } as const) : undefined;
+    const node = fields?.suspect
+      ? { ...plainNode, data: markAsSuspect(plainNode.data, suspectMarker)! }
+      : plainNode;
+    const previousNode = this.nodes.get(node.path);
     if (fields !== undefined) this.nodes.set(node.path, node);
     else if (!this.nodes.delete(node.path)) return;
-    const type = before === undefined ? 'created' : 'changed';
-    this.#tell(fields === undefined ? 'deleted' : type, node);
+    const type = previousNode === undefined ? 'created' : 'changed';
+    this.#emitEvent(fields === undefined ? 'deleted' : type, node);
   }
 
   /**
    * The IDs that ZooKeeper clients see as enabled, and the endpoints that they should see as
    * enabled.
    */
-  get shown() {
-    const seen = [...this.nodes.values()].filter((node) => {
-      const shown = this.enabled.adjustResult(node.path, { type: 'node', node }, READER);
-      return JSON.parse(String(Buffer.from((shown as { node: TreeNode }).node.data))).enabled;
+  get enabledState() {
+    const enabledNodes = [...this.nodes.values()].filter((node) => {
+      const response = this.enabled.adjustResult(node.path, { type: 'node', node }, READER);
+      return JSON.parse(String(Buffer.from((response as { node: TreeNode }).node.data))).enabled;
     });
-    const all = [...this.nodes.values()].map((node) => decodeInstance(node)!);
-    const callable = all.filter(({ suspect, restored }) => !suspect || restored);
+    const instances = [...this.nodes.values()].map((node) => decodeInstance(node)!);
+    const callable = instances.filter(({ suspect, restored }) => !suspect || restored);
     const split = parseSplit({ fields: this.#fields });
-    const isUp = effectiveEndpoints(callable, split, { maxWeight: 'none' });
-    return { seen: seen.map(({ path }) => decodeInstance(this.nodes.get(path)!)!.id), isUp };
+    const expectedEndpoints = effectiveEndpoints(callable, split, { maxWeight: 'none' });
+    return {
+      enabledIds: enabledNodes.map(({ path }) => decodeInstance(this.nodes.get(path)!)!.id),
+      expectedEndpoints,
+    };
   }
 
-  get #web(): TreeNode {
+  get #serviceNode(): TreeNode {
     const data = encodeSettings({ ...NO_SETTINGS, fields: this.#fields });
     const modifyRevision = asRevision(this.#revision);
     return { path: WEB, data, stat: { ...fromStatMessage(undefined), modifyRevision, version: 1 } };
   }
 
-  #take = (request: Request): void => {
+  #handleRequest = (request: Request): void => {
     if (request.type === 'unwatch') this.#watches.delete(request.watch);
     if (request.type !== 'watch') return;
     const { watch, path } = request;
     this.#watches.set(watch, path);
-    if (path === WEB) this.loads++;
-    const nodes = [...(path === SERVICES_ROOT ? [this.#web] : []), ...this.nodes.values()];
-    const parts = { complete: true, resync: true, isForeign: false, restarted: false };
+    if (path === WEB) this.snapshotRequests++;
+    const nodes = [...(path === SERVICES_ROOT ? [this.#serviceNode] : []), ...this.nodes.values()];
+    const snapshotFlags = { complete: true, resync: true, isForeign: false, restarted: false };
     const revision = asRevision(this.#revision);
-    this.#later.push(() => this.#deliver({ type: 'snapshot', watch, nodes, revision, ...parts }));
+    this.#deferred.push(() =>
+      this.#deliver({ type: 'snapshot', watch, nodes, revision, ...snapshotFlags }),
+    );
   };
 
-  #tell(type: EventType, node: TreeNode): void {
+  #emitEvent(type: EventType, node: TreeNode): void {
     const revision = asRevision(this.#revision);
     const event: TreeEvent = { ...node, type, revision, ordinal: 0, cause: 'client', aclId: 0 };
     for (const [watch, path] of this.#watches)
       if (path === SERVICES_ROOT || node.path !== WEB)
         this.#deliver({ type: 'events', watch, batch: { revision, events: [event] } as never });
-    this.#settle();
+    this.#runDeferred();
   }
 
   #deliver(delivery: Delivery): void {
     this.#sink!.deliver([delivery]);
   }
 
-  #settle(): void {
-    for (let act = this.#later.shift(); act; act = this.#later.shift()) act();
+  #runDeferred(): void {
+    for (let callback = this.#deferred.shift(); callback; callback = this.#deferred.shift())
+      callback();
   }
 }
 
@@ -181,52 +189,52 @@ const step = fc.oneof({ weight: 6, arbitrary: put }, split, fc.constant({ wait: 
 test("the instances with Curator's enabled flag equal the effective endpoints after every change", () => {
   fc.assert(
     fc.property(fc.array(step, { size: 'medium' }), (steps) => {
-      const rig = new Rig();
+      const fixture = new Fixture();
       for (const step of steps) {
-        if ('id' in step) rig.put(step.id, step.fields);
-        else if ('wait' in step) rig.runTimers();
-        else rig.split(step.weight);
-        const { seen, isUp } = rig.shown;
-        expect(seen).toEqual(isUp.map(({ id }) => id));
+        if ('id' in step) fixture.put(step.id, step.fields);
+        else if ('wait' in step) fixture.runTimers();
+        else fixture.split(step.weight);
+        const { enabledIds, expectedEndpoints } = fixture.enabledState;
+        expect(enabledIds).toEqual(expectedEndpoints.map(({ id }) => id));
       }
     }),
   );
 });
 
 test('watchers are notified when the enabled flag of an instance changes, but not for a deleted instance', () => {
-  const rig = new Rig();
+  const fixture = new Fixture();
   for (const [id, version] of [
     ['a', '7'],
     ['b', '8'],
     ['c', '8'],
   ] as const)
-    rig.put(id, { version, isUp: true });
-  rig.split(0);
-  expect(rig.told.splice(0)).toEqual([`${WEB}/b`, `${WEB}/c`]);
-  rig.put('b', undefined);
-  expect(rig.told).toEqual([]);
-  rig.put('a', undefined);
-  expect(rig.told).toEqual([`${WEB}/c`]);
+    fixture.put(id, { version, isUp: true });
+  fixture.split(0);
+  expect(fixture.notifiedPaths.splice(0)).toEqual([`${WEB}/b`, `${WEB}/c`]);
+  fixture.put('b', undefined);
+  expect(fixture.notifiedPaths).toEqual([]);
+  fixture.put('a', undefined);
+  expect(fixture.notifiedPaths).toEqual([`${WEB}/c`]);
 });
 
 test('a service is loaded once while instances roll out at weight 0, and released afterwards', () => {
-  const rig = new Rig();
-  rig.put('a', { version: '7', isUp: true });
-  expect(rig.loads).toBe(0);
+  const fixture = new Fixture();
+  fixture.put('a', { version: '7', isUp: true });
+  expect(fixture.snapshotRequests).toBe(0);
   for (const id of ['b', 'c', 'd'])
-    for (const weight of [0, 100]) rig.put(id, { version: '7', isUp: true, weight });
-  expect([rig.loads, rig.isWatchingService]).toEqual([1, true]);
-  rig.runTimers();
-  expect(rig.isWatchingService).toBe(false);
+    for (const weight of [0, 100]) fixture.put(id, { version: '7', isUp: true, weight });
+  expect([fixture.snapshotRequests, fixture.isWatchingService]).toEqual([1, true]);
+  fixture.runTimers();
+  expect(fixture.isWatchingService).toBe(false);
 });
 
 test('an instance that gained weight while the watches were down is enabled after they are retried', () => {
-  const rig = new Rig();
-  rig.put('a', { version: '7', isUp: true });
-  rig.put('b', { version: '7', isUp: true, weight: 0 });
-  rig.fail();
-  rig.put('b', { version: '7', isUp: true });
-  expect(rig.shown.seen).toEqual(['a']);
-  rig.runTimers();
-  expect(rig.shown.seen).toEqual(['a', 'b']);
+  const fixture = new Fixture();
+  fixture.put('a', { version: '7', isUp: true });
+  fixture.put('b', { version: '7', isUp: true, weight: 0 });
+  fixture.fail();
+  fixture.put('b', { version: '7', isUp: true });
+  expect(fixture.enabledState.enabledIds).toEqual(['a']);
+  fixture.runTimers();
+  expect(fixture.enabledState.enabledIds).toEqual(['a', 'b']);
 });

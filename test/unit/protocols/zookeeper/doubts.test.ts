@@ -5,44 +5,44 @@
 import { expect, it } from 'vitest';
 import { StaleConnectionCloser } from '../../../../src/protocols/zookeeper/context.js';
 
-function begin() {
-  let isLed = false;
-  let due: (() => void) | undefined;
-  const after = (_: number, act: () => void) => {
-    due = act;
+function setUp() {
+  let hasLeader = false;
+  let pendingCheck: (() => void) | undefined;
+  const after = (_: number, callback: () => void) => {
+    pendingCheck = callback;
     return () => {
-      due = undefined;
+      pendingCheck = undefined;
     };
   };
-  const doubts = new StaleConnectionCloser(() => isLed, { after });
-  const join = () => {
+  const closer = new StaleConnectionCloser(() => hasLeader, { after });
+  const addClient = () => {
     const client = { ended: 0, end: () => void client.ended++ };
-    doubts.add(client);
+    closer.add(client);
     return client;
   };
-  const look = (led: boolean) => {
-    isLed = led;
-    due!();
+  const runCheck = (leaderPresent: boolean) => {
+    hasLeader = leaderPresent;
+    pendingCheck!();
   };
-  return { doubts, join, look, isLooking: () => due !== undefined };
+  return { closer, addClient, runCheck, isCheckScheduled: () => pendingCheck !== undefined };
 }
 
 it('a member that only stalled disconnects no client, however late a client is notified that it is live again', () => {
-  const { doubts, join, look, isLooking } = begin();
-  const [quick, slow] = [join(), join()];
-  look(true);
-  doubts.delete(quick);
-  look(true);
+  const { closer, addClient, runCheck, isCheckScheduled } = setUp();
+  const [quick, slow] = [addClient(), addClient()];
+  runCheck(true);
+  closer.delete(quick);
+  runCheck(true);
   expect([quick.ended, slow.ended]).toEqual([0, 0]);
-  doubts.delete(slow);
-  expect(isLooking()).toBe(false);
+  closer.delete(slow);
+  expect(isCheckScheduled()).toBe(false);
 });
 
 it('a client that was not yet notified of recovery is disconnected when the leader is lost again', () => {
-  const { doubts, join, look } = begin();
-  const [quick, slow] = [join(), join()];
-  look(true);
-  doubts.delete(quick);
-  look(false);
+  const { closer, addClient, runCheck } = setUp();
+  const [quick, slow] = [addClient(), addClient()];
+  runCheck(true);
+  closer.delete(quick);
+  runCheck(false);
   expect([quick.ended, slow.ended]).toEqual([0, 1]);
 });

@@ -25,16 +25,16 @@ export interface ClusterOptions {
 
 export const TICKS = { heartbeatTicks: 2, electionTicksMin: 10, electionTicksMax: 20 } as const;
 
-const LOWEST: Random = { below: () => 0 };
+const ALWAYS_ZERO_RANDOM: Random = { below: () => 0 };
 
 export class Cluster {
   readonly members = new Map<string, TestMember>();
   readonly trace: string[] = [];
   pending: RaftMessage[] = [];
   readonly #options: ClusterOptions;
-  readonly #cut = new Set<string>();
-  readonly #leaderOf = new Map<number, string>();
-  readonly #appliedAt = new Map<number, string>();
+  readonly #cutLinks = new Set<string>();
+  readonly #leaderByTerm = new Map<number, string>();
+  readonly #appliedByIndex = new Map<number, string>();
   readonly #votes = new Map<string, string>();
 
   constructor(names: readonly string[], options: ClusterOptions = {}) {
@@ -46,12 +46,12 @@ export class Cluster {
   add(name: string, configuration: Configuration): TestMember {
     const options: MemberOptions = {
       self: toMemberId(name),
-      random: this.#options.random ?? LOWEST,
+      random: this.#options.random ?? ALWAYS_ZERO_RANDOM,
       ...TICKS,
       limits: { ...RAFT_LIMITS_DEFAULT, ...this.#options.limits },
     };
     const member = new TestMember(options, emptyDisk(configuration), {
-      note: (line) => this.trace.push(line),
+      trace: (line) => this.trace.push(line),
       send: (message) => this.#send(message),
     });
     this.members.set(name, member);
@@ -59,7 +59,7 @@ export class Cluster {
   }
 
   #send(message: RaftMessage): void {
-    const isCut = this.#cut.has(`${message.from}→${message.to}`);
+    const isCut = this.#cutLinks.has(`${message.from}→${message.to}`);
     this.trace.push(`${describeMessage(message)}${isCut ? ' (lost)' : ''}`);
     if (!isCut) this.pending.push(message);
   }
@@ -93,21 +93,24 @@ export class Cluster {
 
   /** Delivers the matching in-flight messages in order. Their responses remain in flight. */
   deliver(matches: (message: RaftMessage) => boolean = () => true): number {
-    const taken = this.take(matches);
-    for (const message of taken) this.step(message);
-    return taken.length;
+    const messages = this.take(matches);
+    for (const message of messages) this.step(message);
+    return messages.length;
   }
 
   take(matches: (message: RaftMessage) => boolean = () => true): RaftMessage[] {
-    const taken = this.pending.filter(matches);
+    const messages = this.pending.filter(matches);
     this.pending = this.pending.filter((message) => !matches(message));
-    return taken;
+    return messages;
   }
 
   /** Delivers messages until none is in flight. */
   settle(): void {
     for (let rounds = 0; this.deliver() > 0; rounds++) {
-      if (rounds > 1000) throw new Error('the cluster did not settle: messages are still in flight after 1000 rounds');
+      if (rounds > 1000)
+        throw new Error(
+          'the cluster did not settle: messages are still in flight after 1000 rounds',
+        );
     }
   }
 
@@ -125,7 +128,7 @@ export class Cluster {
   }
 
   cut(from: string, to: string): void {
-    this.#cut.add(`${from}→${to}`);
+    this.#cutLinks.add(`${from}→${to}`);
     this.pending = this.pending.filter((m) => m.from !== from || m.to !== to);
   }
 
@@ -138,7 +141,7 @@ export class Cluster {
   }
 
   heal(): void {
-    this.#cut.clear();
+    this.#cutLinks.clear();
   }
 
   crash(name: string): void {
@@ -153,11 +156,11 @@ export class Cluster {
 
   install(name: string): void {
     const member = this.get(name);
-    const order = member.installing;
-    if (order === undefined) throw new Error(`${name} is not fetching a snapshot`);
-    const source = this.get(order.from);
-    const state = source.applied.filter((entry) => entry.index <= order.snapshot.index);
-    member.install(state, order.snapshot);
+    const installOrder = member.installing;
+    if (installOrder === undefined) throw new Error(`${name} is not fetching a snapshot`);
+    const source = this.get(installOrder.from);
+    const state = source.applied.filter((entry) => entry.index <= installOrder.snapshot.index);
+    member.install(state, installOrder.snapshot);
     this.check();
   }
 
@@ -173,34 +176,41 @@ export class Cluster {
   #checkElectionSafety(name: string, member: TestMember): void {
     const { role, term } = member.raft;
     if (role !== 'leader') return;
-    const known = this.#leaderOf.get(term);
-    if (known === name) return;
-    if (known !== undefined) throw new Error(`term ${term} is led by ${known} and ${name}`);
-    this.#leaderOf.set(term, name);
+    const knownLeader = this.#leaderByTerm.get(term);
+    if (knownLeader === name) return;
+    if (knownLeader !== undefined)
+      throw new Error(`term ${term} is led by ${knownLeader} and ${name}`);
+    this.#leaderByTerm.set(term, name);
     this.#checkLeaderCompleteness(name, member);
   }
 
   #checkLeaderCompleteness(name: string, member: TestMember): void {
-    const held = new Map([...member.applied, ...toPlainEntries(member.memory)].map(identified));
-    for (const [index, identity] of this.#appliedAt) {
-      if (held.get(index) !== identity) throw new Error(`leader ${name} lacks entry ${index}`);
+    const leaderEntries = new Map(
+      [...member.applied, ...toPlainEntries(member.memory)].map(toIndexAndIdentity),
+    );
+    for (const [index, identity] of this.#appliedByIndex) {
+      if (leaderEntries.get(index) !== identity)
+        throw new Error(`leader ${name} lacks entry ${index}`);
     }
   }
 
-  readonly #checkedTo = new Map<string, number>();
+  readonly #checkedCountByMember = new Map<string, number>();
 
   #checkStateMachineSafety(name: string, member: TestMember): void {
     const { applied } = member;
     const last = applied.at(-1)?.index ?? 0;
     if (last !== applied.length) throw new Error(`${name} has skipped an entry before ${last}`);
-    const from = Math.min(this.#checkedTo.get(name) ?? 0, applied.length);
+    const from = Math.min(this.#checkedCountByMember.get(name) ?? 0, applied.length);
     for (const entry of applied.slice(from)) {
-      const [index, identity] = identified(entry);
-      const known = this.#appliedAt.get(index) ?? identity;
-      if (known !== identity) throw new Error(`${name} applied ${identity} at an index where ${known} was already applied`);
-      this.#appliedAt.set(index, identity);
+      const [index, identity] = toIndexAndIdentity(entry);
+      const knownIdentity = this.#appliedByIndex.get(index) ?? identity;
+      if (knownIdentity !== identity)
+        throw new Error(
+          `${name} applied ${identity} at an index where ${knownIdentity} was already applied`,
+        );
+      this.#appliedByIndex.set(index, identity);
     }
-    this.#checkedTo.set(name, applied.length);
+    this.#checkedCountByMember.set(name, applied.length);
   }
 
   /** Checks that a member persists at most one vote per term, including across restarts. */
@@ -208,8 +218,9 @@ export class Cluster {
     const { term, votedFor } = member.disk.hardState;
     if (votedFor === undefined) return;
     const key = `${name}@${term}`;
-    const known = this.#votes.get(key) ?? votedFor;
-    if (known !== votedFor) throw new Error(`${key} voted for ${known} and ${votedFor}`);
+    const earlierVote = this.#votes.get(key) ?? votedFor;
+    if (earlierVote !== votedFor)
+      throw new Error(`${key} voted for ${earlierVote} and ${votedFor}`);
     this.#votes.set(key, votedFor);
   }
 
@@ -219,28 +230,28 @@ export class Cluster {
    */
   checkLogMatching(): void {
     const logs = [...this.members.values()].map((member) => toPlainEntries(member.memory));
-    for (const a of logs) for (const b of logs) if (a !== b) checkPair(a, b);
+    for (const a of logs) for (const b of logs) if (a !== b) checkLogsMatch(a, b);
   }
 
   /** All entries ever applied on any member, as a map from index to entry identity. */
   get everApplied(): ReadonlyMap<number, string> {
-    return this.#appliedAt;
+    return this.#appliedByIndex;
   }
 }
 
-function identified(entry: PlainEntry): [number, string] {
+function toIndexAndIdentity(entry: PlainEntry): [number, string] {
   return [entry.index, `${entry.index}@${entry.term}:${entry.kind}:${entry.text}`];
 }
 
-function checkPair(a: readonly PlainEntry[], b: readonly PlainEntry[]): void {
+function checkLogsMatch(a: readonly PlainEntry[], b: readonly PlainEntry[]): void {
   const others = new Map(b.map((entry) => [entry.index, entry]));
   let mustMatch = false;
   for (const entry of [...a].reverse()) {
     const other = others.get(entry.index);
     if (other === undefined) continue;
     if (other.term === entry.term) mustMatch = true;
-    if (mustMatch && identified(entry)[1] !== identified(other)[1]) {
-      throw new Error(`logs differ at ${identified(entry)[1]} before a common entry`);
+    if (mustMatch && toIndexAndIdentity(entry)[1] !== toIndexAndIdentity(other)[1]) {
+      throw new Error(`logs differ at ${toIndexAndIdentity(entry)[1]} before a common entry`);
     }
   }
 }

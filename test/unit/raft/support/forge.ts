@@ -16,22 +16,22 @@ interface Fields {
 
 export function forge(args: readonly string[]): RaftMessage {
   const [link = '', type, ...rest] = args;
-  const fields = fieldsOf(link, rest);
-  const make = FORGES[type as RaftMessage['type']];
-  if (make === undefined) throw new Error(`cannot forge: ${args.join(' ')}`);
-  return make(fields);
+  const fields = parseFields(link, rest);
+  const buildMessage = MESSAGE_BUILDERS[type as RaftMessage['type']];
+  if (buildMessage === undefined) throw new Error(`cannot forge: ${args.join(' ')}`);
+  return buildMessage(fields);
 }
 
-function fieldsOf(link: string, words: readonly string[]): Fields {
+function parseFields(link: string, tokens: readonly string[]): Fields {
   const [from = '', to = ''] = link.split('→');
   const values = new Map(
-    words.filter((w) => w.includes('=')).map((w) => w.split('=') as [string, string]),
+    tokens.filter((w) => w.includes('=')).map((w) => w.split('=') as [string, string]),
   );
   const number = (key: string) => Number(values.get(key) ?? 0);
   return {
     address: { from: asMemberId(from), to: asMemberId(to), term: asTerm(number('term')) },
-    flags: new Set(words),
-    runs: words.filter((word) => word.includes(':')),
+    flags: new Set(tokens),
+    runs: tokens.filter((word) => word.includes(':')),
     number,
     position(key) {
       const [index, term] = (values.get(key) ?? '0@0').split('@').map(Number);
@@ -40,7 +40,7 @@ function fieldsOf(link: string, words: readonly string[]): Fields {
   };
 }
 
-const FORGES: Partial<Record<RaftMessage['type'], (fields: Fields) => RaftMessage>> = {
+const MESSAGE_BUILDERS: Partial<Record<RaftMessage['type'], (fields: Fields) => RaftMessage>> = {
   append: (f) => ({
     type: 'append',
     ...f.address,
@@ -48,7 +48,7 @@ const FORGES: Partial<Record<RaftMessage['type'], (fields: Fields) => RaftMessag
     prevTerm: f.position('prev').term,
     commitIndex: asIndex(f.number('commit')),
     round: f.number('round'),
-    runs: f.runs.map(runFrom),
+    runs: f.runs.map(parseLogBatch),
   }),
   appendResponse: (f) => ({
     type: 'appendResponse',
@@ -101,8 +101,8 @@ const FORGES: Partial<Record<RaftMessage['type'], (fields: Fields) => RaftMessag
 };
 
 /** Parses a log batch. `2@3:x,y` means entries x and y of term 3, starting at index 2. */
-function runFrom(word: string) {
-  const [place = '', texts = ''] = word.split(':');
-  const [first, term] = place.split('@').map(Number);
+function parseLogBatch(word: string) {
+  const [indexAndTerm = '', texts = ''] = word.split(':');
+  const [first, term] = indexAndTerm.split('@').map(Number);
   return createLogBatch(first!, term!, texts.split(','));
 }

@@ -36,13 +36,13 @@ export interface Disk {
 
 export interface MemberEvents {
   /** Appends a line to the trace. */
-  note(line: string): void;
+  trace(line: string): void;
   send(message: RaftMessage): void;
 }
 
 export type MemberOptions = Omit<RaftOptions, 'initial'>;
 
-interface Writing {
+interface PendingWrite {
   readonly ready: Ready;
 }
 
@@ -72,7 +72,7 @@ export class TestMember {
   readonly reads: { id: number; index: number }[] = [];
   readonly readsFailed: number[] = [];
   installing: SnapshotInstallRequest | undefined;
-  #writing: Writing[] = [];
+  #pendingWrites: PendingWrite[] = [];
   #role = '';
 
   constructor(options: MemberOptions, disk: Disk, events: MemberEvents) {
@@ -89,19 +89,19 @@ export class TestMember {
     this.memory = runs;
     this.applied = [...state];
     this.installing = undefined;
-    this.#writing = [];
+    this.#pendingWrites = [];
     const appliedIndex = snapshot.index;
     const raft = new Raft({
       ...this.#options,
       initial: { hardState, snapshot, runs, appliedIndex },
     });
-    this.#role = roleOf(raft);
+    this.#role = describeRole(raft);
     return raft;
   }
 
   crash(): void {
     this.isUp = false;
-    this.#writing = [];
+    this.#pendingWrites = [];
   }
 
   restart(): void {
@@ -120,17 +120,17 @@ export class TestMember {
 
   /** Processes `Ready` batches from Raft until there are none left. */
   pump(): void {
-    this.#noteRole();
+    this.#traceRoleChange();
     for (let ready = this.raft.takeReady(); ready; ready = this.raft.takeReady()) {
       this.#perform(ready);
-      if (!this.isSlow) while (this.#writing.length > 0) this.#persistOldest();
-      this.#noteRole();
+      if (!this.isSlow) while (this.#pendingWrites.length > 0) this.#persistOldest();
+      this.#traceRoleChange();
     }
   }
 
-  #noteRole(): void {
-    const role = roleOf(this.raft);
-    if (role !== this.#role) this.#events.note(`${this.id} becomes ${role}`);
+  #traceRoleChange(): void {
+    const role = describeRole(this.raft);
+    if (role !== this.#role) this.#events.trace(`${this.id} becomes ${role}`);
     this.#role = role;
   }
 
@@ -143,11 +143,11 @@ export class TestMember {
     for (const run of ready.committed) this.#apply(run);
     for (const read of ready.reads) {
       this.reads.push(read);
-      this.#events.note(`${this.id} serves read ${read.id} at ${read.index}`);
+      this.#events.trace(`${this.id} serves read ${read.id} at ${read.index}`);
     }
     for (const id of ready.readsFailed) {
       this.readsFailed.push(id);
-      this.#events.note(`${this.id} fails read ${id}`);
+      this.#events.trace(`${this.id} fails read ${id}`);
     }
     if (ready.install !== undefined) this.#beginInstall(ready.install);
   }
@@ -160,34 +160,34 @@ export class TestMember {
     if (hardState !== undefined) {
       parts.push(`term=${hardState.term} vote=${hardState.votedFor ?? '-'}`);
     }
-    this.#events.note(`${this.id} writes ${parts.join(' ')}`);
+    this.#events.trace(`${this.id} writes ${parts.join(' ')}`);
     this.memory = applyWrite(this.memory, write);
-    this.#writing.push({ ready });
+    this.#pendingWrites.push({ ready });
   }
 
   #apply(run: LogBatch): void {
-    this.#events.note(`${this.id} applies ${describeLogBatch(run)}`);
+    this.#events.trace(`${this.id} applies ${describeLogBatch(run)}`);
     this.applied.push(...toPlainEntries([run]));
     this.raft.applied(asIndex(run.first + run.count - 1));
   }
 
   #beginInstall(order: SnapshotInstallRequest): void {
     this.installing = order;
-    this.#events.note(`${this.id} must fetch ${order.snapshot.index} from ${order.from}`);
+    this.#events.trace(`${this.id} must fetch ${order.snapshot.index} from ${order.from}`);
   }
 
-  get writesUnderWay(): number {
-    return this.#writing.length;
+  get pendingWriteCount(): number {
+    return this.#pendingWrites.length;
   }
 
   persist(): void {
-    this.#events.note(`${this.id} has synced`);
+    this.#events.trace(`${this.id} has synced`);
     this.#persistOldest();
     this.pump();
   }
 
   #persistOldest(): void {
-    const { ready } = this.#writing.shift()!;
+    const { ready } = this.#pendingWrites.shift()!;
     const write = ready.write!;
     this.disk = {
       ...this.disk,
@@ -216,7 +216,7 @@ export class TestMember {
    * new base on disk, and the old log is discarded.
    */
   install(state: readonly PlainEntry[], meta: SnapshotMeta): void {
-    while (this.#writing.length > 0) this.#persistOldest();
+    while (this.#pendingWrites.length > 0) this.#persistOldest();
     this.disk = { ...this.disk, snapshot: meta, state, runs: [] };
     this.memory = [];
     this.applied = [...state];
@@ -226,6 +226,6 @@ export class TestMember {
   }
 }
 
-function roleOf(raft: Raft): string {
+function describeRole(raft: Raft): string {
   return `${raft.role} at term ${raft.term}`;
 }

@@ -28,17 +28,21 @@ function runBlock(script: Script, block: string): string {
   const lines = block.split('\n');
   const end = lines.indexOf(SEPARATOR);
   const commands = end < 0 ? lines : lines.slice(0, end);
-  const isProse = commands.every((line) => line.startsWith('#'));
-  if (isProse) return commands.join('\n');
-  const seen = commands.flatMap((line) => (line.startsWith('#') ? [] : script.execute(line)));
-  return [...commands, SEPARATOR, ...(seen.length > 0 ? seen : ['(nothing)'])].join('\n');
+  const isCommentOnly = commands.every((line) => line.startsWith('#'));
+  if (isCommentOnly) return commands.join('\n');
+  const actualTrace = commands.flatMap((line) =>
+    line.startsWith('#') ? [] : script.execute(line),
+  );
+  return [...commands, SEPARATOR, ...(actualTrace.length > 0 ? actualTrace : ['(nothing)'])].join(
+    '\n',
+  );
 }
 
 type Command = (args: string[]) => string | undefined;
 
 class Script {
   #cluster = new Cluster([]);
-  readonly #bags = new Map<string, RaftMessage[]>();
+  readonly #heldMessages = new Map<string, RaftMessage[]>();
 
   execute(line: string): string[] {
     const [name = '', ...args] = line.split(' ');
@@ -48,9 +52,9 @@ class Script {
     }
     const command = this.#commands.get(name);
     if (command === undefined) throw new Error(`unknown command: ${line}`);
-    const answer = command(args);
+    const result = command(args);
     const trace = this.#cluster.trace.splice(0);
-    return answer === undefined ? trace : [...trace, ...answer.split('\n')];
+    return result === undefined ? trace : [...trace, ...result.split('\n')];
   }
 
   readonly #commands = new Map<string, Command>([
@@ -63,11 +67,11 @@ class Script {
     ['transfer', ([name, to]) => this.#transfer(name!, to!)],
     ['configure', ([name, ...names]) => this.#configure(name!, names)],
     ['join', ([name]) => this.#do(() => this.#cluster.add(name!, createConfiguration([])))],
-    ['deliver', (links) => this.#do(() => this.#cluster.deliver(onLinks(links)))],
-    ['lose', (links) => this.#do(() => this.#cluster.take(onLinks(links)))],
+    ['deliver', (links) => this.#do(() => this.#cluster.deliver(matchLinks(links)))],
+    ['lose', (links) => this.#do(() => this.#cluster.take(matchLinks(links)))],
     ['settle', () => this.#do(() => this.#cluster.settle())],
-    ['hold', ([bag, ...links]) => this.#hold(bag!, links)],
-    ['release', ([bag]) => this.#release(bag!)],
+    ['hold', ([label, ...links]) => this.#hold(label!, links)],
+    ['release', ([label]) => this.#release(label!)],
     ['forge', (args) => this.#do(() => this.#cluster.step(forge(args)))],
     ['isolate', ([name]) => this.#do(() => this.#cluster.isolate(name!))],
     ['cut', ([from, to]) => this.#do(() => this.#cluster.cut(from!, to!))],
@@ -83,15 +87,19 @@ class Script {
     ['checkpoint', ([name]) => this.#do(() => this.#cluster.get(name!).checkpoint())],
     ['install', ([name]) => this.#do(() => this.#cluster.install(name!))],
     ['installfails', ([name]) => this.#failInstall(name!)],
-    ['state', (names) => this.#each(names, (m) => m.raft.describe())],
+    ['state', (names) => this.#describeMembers(names, (m) => m.raft.describe())],
     [
       'log',
-      (names) => this.#each(names, (m) => `${m.id}: ${m.memory.map(describeLogBatch).join(' ')}`),
+      (names) =>
+        this.#describeMembers(names, (m) => `${m.id}: ${m.memory.map(describeLogBatch).join(' ')}`),
     ],
     [
       'members',
       (names) =>
-        this.#each(names, (m) => `${m.id}: ${describeConfiguration(m.raft.configuration) || '-'}`),
+        this.#describeMembers(
+          names,
+          (m) => `${m.id}: ${describeConfiguration(m.raft.configuration) || '-'}`,
+        ),
     ],
     ['pending', () => this.#cluster.pending.map(describeMessage).join('\n') || '(none)'],
   ]);
@@ -136,18 +144,18 @@ class Script {
   }
 
   #configure(name: string, names: string[]): string {
-    const answer = this.#cluster.get(name).raft.proposeConfiguration(createConfiguration(names));
+    const result = this.#cluster.get(name).raft.proposeConfiguration(createConfiguration(names));
     this.#cluster.act(name, () => undefined);
-    return answer;
+    return result;
   }
 
-  #hold(bag: string, links: string[]): undefined {
-    this.#bags.set(bag, this.#cluster.take(onLinks(links)));
+  #hold(label: string, links: string[]): undefined {
+    this.#heldMessages.set(label, this.#cluster.take(matchLinks(links)));
   }
 
   /** Delivers the held messages. Releasing them again delivers duplicates. */
-  #release(bag: string): undefined {
-    for (const message of this.#bags.get(bag) ?? []) this.#cluster.step(message);
+  #release(label: string): undefined {
+    for (const message of this.#heldMessages.get(label) ?? []) this.#cluster.step(message);
   }
 
   #slow(name: string, isSlow: boolean): undefined {
@@ -161,9 +169,12 @@ class Script {
     this.#cluster.act(name, () => member.raft.snapshotFailed(from));
   }
 
-  #each(names: string[], describe: (member: ReturnType<Cluster['get']>) => string): string {
-    const all = names.length > 0 ? names : [...this.#cluster.members.keys()];
-    return all.map((name) => describe(this.#cluster.get(name))).join('\n');
+  #describeMembers(
+    names: string[],
+    describe: (member: ReturnType<Cluster['get']>) => string,
+  ): string {
+    const memberNames = names.length > 0 ? names : [...this.#cluster.members.keys()];
+    return memberNames.map((name) => describe(this.#cluster.get(name))).join('\n');
   }
 }
 
@@ -171,9 +182,9 @@ class Script {
  * Returns a predicate that matches messages on the given links, or all messages if `links` is
  * empty.
  */
-function onLinks(links: readonly string[]): (message: RaftMessage) => boolean {
+function matchLinks(links: readonly string[]): (message: RaftMessage) => boolean {
   if (links.length === 0) return () => true;
-  const ends = links.map((link) => link.split('→'));
+  const endpoints = links.map((link) => link.split('→'));
   return ({ from, to }) =>
-    ends.some(([a, b]) => (a === '' || a === from) && (b === '' || b === to));
+    endpoints.some(([a, b]) => (a === '' || a === from) && (b === '' || b === to));
 }

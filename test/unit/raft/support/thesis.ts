@@ -4,7 +4,7 @@ import { toEntryBatch, toPlainEntries } from '../../../support/raft/entries.js';
 import { Cluster, TICKS } from './cluster.js';
 import { forge } from './forge.js';
 
-export const ELECTION = TICKS.electionTicksMin;
+export const ELECTION_TICKS = TICKS.electionTicksMin;
 
 export function send(cluster: Cluster, text: string): void {
   cluster.step(forge(text.split(' ')));
@@ -14,20 +14,20 @@ export function propose(cluster: Cluster, name: string, ...texts: string[]): voi
   cluster.act(name, ({ raft }) => raft.propose(toEntryBatch(texts), 0));
 }
 
-export function logOf(cluster: Cluster, name: string): string[] {
+export function getLogEntries(cluster: Cluster, name: string): string[] {
   return toPlainEntries(cluster.get(name).memory).map((entry) => `${entry.text}@${entry.term}`);
 }
 
-export function from(name: string, type?: RaftMessage['type']) {
+export function sentBy(name: string, type?: RaftMessage['type']) {
   return (message: RaftMessage) =>
     message.from === name && (type === undefined || message.type === type);
 }
 
-export function answers(cluster: Cluster, name: string): RaftMessage[] {
-  return cluster.take(from(name));
+export function takeMessagesFrom(cluster: Cluster, name: string): RaftMessage[] {
+  return cluster.take(sentBy(name));
 }
 
-export function elected(names: string[], leader = names[0]!): Cluster {
+export function createClusterWithLeader(names: string[], leader = names[0]!): Cluster {
   const cluster = new Cluster(names);
   cluster.elect(leader);
   return cluster;

@@ -25,20 +25,21 @@ import { propertyRuns } from '../../../../support/property-runs.js';
 const LABEL = fc.stringMatching(/^[A-Za-z0-9_=-]{1,63}$/);
 const NAME = fc.array(LABEL, { minLength: 1, maxLength: 8 }).map((labels) => labels.join('.'));
 
-function ask(name: string, type: RecordType, takes?: number): Buffer {
-  const opt = { type: 'OPT', name: '.', udpPayloadSize: takes, flags: 0, options: [] } as const;
+function encodeQuery(name: string, type: RecordType, udpPayloadSize?: number): Buffer {
+  const opt = { type: 'OPT', name: '.', udpPayloadSize, flags: 0, options: [] } as const;
   return encode({
     type: 'query',
     id: 7,
     flags: RECURSION_DESIRED,
     questions: [{ type, name }],
-    additionals: takes === undefined ? [] : [opt as never],
+    additionals: udpPayloadSize === undefined ? [] : [opt as never],
   });
 }
 
 function read(message: Buffer): DnsQuestion {
   const question = parseQuery(message);
-  if (question === undefined || 'rejection' in question) throw new Error('the query was not parsed');
+  if (question === undefined || 'rejection' in question)
+    throw new Error('the query was not parsed');
   return question;
 }
 
@@ -48,15 +49,15 @@ test('parses any query that dns-packet encodes', () => {
       NAME,
       fc.constantFrom('A', 'AAAA', 'SRV'),
       fc.option(fc.integer({ min: 1, max: 65_535 })),
-      (name, type, takes) => {
+      (name, type, udpPayloadSize) => {
         fc.pre(name.length <= 253);
-        const message = ask(name, type as RecordType, takes ?? undefined);
+        const message = encodeQuery(name, type as RecordType, udpPayloadSize ?? undefined);
         expect(read(message)).toEqual({
           name: name.toLowerCase(),
           type: TYPE[type as keyof typeof TYPE],
           end: HEADER_BYTES + name.length + 2 + 4,
-          hasEdns: takes !== null,
-          udpPayloadBytes: Math.max(takes ?? 0, 512),
+          hasEdns: udpPayloadSize !== null,
+          udpPayloadBytes: Math.max(udpPayloadSize ?? 0, 512),
         });
       },
     ),
@@ -64,64 +65,78 @@ test('parses any query that dns-packet encodes', () => {
 });
 
 test('a corrupted or random DNS query is never parsed past its end, and its error response stays small', () => {
-  const some = ask('web.rollcall.internal', 'SRV', 1232);
-  const changed = fc
-    .array(fc.tuple(fc.nat(some.length - 1), fc.nat(255)), { maxLength: 6 })
+  const validQuery = encodeQuery('web.rollcall.internal', 'SRV', 1232);
+  const mutated = fc
+    .array(fc.tuple(fc.nat(validQuery.length - 1), fc.nat(255)), { maxLength: 6 })
     .map((changes) => {
-      const bytes = Buffer.from(some);
-      for (const [at, byte] of changes) bytes[at] = byte;
+      const bytes = Buffer.from(validQuery);
+      for (const [offset, byte] of changes) bytes[offset] = byte;
       return bytes;
     });
-  const cut = fc.nat(some.length).map((length) => some.subarray(0, length));
-  const any = fc.uint8Array({ maxLength: 600 }).map((bytes) => Buffer.from(bytes));
+  const truncated = fc.nat(validQuery.length).map((length) => validQuery.subarray(0, length));
+  const randomBytes = fc.uint8Array({ maxLength: 600 }).map((bytes) => Buffer.from(bytes));
   fc.assert(
-    fc.property(fc.oneof(changed, cut, any), (message) => {
+    fc.property(fc.oneof(mutated, truncated, randomBytes), (message) => {
       const question = parseQuery(message);
       if (question === undefined) return;
       expect(question.end).toBeLessThanOrEqual(message.length);
       if (!('rejection' in question)) return;
-      const refusal = writeErrorResponse(message, question);
-      expect(refusal.length).toBeLessThanOrEqual(message.length + 11);
-      expect(refusal.readUInt16BE(0)).toBe(message.readUInt16BE(0));
+      const errorResponse = writeErrorResponse(message, question);
+      expect(errorResponse.length).toBeLessThanOrEqual(message.length + 11);
+      expect(errorResponse.readUInt16BE(0)).toBe(message.readUInt16BE(0));
     }),
     { numRuns: propertyRuns(5_000) },
   );
 });
 
-const REFUSED: readonly (readonly [string, (message: Buffer) => Buffer, number | undefined])[] = [
-  ['a response, since answering it could cause a loop', (m) => set(m, 2, 0x80), undefined],
+const INVALID_QUERIES: readonly (readonly [
+  string,
+  (message: Buffer) => Buffer,
+  number | undefined,
+])[] = [
+  ['a response, since answering it could cause a loop', (m) => withByte(m, 2, 0x80), undefined],
   ['a message shorter than a header', (m) => m.subarray(0, 11), undefined],
-  ['an UPDATE message', (m) => set(m, 2, 5 << 3), RCODE.notImplemented],
-  ['two questions', (m) => set(m, 5, 2), RCODE.malformed],
-  ['no question', (m) => set(m, 5, 0), RCODE.malformed],
-  ['a compression pointer to itself', (m) => set(set(m, 12, 0xc0), 13, 12), RCODE.malformed],
-  ['a label that runs past the end', (m) => set(m, 12, 63), RCODE.malformed],
+  ['an UPDATE message', (m) => withByte(m, 2, 5 << 3), RCODE.notImplemented],
+  ['two questions', (m) => withByte(m, 5, 2), RCODE.malformed],
+  ['no question', (m) => withByte(m, 5, 0), RCODE.malformed],
+  [
+    'a compression pointer to itself',
+    (m) => withByte(withByte(m, 12, 0xc0), 13, 12),
+    RCODE.malformed,
+  ],
+  ['a label that runs past the end', (m) => withByte(m, 12, 63), RCODE.malformed],
   ['a truncated question', (m) => m.subarray(0, -2), RCODE.malformed],
   ['bytes after the question', (m) => Buffer.concat([m, Buffer.of(0)]), RCODE.malformed],
-  ['a missing additional record', (m) => set(m, 11, 1), RCODE.malformed],
-  ['a query for a class other than IN', (m) => set(m, m.length - 1, 3), RCODE.refused],
-  ['a zone transfer (AXFR)', (m) => set(m, m.length - 3, TYPE.AXFR), RCODE.refused],
-  ['an incremental zone transfer (IXFR)', (m) => set(set(m, m.length - 3, TYPE.IXFR), 9, 1), RCODE.refused],
+  ['a missing additional record', (m) => withByte(m, 11, 1), RCODE.malformed],
+  ['a query for a class other than IN', (m) => withByte(m, m.length - 1, 3), RCODE.refused],
+  ['a zone transfer (AXFR)', (m) => withByte(m, m.length - 3, TYPE.AXFR), RCODE.refused],
+  [
+    'an incremental zone transfer (IXFR)',
+    (m) => withByte(withByte(m, m.length - 3, TYPE.IXFR), 9, 1),
+    RCODE.refused,
+  ],
 ];
 
-function set(message: Buffer, at: number, byte: number): Buffer {
-  const changed = Buffer.from(message);
-  changed[at] = byte;
-  return changed;
+function withByte(message: Buffer, offset: number, byte: number): Buffer {
+  const copy = Buffer.from(message);
+  copy[offset] = byte;
+  return copy;
 }
 
-test.each(REFUSED)('the DNS parser rejects %s', (_, change, code) => {
-  const message = change(ask('web.rollcall.internal', 'A'));
+test.each(INVALID_QUERIES)('the DNS parser rejects %s', (_, mutate, code) => {
+  const message = mutate(encodeQuery('web.rollcall.internal', 'A'));
   const question = parseQuery(message);
   if (code === undefined) return expect(question).toBeUndefined();
   expect(question).toMatchObject({ rejection: code });
 });
 
 test('a query with a later EDNS version gets BADVERS with the supported version', () => {
-  const message = ask('web', 'A', 1232);
+  const message = encodeQuery('web', 'A', 1232);
   message[message.length - 5] = 1;
-  const refusal = decode(writeErrorResponse(message, parseQuery(message) as never));
-  expect(refusal.additionals).toMatchObject([{ type: 'OPT', extendedRcode: 1, ednsVersion: 0 }]);
+  const errorResponse = decode(writeErrorResponse(message, parseQuery(message) as never));
+  expect(errorResponse.additionals).toMatchObject([
+    { type: 'OPT', extendedRcode: 1, ednsVersion: 0 },
+  ]);
 });
 
 const CONTENT: ReplyContent = {
@@ -136,7 +151,7 @@ const CONTENT: ReplyContent = {
   })),
 };
 
-function answer(
+function buildResponse(
   message: Buffer,
   content: ReplyContent,
   bytesMax = 4096,
@@ -150,11 +165,11 @@ function answer(
 }
 
 test('dns-packet decodes an encoded SRV response correctly', () => {
-  const told = answer(ask('_Web._tcp.r', 'SRV', 1232), CONTENT);
-  expect(told.id).toBe(7);
-  expect(told.flags! & AUTHORITATIVE_ANSWER).toBe(AUTHORITATIVE_ANSWER);
-  expect(told.questions).toMatchObject([{ name: '_Web._tcp.r', type: 'SRV' }]);
-  expect(told.answers).toMatchObject(
+  const response = buildResponse(encodeQuery('_Web._tcp.r', 'SRV', 1232), CONTENT);
+  expect(response.id).toBe(7);
+  expect(response.flags! & AUTHORITATIVE_ANSWER).toBe(AUTHORITATIVE_ANSWER);
+  expect(response.questions).toMatchObject([{ name: '_Web._tcp.r', type: 'SRV' }]);
+  expect(response.answers).toMatchObject(
     [1, 2, 3].map((i) => ({
       name: '_Web._tcp.r',
       type: 'SRV',
@@ -162,31 +177,31 @@ test('dns-packet decodes an encoded SRV response correctly', () => {
       data: { priority: 1, weight: 256 * i, port: 80 + i, target: `0a00000${i}.addr.r` },
     })),
   );
-  expect(told.additionals).toMatchObject([
+  expect(response.additionals).toMatchObject([
     ...[1, 2, 3].map((i) => ({ name: `0a00000${i}.addr.r`, type: 'A', data: `10.0.0.${i}` })),
     { type: 'OPT' },
   ]);
 });
 
 test('SRV targets are not compressed, because Go would reject the whole response', () => {
-  const { bytes } = answer(ask('_web._tcp.r', 'SRV'), CONTENT);
+  const { bytes } = buildResponse(encodeQuery('_web._tcp.r', 'SRV'), CONTENT);
   expect(bytes.includes(Buffer.from('\x080a000001\x04addr\x01r\x00', 'latin1'))).toBe(true);
 });
 
 test('an oversized DNS response drops whole records, additional ones first, and sets TC only if an answer is dropped', () => {
-  const message = ask('_web._tcp.r', 'SRV');
-  const whole = answer(message, CONTENT).bytes.length + 11;
-  let shown = 6;
-  for (let bytesMax = whole; bytesMax > 40; bytesMax -= 1) {
-    const told = answer(message, CONTENT, bytesMax);
-    expect(told.bytes.length).toBeLessThanOrEqual(bytesMax);
-    const [answers, others] = [told.answers!.length, told.additionals!.length];
-    expect(Boolean(told.flags! & TRUNCATED_RESPONSE)).toBe(answers < 3);
-    if (others > 0) expect(answers).toBe(3);
-    expect(answers + others).toBeLessThanOrEqual(shown);
-    shown = answers + others;
+  const message = encodeQuery('_web._tcp.r', 'SRV');
+  const fullSize = buildResponse(message, CONTENT).bytes.length + 11;
+  let previousRecordCount = 6;
+  for (let bytesMax = fullSize; bytesMax > 40; bytesMax -= 1) {
+    const response = buildResponse(message, CONTENT, bytesMax);
+    expect(response.bytes.length).toBeLessThanOrEqual(bytesMax);
+    const [answers, additionalCount] = [response.answers!.length, response.additionals!.length];
+    expect(Boolean(response.flags! & TRUNCATED_RESPONSE)).toBe(answers < 3);
+    if (additionalCount > 0) expect(answers).toBe(3);
+    expect(answers + additionalCount).toBeLessThanOrEqual(previousRecordCount);
+    previousRecordCount = answers + additionalCount;
   }
-  expect(shown).toBe(0);
+  expect(previousRecordCount).toBe(0);
 });
 
 test('address records rotate round-robin, unless the response is truncated', () => {
@@ -194,19 +209,27 @@ test('address records rotate round-robin, unless the response is truncated', () 
     data: { type: 'address', address: [10, 0, 0, i] } as const,
   }));
   const content: ReplyContent = { ...CONTENT, answers: addresses, isRotated: true };
-  const message = ask('web.r', 'A', 1232);
-  const order = (bytesMax: number, turn: number) =>
-    answer(message, content, bytesMax, turn)
-      .answers!.map((one) => String((one as { data: string }).data).slice(-1))
+  const message = encodeQuery('web.r', 'A', 1232);
+  const getAddressOrder = (bytesMax: number, rotation: number) =>
+    buildResponse(message, content, bytesMax, rotation)
+      .answers!.map((record) => String((record as { data: string }).data).slice(-1))
       .join('');
-  expect([0, 1, 2, 3].map((turn) => order(4096, turn))).toEqual(['123', '231', '312', '123']);
-  const short = 12 + 11 + 11 + 2 * 16;
-  expect([0, 1].map((turn) => order(short, turn))).toEqual(['12', '12']);
+  expect([0, 1, 2, 3].map((rotation) => getAddressOrder(4096, rotation))).toEqual([
+    '123',
+    '231',
+    '312',
+    '123',
+  ]);
+  const bytesForTwoRecords = 12 + 11 + 11 + 2 * 16;
+  expect([0, 1].map((rotation) => getAddressOrder(bytesForTwoRecords, rotation))).toEqual([
+    '12',
+    '12',
+  ]);
 });
 
 test('DNS record type numbers match those of dns-packet', () => {
   for (const [name, type] of Object.entries(TYPE)) {
     if (name === 'OPT') continue;
-    expect(ask('a', name as StringRecordType).readUInt16BE(15)).toBe(type);
+    expect(encodeQuery('a', name as StringRecordType).readUInt16BE(15)).toBe(type);
   }
 });

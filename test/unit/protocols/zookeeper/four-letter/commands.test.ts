@@ -11,14 +11,14 @@ import {
 } from '../../../../../src/protocols/zookeeper/four-letter/commands.js';
 import type { FourLetterStats } from '../../../../../src/protocols/zookeeper/four-letter/stats.js';
 
-const SAID = new Map(
+const RECORDED_RESPONSES = new Map(
   readFileSync(new URL('./said.txt', import.meta.url), 'utf8')
     .split(/^=== /m)
     .slice(1)
     .map((section) => [section.slice(0, section.indexOf('\n')), section] as const)
-    .map(([word, section]) => [word, section.slice(word.length + 1, -1)]),
+    .map(([command, section]) => [command, section.slice(command.length + 1, -1)]),
 );
-const WORDS = [...SAID.keys()].filter((word) => word.length === 4);
+const COMMANDS = [...RECORDED_RESPONSES.keys()].filter((command) => command.length === 4);
 
 const CLIENT = {
   isReading: true,
@@ -28,7 +28,7 @@ const CLIENT = {
   latency: { min: 0, average: 11.5, max: 37 },
   last: { type: 'getData', xid: 9, atMs: 3_018_943.2, latencyMs: 1.4 },
 } as const;
-const FACTS: FourLetterStats = {
+const STATS: FourLetterStats = {
   version: '0.1.0',
   mode: 'follower',
   zxid: 0x1f4,
@@ -68,7 +68,7 @@ const FACTS: FourLetterStats = {
  * Reduces a line to its format by masking its values: numbers, versions, paths and anything after
  * an equals sign.
  */
-function formOf(line: string): string {
+function toLinePattern(line: string): string {
   return line
     .replace(/3\.8\.0.*/, '#')
     .replace(/^([\w.]+)=.*/, '$1=')
@@ -81,21 +81,21 @@ function formOf(line: string): string {
  * Splits a response into patterns: one per line, and one per comma-separated value of a connection
  * line.
  */
-const formsIn = (text: string) =>
-  text.split('\n').flatMap((line) => line.replace(/\)$/, '').split(',').map(formOf));
+const toPatterns = (text: string) =>
+  text.split('\n').flatMap((line) => line.replace(/\)$/, '').split(',').map(toLinePattern));
 
 /** Returns the patterns in `actual` that do not appear in `recorded` in the same order. */
-function strangers(ours: readonly string[], theirs: readonly string[]): string[] {
-  let at = 0;
-  return ours.filter((form) => {
-    const found = theirs.indexOf(form, at);
-    if (found >= 0) at = found + 1;
-    return found < 0;
+function findUnmatched(actual: readonly string[], recorded: readonly string[]): string[] {
+  let searchStart = 0;
+  return actual.filter((form) => {
+    const matchIndex = recorded.indexOf(form, searchStart);
+    if (matchIndex >= 0) searchStart = matchIndex + 1;
+    return matchIndex < 0;
   });
 }
 
 /** The `mntr` metrics that the Telegraf, Netdata, Datadog and OpenTelemetry collectors graph. */
-const SHOWN = [
+const DASHBOARD_METRICS = [
   'version',
   'server_state',
   'peer_state',
@@ -119,21 +119,34 @@ const SHOWN = [
   'max_proposal_size',
 ].map((name) => `zk_${name}`);
 
-const say = (word: string, facts: Partial<FourLetterStats> = {}) =>
-  [...formatWordResponse(word, { ...FACTS, ...facts })!].join('');
+const runCommand = (command: string, overrides: Partial<FourLetterStats> = {}) =>
+  [...formatWordResponse(command, { ...STATS, ...overrides })!].join('');
 
 describe('four-letter commands', () => {
-  it.each(WORDS)('the response to the four-letter command %s has the same format as in ZooKeeper', (word) => {
-    expect(strangers(formsIn(say(word)), formsIn(SAID.get(word)!))).toEqual([]);
-  });
+  it.each(COMMANDS)(
+    'the response to the four-letter command %s has the same format as in ZooKeeper',
+    (command) => {
+      expect(
+        findUnmatched(
+          toPatterns(runCommand(command)),
+          toPatterns(RECORDED_RESPONSES.get(command)!),
+        ),
+      ).toEqual([]);
+    },
+  );
 
-  it.each(['srvr', 'mntr'])('the response of a leader to %s has the same format as that of a ZooKeeper leader', (word) => {
-    const ours = formsIn(say(word, { mode: 'leader' })).sort();
-    expect(strangers(ours, formsIn(SAID.get(`${word}-leader`)!).sort())).toEqual([]);
-  });
+  it.each(['srvr', 'mntr'])(
+    'the response of a leader to %s has the same format as that of a ZooKeeper leader',
+    (command) => {
+      const actual = toPatterns(runCommand(command, { mode: 'leader' })).sort();
+      expect(
+        findUnmatched(actual, toPatterns(RECORDED_RESPONSES.get(`${command}-leader`)!).sort()),
+      ).toEqual([]);
+    },
+  );
 
   it('srvr and mntr report the version, mode and statistics of the member', () => {
-    expect(say('srvr')).toBe(
+    expect(runCommand('srvr')).toBe(
       [
         'Zookeeper version: 3.8.0-rollcall-0.1.0',
         'Latency min/avg/max: 0/6.1111/36',
@@ -146,51 +159,53 @@ describe('four-letter commands', () => {
         'Node count: 10\n',
       ].join('\n'),
     );
-    expect(say('mntr', { mode: 'leader' })).toContain('\nzk_synced_followers\t2\n');
+    expect(runCommand('mntr', { mode: 'leader' })).toContain('\nzk_synced_followers\t2\n');
   });
 
   it('mntr reports the metrics that common ZooKeeper dashboards use', () => {
     const names = (text: string) => text.split('\n').map((line) => line.split('\t')[0]);
-    expect(names(say('mntr', { mode: 'leader' }))).toEqual(expect.arrayContaining(SHOWN));
-    expect(say('mntr')).toContain('\nzk_peer_state\tfollowing - broadcast\n');
-    expect(say('mntr')).toContain('\nzk_approximate_data_size\t238\n');
-    expect(say('mntr', { descriptors: undefined })).not.toContain('descriptor');
+    expect(names(runCommand('mntr', { mode: 'leader' }))).toEqual(
+      expect.arrayContaining(DASHBOARD_METRICS),
+    );
+    expect(runCommand('mntr')).toContain('\nzk_peer_state\tfollowing - broadcast\n');
+    expect(runCommand('mntr')).toContain('\nzk_approximate_data_size\t238\n');
+    expect(runCommand('mntr', { descriptors: undefined })).not.toContain('descriptor');
   });
 
   it('cons, wchs, wchp and dump report connections, watches and ephemeral nodes', () => {
-    expect(say('cons')).toBe(
+    expect(runCommand('cons')).toBe(
       ' /127.0.0.1:43798[1](queued=2,recved=10,sent=11,sid=0xab,lop=GETD,est=1797608626430,' +
         'to=10000,lcxid=0x9,lzxid=0x1f3,lresp=3018943,llat=1,minlat=0,avglat=11,maxlat=37)\n' +
         ' /127.0.0.1:43856[1](queued=2,recved=1,sent=0)\n\n',
     );
-    expect(say('wchs')).toBe('2 connections watching 2 paths\nTotal watches:3\n');
-    expect(say('wchp')).toBe('/missing\n\t0xab\n/svc\n\t0xab\n\t0xac\n\n');
-    expect(say('dump')).toContain(
+    expect(runCommand('wchs')).toBe('2 connections watching 2 paths\nTotal watches:3\n');
+    expect(runCommand('wchp')).toBe('/missing\n\t0xab\n/svc\n\t0xab\n\t0xac\n\n');
+    expect(runCommand('dump')).toContain(
       'Sessions with Ephemerals (1):\n0xab:\n\t/svc/e0\n\t/svc/i-0000000000\nConnections',
     );
   });
 
   it('isro and srvr report read-only mode when there is no quorum', () => {
     const mode = 'read-only';
-    expect(say('isro', { mode })).toBe('ro');
-    const [, second] = say('srvr', { mode }).split('\n');
+    expect(runCommand('isro', { mode })).toBe('ro');
+    const [, second] = runCommand('srvr', { mode }).split('\n');
     expect(second).toBe('READ-ONLY mode; serving only read-only clients');
   });
 
   it('a member that is not serving answers ruok, and reports "not currently serving" for other commands', () => {
     const mode = undefined;
-    expect(say('ruok', { mode })).toBe('imok');
-    expect(say('isro', { mode })).toBe('null');
-    for (const word of ['srvr', 'mntr', 'cons', 'srst'])
-      expect(say(word, { mode })).toBe(
+    expect(runCommand('ruok', { mode })).toBe('imok');
+    expect(runCommand('isro', { mode })).toBe('null');
+    for (const command of ['srvr', 'mntr', 'cons', 'srst'])
+      expect(runCommand(command, { mode })).toBe(
         'This ZooKeeper instance is not currently serving requests\n',
       );
   });
 
   it('a four-letter command is recognized in place of the length prefix of the first frame', () => {
-    for (const word of WORDS)
-      expect(parseFourLetterWord(Buffer.from(word).readInt32BE(0))).toBe(word);
-    for (const other of ['RUOK', 'GET ', '\xff\xff\xff\xff'])
-      expect(parseFourLetterWord(Buffer.from(other, 'latin1').readInt32BE(0))).toBeUndefined();
+    for (const command of COMMANDS)
+      expect(parseFourLetterWord(Buffer.from(command).readInt32BE(0))).toBe(command);
+    for (const nonCommand of ['RUOK', 'GET ', '\xff\xff\xff\xff'])
+      expect(parseFourLetterWord(Buffer.from(nonCommand, 'latin1').readInt32BE(0))).toBeUndefined();
   });
 });

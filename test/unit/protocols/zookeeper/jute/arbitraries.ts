@@ -24,12 +24,12 @@ type Kind = CreateRequest['nodeKind'];
  * Generates create requests for an opcode. Opcodes 1, 15 and 19 create any node except a TTL node,
  * and 21 creates only TTL nodes.
  */
-function creates(opcode: number, isPart = false): fc.Arbitrary<CreateRequest> {
+function createRequests(opcode: number, isInMulti = false): fc.Arbitrary<CreateRequest> {
   const kinds: Kind[] = opcode === 21 ? ['ttl'] : ['persistent', 'ephemeral', 'container'];
   const fields = { path, data, acl, nodeKind: fc.constantFrom(...kinds), sequential: watch };
   const ttlMs = opcode === 21 ? fc.integer({ min: 1, max: 2 ** 40 - 1 }) : fc.constant(0);
   return fc.record({ type: constant('create'), ...fields, ttlMs }).map((create) => {
-    const withStat = isPart ? ['container', 'ttl'].includes(create.nodeKind) : opcode !== 1;
+    const withStat = isInMulti ? ['container', 'ttl'].includes(create.nodeKind) : opcode !== 1;
     const sequential = create.sequential && create.nodeKind !== 'container';
     return { ...create, sequential, withStat };
   });
@@ -44,22 +44,30 @@ const getChildren = (withStat: boolean) =>
 
 const multi = fc.record({
   type: constant('multi'),
-  operations: fc.array(fc.oneof(creates(1, true), creates(21, true), remove, setData, check)),
+  operations: fc.array(
+    fc.oneof(createRequests(1, true), createRequests(21, true), remove, setData, check),
+  ),
 });
 const multiRead = fc.record({
   type: constant('multiRead'),
   operations: fc.array(fc.oneof(getData, getChildren(false))),
 });
 
-function setWatches(more: fc.Arbitrary<string[]>) {
-  const lists = { data: paths, exist: paths, child: paths, persistent: more, recursive: more };
+function setWatches(persistentPaths: fc.Arbitrary<string[]>) {
+  const lists = {
+    data: paths,
+    exist: paths,
+    child: paths,
+    persistent: persistentPaths,
+    recursive: persistentPaths,
+  };
   return fc.record({ type: constant('setWatches'), relativeZxid: fc.maxSafeNat(), ...lists });
 }
 
 const watcher = fc.constantFrom('children', 'data', 'any', 'persistent', 'recursive');
 
 const REQUESTS: readonly (readonly [number, fc.Arbitrary<ZooKeeperRequest>])[] = [
-  [1, creates(1)],
+  [1, createRequests(1)],
   [2, remove],
   [3, fc.record({ type: constant('exists'), path, watch })],
   [4, getData],
@@ -71,12 +79,12 @@ const REQUESTS: readonly (readonly [number, fc.Arbitrary<ZooKeeperRequest>])[] =
   [11, fc.constant({ type: 'ping' })],
   [12, getChildren(true)],
   [14, multi],
-  [15, creates(15)],
+  [15, createRequests(15)],
   [16, fc.constant({ type: 'reconfig' })],
   [17, fc.record({ type: constant('checkWatches'), path, watcher })],
   [18, fc.record({ type: constant('removeWatches'), path, watcher })],
-  [19, creates(19)],
-  [21, creates(21)],
+  [19, createRequests(19)],
+  [21, createRequests(21)],
   [22, multiRead],
   [100, fc.record({ type: constant('auth'), scheme: path, credential: orNull(data) })],
   [101, setWatches(fc.constant([]))],
@@ -89,7 +97,7 @@ const REQUESTS: readonly (readonly [number, fc.Arbitrary<ZooKeeperRequest>])[] =
   [-11, fc.constant({ type: 'closeSession' })],
 ];
 
-export const anyAsked: fc.Arbitrary<RequestPacket> = fc.oneof(
+export const anyRequestFrame: fc.Arbitrary<RequestPacket> = fc.oneof(
   ...REQUESTS.map(([opcode, request]) =>
     fc.record({ xid: version, opcode: fc.constant(opcode), request }),
   ),

@@ -10,25 +10,26 @@ import { readReply } from '../../../../support/jute.js';
 const GET_CHILDREN = 8;
 const SYNC = 9;
 
-function answer(writer: ReplyWriter, xid: number, text: string): void {
+function writeTextReply(writer: ReplyWriter, xid: number, text: string): void {
   writer.reply(xid, 1);
   writer.text(text);
   writer.end();
 }
 
 /** Splits the bytes into frames, without their length prefixes. */
-function framesIn(bytes: Uint8Array): Uint8Array[] {
+function splitFrames(bytes: Uint8Array): Uint8Array[] {
   const frames: Uint8Array[] = [];
   const view = Buffer.from(bytes);
-  for (let at = 0; at < view.length; ) {
-    const end = at + 4 + view.readInt32BE(at);
-    frames.push(bytes.subarray(at + 4, end));
-    at = end;
+  for (let offset = 0; offset < view.length; ) {
+    const end = offset + 4 + view.readInt32BE(offset);
+    frames.push(bytes.subarray(offset + 4, end));
+    offset = end;
   }
   return frames;
 }
 
-const textsIn = (bytes: Uint8Array) => framesIn(bytes).map((one) => readReply(one, SYNC).fields[0]);
+const readTexts = (bytes: Uint8Array) =>
+  splitFrames(bytes).map((frame) => readReply(frame, SYNC).fields[0]);
 
 describe('the ZooKeeper reply writer', () => {
   it('the reply writer encodes text of any content and length', () => {
@@ -36,9 +37,9 @@ describe('the ZooKeeper reply writer', () => {
     fc.assert(
       fc.property(anyText, (texts) => {
         const writer = new ReplyWriter();
-        for (const [i, text] of texts.entries()) answer(writer, i, text);
+        for (const [i, text] of texts.entries()) writeTextReply(writer, i, text);
         const expected = texts.map((value) => ({ type: 'text', value }));
-        expect(textsIn(writer.take())).toEqual(expected);
+        expect(readTexts(writer.take())).toEqual(expected);
       }),
     );
   });
@@ -46,24 +47,26 @@ describe('the ZooKeeper reply writer', () => {
   it('the reply writer never overwrites bytes that were already taken', () => {
     const writer = new ReplyWriter();
     const texts = Array.from({ length: 3_000 }, (_, i) => `/${'x'.repeat(i % 90)}/${i}`);
-    const taken = texts.map((text, i) => {
-      answer(writer, i, text);
+    const takenBuffers = texts.map((text, i) => {
+      writeTextReply(writer, i, text);
       return writer.take();
     });
-    expect(taken.flatMap(textsIn)).toEqual(texts.map((value) => ({ type: 'text', value })));
+    expect(takenBuffers.flatMap(readTexts)).toEqual(
+      texts.map((value) => ({ type: 'text', value })),
+    );
     expect(writer.take().length).toBe(0);
   });
 
   it('the reply writer grows its buffer in the middle of a frame without corrupting it', () => {
     const names = Array.from({ length: 20_000 }, (_, i) => `instance-${i}`);
     const writer = new ReplyWriter();
-    answer(writer, 1, 'before');
+    writeTextReply(writer, 1, 'before');
     writer.take();
-    answer(writer, 2, 'first');
+    writeTextReply(writer, 2, 'first');
     writer.reply(3, 1);
     writer.names(names);
     writer.end();
-    const [first, second] = framesIn(writer.take());
+    const [first, second] = splitFrames(writer.take());
     expect(readReply(first!, SYNC)).toMatchObject({ xid: 2, fields: [{ value: 'first' }] });
     expect(readReply(second!, GET_CHILDREN)).toMatchObject({ xid: 3, fields: [{ value: names }] });
   });
@@ -73,8 +76,8 @@ describe('the ZooKeeper reply writer', () => {
     writer.reply(1, 1);
     writer.text('half');
     writer.take();
-    answer(writer, 2, 'whole');
-    expect(textsIn(writer.take())).toEqual([{ type: 'text', value: 'whole' }]);
+    writeTextReply(writer, 2, 'whole');
+    expect(readTexts(writer.take())).toEqual([{ type: 'text', value: 'whole' }]);
   });
 
   it('the reply writer encodes any safe integer as a zxid', () => {
@@ -82,7 +85,7 @@ describe('the ZooKeeper reply writer', () => {
       fc.property(fc.maxSafeInteger(), (zxid) => {
         const writer = new ReplyWriter();
         writer.error(1, zxid, -101);
-        expect(readReply(framesIn(writer.take())[0]!, 1)).toMatchObject({ zxid, code: -101 });
+        expect(readReply(splitFrames(writer.take())[0]!, 1)).toMatchObject({ zxid, code: -101 });
       }),
     );
   });

@@ -29,18 +29,18 @@ import {
   readCapture,
 } from '../../../../support/protocols/zookeeper/jute/said.js';
 
-const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
+const toHex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 /** Opcode of reconfig. The adapter always rejects it and never decodes its fields. */
 const RECONFIG = 16;
 
-function saidAgain({ frame, isConnect }: CapturedFrame): Buffer {
+function reencodeRequest({ frame, isConnect }: CapturedFrame): Buffer {
   if (isConnect) return encodeConnectRequest(decodeConnect(frame)!);
-  const asked = decodeRequest(frame);
-  if (asked === undefined || 'code' in asked) throw new Error(`cannot read ${hex(frame)}`);
-  return encodeRequest(asked);
+  const decoded = decodeRequest(frame);
+  if (decoded === undefined || 'code' in decoded) throw new Error(`cannot read ${toHex(frame)}`);
+  return encodeRequest(decoded);
 }
 
-function statOf(stat: ZooKeeperStat): NodeStat {
+function toNodeStat(stat: ZooKeeperStat): NodeStat {
   return {
     createRevision: asRevision(stat.czxid),
     modifyRevision: asRevision(stat.mzxid),
@@ -62,7 +62,7 @@ function statOf(stat: ZooKeeperStat): NodeStat {
 }
 
 function writeField(writer: ReplyWriter, field: Field): void {
-  if (field.type === 'stat') writer.stat(statOf(field.value));
+  if (field.type === 'stat') writer.stat(toNodeStat(field.value));
   else if (field.type === 'acl') writer.acl(field.value);
   else if (field.type === 'names') writer.names(field.value);
   else if (field.type === 'bytes') writer.bytes(field.value);
@@ -75,7 +75,7 @@ function writeField(writer: ReplyWriter, field: Field): void {
   }
 }
 
-function answeredAgain(writer: ReplyWriter, frame: Buffer, opcode: number): void {
+function reencodeReply(writer: ReplyWriter, frame: Buffer, opcode: number): void {
   const { xid, zxid, code, fields } = readReply(frame, opcode);
   if (code !== 0) return writer.error(xid, zxid, code);
   writer.reply(xid, zxid);
@@ -84,29 +84,29 @@ function answeredAgain(writer: ReplyWriter, frame: Buffer, opcode: number): void
   writer.end();
 }
 
-function toldAgain(writer: ReplyWriter, frame: Buffer): void {
+function reencodeWatchEvent(writer: ReplyWriter, frame: Buffer): void {
   const { zxid, fields } = readReply(frame, 0);
   const [kind, , path] = fields.map((field) => 'value' in field && field.value);
   const type = Object.entries(EVENT_TYPES).find(([, number]) => number === kind)![0] as EventType;
   writer.event({ type, path: path as string, zxid });
 }
 
-function connectedAgain(writer: ReplyWriter, frame: Buffer): void {
+function reencodeConnectResponse(writer: ReplyWriter, frame: Buffer): void {
   const password = frame.subarray(20, 36);
   const [timeoutMs, session] = [frame.readInt32BE(4), Number(frame.readBigInt64BE(8))];
   writer.connectResponse({ timeoutMs, session, password, isReadOnly: frame[36] === 1 });
 }
 
 describe.each(CLIENTS)('recorded traffic of the %s client', (client) => {
-  const said = readCapture(client);
+  const recording = readCapture(client);
 
   it('every recorded ZooKeeper request decodes and re-encodes to the same bytes', () => {
-    const requests = said.filter(
+    const requests = recording.filter(
       ({ sender, isConnect, frame }) =>
         sender === 'client' && (isConnect || frame.readInt32BE(4) !== RECONFIG),
     );
-    expect(requests.map((one) => hex(saidAgain(one)))).toEqual(
-      requests.map(({ frame }) => hex(frame)),
+    expect(requests.map((recorded) => toHex(reencodeRequest(recorded)))).toEqual(
+      requests.map(({ frame }) => toHex(frame)),
     );
   });
 
@@ -114,19 +114,19 @@ describe.each(CLIENTS)('recorded traffic of the %s client', (client) => {
     const opcodes = new Map<string, number>();
     const writer = new ReplyWriter();
     const expected: Buffer[] = [];
-    for (const { connection, sender, frame, isConnect } of said) {
+    for (const { connection, sender, frame, isConnect } of recording) {
       const xid = frame.readInt32BE(0);
       const key = `${connection} ${xid}`;
       if (sender === 'client') opcodes.set(key, frame.readInt32BE(4));
       else {
-        if (isConnect) connectedAgain(writer, frame);
-        else if (xid === -1) toldAgain(writer, frame);
-        else answeredAgain(writer, frame, opcodes.get(key)!);
+        if (isConnect) reencodeConnectResponse(writer, frame);
+        else if (xid === -1) reencodeWatchEvent(writer, frame);
+        else reencodeReply(writer, frame, opcodes.get(key)!);
         const length = Buffer.alloc(4);
         length.writeInt32BE(frame.length);
         expected.push(length, frame);
       }
     }
-    expect(hex(writer.take())).toBe(hex(Buffer.concat(expected)));
+    expect(toHex(writer.take())).toBe(toHex(Buffer.concat(expected)));
   });
 });

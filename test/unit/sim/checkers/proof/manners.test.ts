@@ -10,15 +10,15 @@ import type { LogBatch } from '../../../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../../../src/model/raft-messages.js';
 import type { Raft } from '../../../../../src/raft/raft.js';
 import { SessionExpiryChecker } from '../../../../sim/checkers/inside/confirmed-ends.js';
-import { Loyalty } from '../../../../sim/checkers/inside/loyalty.js';
-import { Reign } from '../../../../sim/checkers/inside/reign.js';
+import { LeaderStickinessChecker } from '../../../../sim/checkers/inside/loyalty.js';
+import { CheckQuorumChecker } from '../../../../sim/checkers/inside/reign.js';
 
 const A = asMemberId('a');
 const B = asMemberId('b');
 const C = asMemberId('c');
 const TERM = asTerm(5);
 
-const beat = (round: number): RaftMessage => ({
+const heartbeat = (round: number): RaftMessage => ({
   type: 'heartbeat',
   from: A,
   to: B,
@@ -26,14 +26,14 @@ const beat = (round: number): RaftMessage => ({
   commitIndex: asIndex(0),
   round,
 });
-const answer = (round: number): RaftMessage => ({
+const heartbeatResponse = (round: number): RaftMessage => ({
   type: 'heartbeatResponse',
   from: B,
   to: A,
   term: TERM,
   round,
 });
-const request = (transfer = false): RaftMessage => ({
+const voteRequest = (transfer = false): RaftMessage => ({
   type: 'voteRequest',
   from: C,
   to: B,
@@ -43,7 +43,7 @@ const request = (transfer = false): RaftMessage => ({
   lastIndex: asIndex(9),
   lastTerm: TERM,
 });
-const grant: RaftMessage = {
+const voteGranted: RaftMessage = {
   type: 'voteResponse',
   from: B,
   to: C,
@@ -66,97 +66,104 @@ const leader = {
 } as unknown as Raft;
 
 describe('leader stickiness checker', () => {
-  function loyalty() {
-    const problems: string[] = [];
+  function createStickinessFixture() {
+    const violations: string[] = [];
     const now = { ms: 0 };
-    const member = { name: 'b', raft: () => follower, nowMs: () => now.ms, loyalMs: 100 };
-    return { problems, now, watch: new Loyalty(member, (text) => problems.push(text)) };
+    const member = { name: 'b', raft: () => follower, nowMs: () => now.ms, stickyMs: 100 };
+    return {
+      violations,
+      now,
+      checker: new LeaderStickinessChecker(member, (text) => violations.push(text)),
+    };
   }
 
   it('the leader stickiness checker reports a vote for another candidate right after a leader heartbeat', () => {
-    const { problems, now, watch } = loyalty();
-    watch.receiving(beat(1));
+    const { violations, now, checker } = createStickinessFixture();
+    checker.receiving(heartbeat(1));
     now.ms = 50;
-    watch.receiving(request());
-    watch.sending(grant);
-    expect(problems).toEqual(['R10: b would vote for c in term 6, and hears its leader']);
+    checker.receiving(voteRequest());
+    checker.sending(voteGranted);
+    expect(violations).toEqual(['R10: b would vote for c in term 6, and hears its leader']);
   });
 
   it.each([
     [
       'the leader stops sending heartbeats',
-      ({ now }: ReturnType<typeof loyalty>) => {
+      ({ now }: ReturnType<typeof createStickinessFixture>) => {
         now.ms = 150;
       },
     ],
-    ['the connection to the leader is lost', ({ watch }: ReturnType<typeof loyalty>) => watch.peerDown('a')],
+    [
+      'the connection to the leader is lost',
+      ({ checker }: ReturnType<typeof createStickinessFixture>) => checker.peerDown('a'),
+    ],
   ])('the leader stickiness checker allows a vote for another candidate after %s', (_, end) => {
-    const all = loyalty();
-    all.watch.receiving(beat(1));
-    end(all);
-    all.watch.receiving(request());
-    all.watch.sending(grant);
-    expect(all.problems).toEqual([]);
+    const fixture = createStickinessFixture();
+    fixture.checker.receiving(heartbeat(1));
+    end(fixture);
+    fixture.checker.receiving(voteRequest());
+    fixture.checker.sending(voteGranted);
+    expect(fixture.violations).toEqual([]);
   });
 
   it('leader stickiness is waived for a leadership transfer, but not when a non-leader peer goes down', () => {
-    const { problems, watch } = loyalty();
-    watch.receiving(beat(1));
-    watch.receiving(request(true));
-    watch.sending(grant);
-    expect(problems).toEqual([]);
-    const other = loyalty();
-    other.watch.receiving(beat(1));
-    other.watch.peerDown('c');
-    other.watch.receiving(request());
-    other.watch.sending(grant);
-    expect(other.problems).toHaveLength(1);
+    const { violations, checker } = createStickinessFixture();
+    checker.receiving(heartbeat(1));
+    checker.receiving(voteRequest(true));
+    checker.sending(voteGranted);
+    expect(violations).toEqual([]);
+    const other = createStickinessFixture();
+    other.checker.receiving(heartbeat(1));
+    other.checker.peerDown('c');
+    other.checker.receiving(voteRequest());
+    other.checker.sending(voteGranted);
+    expect(other.violations).toHaveLength(1);
   });
 });
 
 describe('leader behavior checker', () => {
-  const limits = { beatsMax: 3, appendsMax: 2, others: () => [B, C] };
-  const to = (message: RaftMessage, peer: typeof B) => ({ ...message, to: peer });
+  const limits = { heartbeatsMax: 3, appendsMax: 2, otherVoters: () => [B, C] };
+  const addressedTo = (message: RaftMessage, peer: typeof B) => ({ ...message, to: peer });
 
   it('the leader checker reports a leader that keeps leading without responses from a quorum', () => {
-    const problems: string[] = [];
-    const reign = new Reign('a', limits, (text) => problems.push(text));
+    const violations: string[] = [];
+    const leaderChecker = new CheckQuorumChecker('a', limits, (text) => violations.push(text));
     for (let round = 1; round <= 5; round++) {
-      for (const peer of [B, C]) reign.sending(to(beat(round), peer));
-      if (round < 3) reign.receiving(answer(round));
+      for (const peer of [B, C]) leaderChecker.sending(addressedTo(heartbeat(round), peer));
+      if (round < 3) leaderChecker.receiving(heartbeatResponse(round));
     }
-    expect(problems).toEqual([]);
-    for (const peer of [B, C]) reign.sending(to(beat(6), peer));
-    expect(problems).toEqual(['P1: a leads in term 5, and no quorum answers it']);
+    expect(violations).toEqual([]);
+    for (const peer of [B, C]) leaderChecker.sending(addressedTo(heartbeat(6), peer));
+    expect(violations).toEqual(['P1: a leads in term 5, and no quorum answers it']);
   });
 
   it('the leader checker reports more unacknowledged appends than the in-flight window allows', () => {
-    const problems: string[] = [];
-    const reign = new Reign('a', limits, (text) => problems.push(text));
+    const violations: string[] = [];
+    const leaderChecker = new CheckQuorumChecker('a', limits, (text) => violations.push(text));
     const append = {
-      ...beat(1),
+      ...heartbeat(1),
       type: 'append',
       prevIndex: asIndex(0),
       prevTerm: TERM,
       runs: [{}],
     } as unknown as RaftMessage;
-    for (let count = 0; count < 2; count++) reign.sending(append);
-    reign.receiving(answer(1));
-    for (let count = 0; count < 2; count++) reign.sending(append);
-    expect(problems).toEqual([]);
-    reign.sending(append);
-    expect(problems).toEqual(['R23: a has sent b without an answer: 3 appends, 2 at most']);
+    for (let count = 0; count < 2; count++) leaderChecker.sending(append);
+    leaderChecker.receiving(heartbeatResponse(1));
+    for (let count = 0; count < 2; count++) leaderChecker.sending(append);
+    expect(violations).toEqual([]);
+    leaderChecker.sending(append);
+    expect(violations).toEqual(['R23: a has sent b without an answer: 3 appends, 2 at most']);
   });
 });
 
 describe("checker for the leader's replies to session reports", () => {
   const touched = [{ session: asSessionId(7), epoch: 1 }];
   const report = { type: 'sessionReport', number: 1, touched, closed: [] } as const;
-  const said = { number: 1, term: TERM, committed: asIndex(0), refused: [] } as const;
-  const reply = { type: 'sessionReportReply', ...said } as const;
+  const replyFields = { number: 1, term: TERM, committed: asIndex(0), refused: [] } as const;
+  const reply = { type: 'sessionReportReply', ...replyFields } as const;
 
-  function ends() {
-    const problems: string[] = [];
+  function createExpiryFixture() {
+    const violations: string[] = [];
     const now = { ms: 0 };
     const member = {
       id: A,
@@ -166,45 +173,45 @@ describe("checker for the leader's replies to session reports", () => {
       getTimeoutMs: () => 2_000,
     };
     return {
-      problems,
+      violations,
       now,
-      watch: new SessionExpiryChecker(member, (text) => problems.push(text)),
+      checker: new SessionExpiryChecker(member, (text) => violations.push(text)),
     };
   }
 
   it('a heartbeat acknowledgement is valid only after a quorum round that began after the heartbeat', () => {
-    for (const begun of [10, 30]) {
-      const { problems, now, watch } = ends();
-      watch.onSend(beat(1));
-      now.ms = begun;
-      if (begun < 20) watch.onSend(beat(2));
+    for (const roundStartMs of [10, 30]) {
+      const { violations, now, checker } = createExpiryFixture();
+      checker.onSend(heartbeat(1));
+      now.ms = roundStartMs;
+      if (roundStartMs < 20) checker.onSend(heartbeat(2));
       now.ms = 20;
-      watch.onReport('c', report);
-      now.ms = begun;
-      watch.onSend(beat(2));
-      watch.onReceive(answer(2));
-      watch.onReply('c', reply);
-      expect(problems).toHaveLength(begun < 20 ? 1 : 0);
+      checker.onReport('c', report);
+      now.ms = roundStartMs;
+      checker.onSend(heartbeat(2));
+      checker.onReceive(heartbeatResponse(2));
+      checker.onReply('c', reply);
+      expect(violations).toHaveLength(roundStartMs < 20 ? 1 : 0);
     }
   });
 
   it('a session may expire despite heartbeats just before the expiry entry only if all are rejected', () => {
     for (const refused of [[asSessionId(7)], []]) {
-      const { problems, now, watch } = ends();
+      const { violations, now, checker } = createExpiryFixture();
       const round = (number: number) => {
-        watch.onSend(beat(number));
-        watch.onReceive(answer(number));
+        checker.onSend(heartbeat(number));
+        checker.onReceive(heartbeatResponse(number));
       };
-      watch.onSend(beat(1));
+      checker.onSend(heartbeat(1));
       now.ms = 2_100;
       round(2);
       now.ms = 2_200;
-      for (const number of [1, 2]) watch.onReport('c', { ...report, number });
-      watch.onWrite([expiry]);
+      for (const number of [1, 2]) checker.onReport('c', { ...report, number });
+      checker.onWrite([expiry]);
       round(3);
-      expect(problems).toEqual([]);
-      for (const number of [1, 2]) watch.onReply('c', { ...reply, number, refused });
-      expect(problems).toHaveLength(refused.length === 0 ? 2 : 0);
+      expect(violations).toEqual([]);
+      for (const number of [1, 2]) checker.onReply('c', { ...reply, number, refused });
+      expect(violations).toHaveLength(refused.length === 0 ? 2 : 0);
     }
   });
 });

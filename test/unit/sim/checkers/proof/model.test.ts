@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/model/command.js';
 import { checkHistory } from '../../../../sim/checkers/index.js';
-import { Sample } from '../../../../sim/checkers/proof/sample.js';
+import { SampleHistoryBuilder } from '../../../../sim/checkers/proof/sample.js';
 import { propertyRuns } from '../../../../support/property-runs.js';
 import { create, set } from '../../../../support/state/driver.js';
 import { anyScript } from '../../../state/scripts.js';
@@ -14,8 +14,9 @@ import { anyScript } from '../../../state/scripts.js';
 it("the checkers' reference model agrees with the production tree on every entry of a random history", () => {
   fc.assert(
     fc.property(anyScript, (script) => {
-      const sample = new Sample();
-      for (const { body, asking } of script) sample.apply(fitting(body, sample), asking);
+      const sample = new SampleHistoryBuilder();
+      for (const { body, asking } of script)
+        sample.apply(withCurrentReapFields(body, sample), asking);
       expect(checkHistory(sample.history())).toEqual([]);
     }),
     { numRuns: propertyRuns(300) },
@@ -23,7 +24,7 @@ it("the checkers' reference model agrees with the production tree on every entry
 });
 
 it('the reference model accepts a transaction that is denied access to a node it has just created', () => {
-  const sample = new Sample();
+  const sample = new SampleHistoryBuilder();
   const acl = [{ scheme: 'digest', id: 'ann', permissions: 31 }];
   const operations = [create('/b', { acl }), set('/b')];
   const { outcome } = sample.apply(
@@ -38,7 +39,7 @@ it('the reference model accepts a transaction that is denied access to a node it
  * Fills a reap command with the node's current revisions and counters, as the leader would propose
  * it.
  */
-function fitting(body: CommandBody, { driver }: Sample): CommandBody {
+function withCurrentReapFields(body: CommandBody, { driver }: SampleHistoryBuilder): CommandBody {
   const stat = body.kind === 'reap' ? driver.tree.get(body.path)?.stat : undefined;
   if (body.kind !== 'reap' || stat === undefined || body.createCount === 2) return body;
   const { createRevision, modifyRevision, createCount } = stat;
