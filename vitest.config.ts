@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { listFiles, root } from './scripts/staleness.mjs';
-import { WAIT_TIMEOUT_MS } from './test/support/patience.js';
+import { WAIT_TIMEOUT_MS } from './test/support/timeouts.js';
 import { FIXED_SEED, FOLDERS, FRESH_SEEDS, freshSeed, TIMED_OUT } from './test/tiers.mjs';
 
 /**

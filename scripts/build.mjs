@@ -16,7 +16,7 @@ import {
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { bundleCommand, bundleLibrary } from './bundle.mjs';
-import { collectDependencies } from './reachable.mjs';
+import { collectDependencies } from './import-graph.mjs';
 import {
   buildIsCurrent,
   computeSourcesFingerprint,

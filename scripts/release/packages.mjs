@@ -6,8 +6,8 @@
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
+import { collectDependencies } from '../import-graph.mjs';
 import { npm } from '../npm.mjs';
-import { collectDependencies } from '../reachable.mjs';
 import { root } from '../staleness.mjs';
 import { getRepositoryUrl, rewriteLinks } from './links.mjs';
 

@@ -10,7 +10,7 @@ import type { Client } from '../client/index.js';
 import { describeDuration } from '../format/units.js';
 import { isRollcallError, type RollcallError } from '../model/errors.js';
 import { Exit, getAdvice } from './errors.js';
-import { getCommandPath, LIST, resolveSubcommand } from './help-line.js';
+import { getCommandPath, LIST, resolveSubcommand } from './help.js';
 import { checkNamespaceExists } from './hints/not-found.js';
 import { note } from './output.js';
 import { type Output, parsePositiveDuration, parseVersion } from './parse.js';

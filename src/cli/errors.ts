@@ -202,7 +202,7 @@ function findSystemError(error: unknown): NodeJS.ErrnoException | undefined {
 
 /**
  * A specific cause of an error with its own hint, for cases that the error code alone does not
- * distinguish. `test/e2e/diagnostics/causes.test.ts` reproduces each cause, so it detects entries
+ * distinguish. `test/e2e/diagnostics/error-hints.test.ts` reproduces each cause, so it detects entries
  * that no longer match a real failure.
  */
 interface Cause {

@@ -12,7 +12,7 @@ import {
   hasHelpFlag,
   normalizeHelpCommand,
   validateHelpArgs,
-} from './help-line.js';
+} from './help.js';
 import { handleOutputErrors, printFailure } from './output.js';
 import { createProgram } from './program.js';
 

@@ -14,7 +14,7 @@ import {
   getCommandPath,
   getVisibleOptions,
   ShortHelp,
-} from './help-line.js';
+} from './help.js';
 import { printableError } from './output.js';
 import { parseEndpoints } from './parse.js';
 

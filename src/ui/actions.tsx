@@ -7,11 +7,11 @@ import { apiPath, request, sendJson } from './api-client.js';
 import { formatMomentToMinute, memberClock } from './clock.js';
 import { formatCommand } from './commands.js';
 import { type DialogInputs, showConfirmDialog } from './confirm-dialog.js';
-import { frame } from './feed.js';
 import { isHealthyRow } from './health.js';
 import { formatCount } from './numbers.js';
 import type { Toast } from './toasts.js';
 import { showToast } from './toasts.js';
+import { frame } from './view-feed.js';
 
 const OVERRIDE_DURATIONS = [
   ['1h', '1 hour'],

@@ -8,7 +8,6 @@ import { ClusterPage } from './cluster.js';
 import { ActiveConfirmDialog } from './confirm-dialog.js';
 import { ErrorBanners } from './error-banners.js';
 import { EventsPage } from './events.js';
-import { canAct, frame, isLive, viewError } from './feed.js';
 import { SearchPage } from './find.js';
 import { OverviewPage, problemCount } from './overview.js';
 import { currentRoute, type Page } from './router.js';
@@ -17,6 +16,7 @@ import { ServicesPage } from './services.js';
 import { SignIn } from './sign-in.js';
 import { ToastList } from './toasts.js';
 import { ValuesPage } from './values.js';
+import { canAct, frame, isLive, viewError } from './view-feed.js';
 
 const PAGE_TITLES: Readonly<Record<Page, string>> = {
   overview: 'Overview',

@@ -3,15 +3,15 @@
  */
 
 import { useLayoutEffect, useRef } from 'preact/hooks';
+import { formatActor } from './actor-name.js';
 import { request } from './api-client.js';
 import { formatTimeOfDay, localZone, setZone, type Zone, zone } from './clock.js';
-import { frame, isLive, lastContactTime, retryNow, viewError } from './feed.js';
 import type { SelectProps } from './fields.js';
 import { loadPreference, savePreference } from './local-storage.js';
-import { formatActor } from './people.js';
 import { buildHref, currentRoute, navigate, type Page, updateQuery } from './router.js';
 import { storeSessionKey } from './session-keys.js';
 import { Icon } from './status-icons.js';
+import { frame, isLive, lastContactTime, retryNow, viewError } from './view-feed.js';
 
 const TABS: readonly (readonly [Exclude<Page, 'find'>, string])[] = [
   ['overview', 'Overview'],

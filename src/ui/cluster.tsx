@@ -3,12 +3,12 @@ import type { ClusterView, MemberRow } from '../model/ui-views.js';
 import { confirmRevokeSession } from './actions.js';
 import { Command, formatCommand } from './commands.js';
 import { ActionButton } from './confirm-dialog.js';
-import { useView } from './feed.js';
 import { Stat } from './health.js';
 import { formatCount, formatInteger } from './numbers.js';
 import { Loading } from './overview.js';
 import { Icon } from './status-icons.js';
 import { Age } from './times.js';
+import { useView } from './view-feed.js';
 
 export function ClusterPage() {
   const { view } = useView('cluster', {});

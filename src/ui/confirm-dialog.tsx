@@ -9,10 +9,10 @@ import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { ApiError } from './api-client.js';
 import { Command } from './commands.js';
-import { canAct, retryNow } from './feed.js';
 import { type Choices, Field, Select } from './fields.js';
 import { Icon } from './status-icons.js';
 import { showToast, type Toast } from './toasts.js';
+import { canAct, retryNow } from './view-feed.js';
 
 interface ActionButtonProps {
   readonly kind?: 'main' | 'link';

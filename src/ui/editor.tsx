@@ -4,9 +4,8 @@
  */
 import { signal } from '@preact/signals';
 import type { ValuesView } from '../model/ui-views.js';
-import { DiffView } from './difference.js';
-import { canAct } from './feed.js';
-import { formatActor } from './people.js';
+import { formatActor } from './actor-name.js';
+import { DiffView } from './diff-view.js';
 import { Icon } from './status-icons.js';
 import { confirmSave, type Value } from './value-actions.js';
 import {
@@ -17,6 +16,7 @@ import {
   toTextarea,
   validateJson,
 } from './value-text.js';
+import { canAct } from './view-feed.js';
 
 interface Draft {
   /** The draft text, as the textarea holds it. */

@@ -9,11 +9,11 @@ import { asSentence } from '../format/sentence.js';
 import type { ApiError } from './api-client.js';
 import { clock, formatDuration, memberClock } from './clock.js';
 import { Command } from './commands.js';
-import { frame, isLive, lastContactTime, retryAt, retryNow, viewError } from './feed.js';
 import { loadPreference, savePreference } from './local-storage.js';
 import { currentRoute } from './router.js';
 import { Icon } from './status-icons.js';
 import { Moment } from './times.js';
+import { frame, isLive, lastContactTime, retryAt, retryNow, viewError } from './view-feed.js';
 
 export function ErrorBanners() {
   const metadata = frame.value;

@@ -1,8 +1,8 @@
 /** A list of events, each with its time, icon, actor, reason and a link to details. */
 import { useRef } from 'preact/hooks';
 import type { EventRow } from '../model/ui-views.js';
+import { formatActor } from './actor-name.js';
 import { formatDay, formatTimeOfDay, memberClock, zone } from './clock.js';
-import { formatActor } from './people.js';
 import { routeToHref } from './router.js';
 import { useStableList } from './stable-list.js';
 import { Icon, type IconName } from './status-icons.js';

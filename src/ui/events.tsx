@@ -4,12 +4,12 @@
  */
 
 import { EventList } from './event-list.js';
-import { useView } from './feed.js';
 import { Filter, QuerySelect } from './filter.js';
 import { Loading } from './overview.js';
 import { buildHref, currentRoute } from './router.js';
 import { Icon } from './status-icons.js';
 import { Moment } from './times.js';
+import { useView } from './view-feed.js';
 
 const KINDS = [
   ['', 'all events'],

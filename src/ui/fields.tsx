@@ -1,6 +1,6 @@
 /** Form controls: a text field, a select box and a file picker. */
 import type { Signal } from '@preact/signals';
-import { canAct } from './feed.js';
+import { canAct } from './view-feed.js';
 
 interface FieldProps {
   readonly label: string;

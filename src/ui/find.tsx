@@ -5,13 +5,13 @@
 import type { SearchView } from '../model/ui-views.js';
 import { Command, formatCommand } from './commands.js';
 import { EventList } from './event-list.js';
-import { useView } from './feed.js';
 import { formatHealth, getHealthLevel } from './health.js';
 import { Loading } from './overview.js';
 import { buildHref, currentRoute } from './router.js';
 import { Icon, type IconName } from './status-icons.js';
 import { Age, Moment } from './times.js';
 import { splitPath } from './value-actions.js';
+import { useView } from './view-feed.js';
 
 export function SearchPage() {
   const { text = '' } = currentRoute.value.query;

@@ -10,17 +10,17 @@ import type {
   ServiceView,
 } from '../model/ui-views.js';
 import { confirmDeregister, confirmDrain, undrain } from './actions.js';
+import { formatActor } from './actor-name.js';
 import { Command, formatCommand } from './commands.js';
 import { ActionButton } from './confirm-dialog.js';
 import { CopyButton } from './copy.js';
-import type { Listing } from './feed.js';
 import { isHealthyRow } from './health.js';
 import { formatInteger, formatPercent } from './numbers.js';
-import { formatActor } from './people.js';
 import { buildHref, currentRoute, updateQuery } from './router.js';
 import { type StableRow, useStableList } from './stable-list.js';
 import { Icon, type IconName } from './status-icons.js';
 import { Age, Moment } from './times.js';
+import type { Listing } from './view-feed.js';
 
 /** The IDs of the instances selected to be drained together. */
 export const selectedIds = signal<ReadonlySet<string>>(new Set());

@@ -10,12 +10,12 @@ import type {
 import { formatTimeOfDay, memberClock } from './clock.js';
 import { Command } from './commands.js';
 import { EventList, getEventIcon } from './event-list.js';
-import { useView, viewError } from './feed.js';
 import { CallStatsPanel, getVisibleCounts } from './health.js';
 import { formatCount, formatInteger } from './numbers.js';
 import { buildHref, currentRoute, routeToHref } from './router.js';
 import { Icon, type IconName } from './status-icons.js';
 import { Since } from './times.js';
+import { useView, viewError } from './view-feed.js';
 
 const TIMELINE_WINDOW_MS = 15 * 60_000;
 

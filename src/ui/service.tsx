@@ -1,19 +1,19 @@
 /** The page of one service: its instances, recent departures, callers and settings. */
 import type { DepartedInstanceRow, InstanceRow, ServiceView } from '../model/ui-views.js';
 import { confirmDrain } from './actions.js';
+import { formatActor } from './actor-name.js';
 import { Command, formatCommand } from './commands.js';
 import { ActionButton } from './confirm-dialog.js';
 import { CopyButton } from './copy.js';
-import { type Listing, useView } from './feed.js';
 import { Filter, QuerySelect } from './filter.js';
 import { CallStatsPanel, formatHealth, getHealthLevel } from './health.js';
 import { InstanceTable, NoInstancesNotice, selectedIds } from './instances.js';
 import { formatCount, formatInteger } from './numbers.js';
 import { Loading } from './overview.js';
-import { formatActor } from './people.js';
 import { buildHref, currentRoute } from './router.js';
 import { Icon } from './status-icons.js';
 import { Age, Moment, Since } from './times.js';
+import { type Listing, useView } from './view-feed.js';
 
 export function ServicePage({ name }: { readonly name: string }) {
   const { find, state, tag, zone, from, tab = '' } = currentRoute.value.query;

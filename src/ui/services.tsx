@@ -6,7 +6,6 @@
 import { useRef } from 'preact/hooks';
 import { describeLatency } from '../format/units.js';
 import type { ServiceRow, ServicesView } from '../model/ui-views.js';
-import { type Listing, useView } from './feed.js';
 import { Filter, QuerySelect } from './filter.js';
 import { ERROR_RATE_THRESHOLD, formatHealth, getHealthLevel } from './health.js';
 import { formatInteger, formatPercent, formatRate } from './numbers.js';
@@ -15,6 +14,7 @@ import { buildHref, currentRoute, updateQuery } from './router.js';
 import { type StableRow, useStableList } from './stable-list.js';
 import { Icon } from './status-icons.js';
 import { Age } from './times.js';
+import { type Listing, useView } from './view-feed.js';
 
 const SORT_OPTIONS = [
   ['', 'problems first'],

@@ -2,8 +2,8 @@
 import { useSignal } from '@preact/signals';
 import { request } from './api-client.js';
 import { Command } from './commands.js';
-import { frame, retryNow, viewError } from './feed.js';
 import { storeSessionKey } from './session-keys.js';
+import { frame, retryNow, viewError } from './view-feed.js';
 
 export function SignIn() {
   const token = useSignal('');

@@ -7,11 +7,11 @@ import type { ValuesView, ValueVersion } from '../model/ui-views.js';
 import { apiPath, request } from './api-client.js';
 import { formatCommand } from './commands.js';
 import { type DialogInputs, showConfirmDialog } from './confirm-dialog.js';
-import { DiffView } from './difference.js';
-import { frame } from './feed.js';
+import { DiffView } from './diff-view.js';
 import { formatCount } from './numbers.js';
 import { buildHref, navigate } from './router.js';
 import { decodeUtf8 } from './value-text.js';
+import { frame } from './view-feed.js';
 
 export type Value = NonNullable<ValuesView['value']>;
 

@@ -8,16 +8,6 @@ import { isWithin, parentPath, ROOT } from '../model/path.js';
 import { ApiError, request } from './api-client.js';
 import { formatCommand } from './commands.js';
 import { type DialogInputs, showConfirmDialog } from './confirm-dialog.js';
-import { frame } from './feed.js';
-import { formatCount, formatInteger } from './numbers.js';
-import { showToast, type Toast } from './toasts.js';
-import {
-  nodeApiPath,
-  ReplacementPreview,
-  saveFile,
-  splitPath,
-  writeValue,
-} from './value-actions.js';
 import {
   areBytesEqual,
   decodeBase64,
@@ -28,8 +18,18 @@ import {
   type ListedNode,
   parseExport,
   toExportLine,
-} from './value-lines.js';
+} from './export-format.js';
+import { formatCount, formatInteger } from './numbers.js';
+import { showToast, type Toast } from './toasts.js';
+import {
+  nodeApiPath,
+  ReplacementPreview,
+  saveFile,
+  splitPath,
+  writeValue,
+} from './value-actions.js';
 import { decodeUtf8 } from './value-text.js';
+import { frame } from './view-feed.js';
 
 /**
  * The catalog is not exported, because instances register themselves with whichever cluster they

@@ -4,13 +4,13 @@ import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { describeSize } from '../format/units.js';
 import type { ValuesView, ValueVersion } from '../model/ui-views.js';
+import { formatActor } from './actor-name.js';
 import { Command, formatCommand } from './commands.js';
 import { ActionButton } from './confirm-dialog.js';
 import { CopyButton } from './copy.js';
-import { DiffView } from './difference.js';
+import { DiffView } from './diff-view.js';
 import { beginDraft, Editor, getDraft } from './editor.js';
 import { FileButton } from './fields.js';
-import { formatActor } from './people.js';
 import { buildHref, currentRoute } from './router.js';
 import { Moment } from './times.js';
 import {

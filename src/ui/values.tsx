@@ -6,7 +6,6 @@ import type { ValuesView } from '../model/ui-views.js';
 import { Command, formatCommand } from './commands.js';
 import { ActionButton } from './confirm-dialog.js';
 import { beginDraft, Editor, getDraft } from './editor.js';
-import { type Listing, useView } from './feed.js';
 import { Filter } from './filter.js';
 import { formatCount } from './numbers.js';
 import { Loading } from './overview.js';
@@ -15,6 +14,7 @@ import { Icon } from './status-icons.js';
 import { ValueCard } from './value.js';
 import { splitPath } from './value-actions.js';
 import { ExportButton, ImportButton } from './value-files.js';
+import { type Listing, useView } from './view-feed.js';
 
 export function ValuesPage() {
   const { names, query } = currentRoute.value;

@@ -8,9 +8,9 @@ import { asClusterId, asMemberId, type ClusterId } from '../../src/model/ids.js'
 import type { Configuration } from '../../src/model/raft-log.js';
 import { MemoryNetwork } from '../../src/transport/memory-network.js';
 import { Recorder } from './checkers/recorder.js';
+import type { FormerCluster, Roster, SimCluster } from './interfaces.js';
+import { joinOnStart } from './join-cluster.js';
 import { Links } from './links.js';
-import { joinOnStart } from './newcomer.js';
-import type { FormerCluster, Roster, SimCluster } from './parts.js';
 import { CLUSTER_ID, SimMember } from './sim-member.js';
 import type { Swarm } from './swarm.js';
 import { Traffic } from './traffic.js';

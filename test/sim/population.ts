@@ -2,7 +2,7 @@
  * Manages the client programs of one fleet: keeps the target number running, kills some at random,
  * and starts replacements.
  */
-import type { Fleet, SimCluster, SimProgram } from './parts.js';
+import type { Fleet, SimCluster, SimProgram } from './interfaces.js';
 import type { FleetSize } from './swarm.js';
 import type { SeededRandom } from './world.js';
 

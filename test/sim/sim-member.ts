@@ -25,8 +25,8 @@ import {
 import type { MemoryNetwork } from '../../src/transport/memory-network.js';
 import type { Transport } from '../../src/transport/transport.js';
 import { createProcessTime, SimClock } from './clock.js';
+import { createPausableTransport } from './pausable-transport.js';
 import { SimProcess } from './process.js';
-import { createPausableTransport } from './stoppable.js';
 import type { StorageSizes } from './swarm.js';
 import type { SeededRandom, World } from './world.js';
 

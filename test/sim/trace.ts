@@ -4,7 +4,7 @@
  * Identical runs have identical trace hashes, which verifies determinism.
  */
 import type { History } from './checkers/history.js';
-import type { SimCluster, StepCheck } from './parts.js';
+import type { SimCluster, StepCheck } from './interfaces.js';
 import type { World } from './world.js';
 
 export class Trace implements StepCheck {

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../support/client.js';
 import { TestCluster } from '../support/cluster.js';
-import { WAIT_TIMEOUT_MS } from '../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../support/timeouts.js';
 
 test('a subscriber sees every join and leave, and no other change, when the leader is killed', async () => {
   const cluster = await TestCluster.start();

@@ -1,6 +1,6 @@
 /** SDK clients for the tests of `npm test`. */
 import * as sdk from '../../src/client/index.js';
-import { WAIT_TIMEOUT_MS } from './patience.js';
+import { WAIT_TIMEOUT_MS } from './timeouts.js';
 
 /**
  * Calls the SDK's `connect` with a default timeout so long that only a hang reaches it. The SDK's

@@ -9,9 +9,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
-import { createPatchedBuild, type SourcePatch } from './changed-build.js';
-import { WAIT_TIMEOUT_MS } from './patience.js';
+import { createPatchedBuild, type SourcePatch } from './patched-build.js';
 import { freePorts } from './ports.js';
+import { WAIT_TIMEOUT_MS } from './timeouts.js';
 
 export const MAIN = fileURLToPath(new URL('../../dist/command/main.js', import.meta.url));
 /** Main module of the unbundled CLI. Use it when preloaded code must access individual modules. */

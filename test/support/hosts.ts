@@ -6,8 +6,8 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
+import { CpuQuota } from './cpu-quota.js';
 import type { ProcessResult } from './processes.js';
-import { CpuQuota } from './processor-share.js';
 
 const UNUSED_MAC = '02:00:00:00:00:01';
 

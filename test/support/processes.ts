@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import { MAIN } from './cluster.js';
-import { WAIT_TIMEOUT_MS } from './patience.js';
+import { WAIT_TIMEOUT_MS } from './timeouts.js';
 
 export interface ProcessResult {
   /** The exit code, or 128 plus the signal number if a signal killed the process. */

@@ -20,8 +20,8 @@ import type { RecordedResult } from '../sim/checkers/history.js';
 import type { ClientRecorder, Recorder } from '../sim/checkers/recorder.js';
 import type { Rig } from './rig.js';
 import { RecordedTree } from './rig-recorded.js';
-import type { Workload } from './rig-room.js';
 import { SessionsRecorder } from './rig-sessions.js';
+import type { Workload } from './rig-workload.js';
 
 export interface RigClientOptions {
   readonly rig: Rig;

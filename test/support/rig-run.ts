@@ -13,8 +13,8 @@ import { until } from './drill.js';
 import type { Rig } from './rig.js';
 import { RigClient } from './rig-client.js';
 import { RecordedTree } from './rig-recorded.js';
-import { Workload } from './rig-room.js';
 import { type BaseState, EMPTY_BASE, TruthRecorder } from './rig-truth.js';
+import { Workload } from './rig-workload.js';
 
 export interface RunOptions {
   readonly clients?: number;

@@ -8,8 +8,8 @@ import { once } from 'node:events';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
-import { overrideLimits } from './changed-build.js';
 import { type LaunchOptions, UNBUNDLED_MAIN } from './cluster.js';
+import { overrideLimits } from './patched-build.js';
 
 const STRACE_MISSING_REASON = 'strace is missing or not permitted to trace: apt install strace';
 

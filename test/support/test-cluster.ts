@@ -1,6 +1,6 @@
 /** In-process clusters for the tests that `npm test` runs. */
 import * as testing from '../../src/testing/index.js';
-import { WAIT_TIMEOUT_MS } from './patience.js';
+import { WAIT_TIMEOUT_MS } from './timeouts.js';
 
 export type { TestCluster } from '../../src/testing/index.js';
 

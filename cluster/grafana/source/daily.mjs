@@ -1,6 +1,7 @@
 /** Grafana dashboard for an operator's daily overview of services and cluster health. */
+
+import { callPanels, departuresPanel, outdatedCallersPanel } from './catalog-panels.mjs';
 import { graph, statPanel, thresholds } from './panels.mjs';
-import { callPanels, departuresPanel, outdatedCallersPanel } from './roll-panels.mjs';
 
 export const DAILY_DASHBOARD = {
   uid: 'rollcall-daily',

@@ -2,8 +2,9 @@
  * Grafana dashboard for incident response, organized around five questions for the on-call
  * operator.
  */
+
+import { callPanels, departuresPanel, outdatedCallersPanel } from './catalog-panels.mjs';
 import { graph, heading, statPanel, table, text, thresholds } from './panels.mjs';
-import { callPanels, departuresPanel, outdatedCallersPanel } from './roll-panels.mjs';
 
 const FAILED_REQUESTS = 'rollcall_client_requests_total{result="error"}';
 

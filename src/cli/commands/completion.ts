@@ -12,7 +12,7 @@ import { count } from '../../format/units.js';
 import { COMPLETIONS_MAX } from '../../model/client-limits.js';
 import { childPath, parentPath, ROOT } from '../../model/path.js';
 import type { Command } from '../context.js';
-import { expandLegacyAliases, getOptions } from '../help-line.js';
+import { expandLegacyAliases, getOptions } from '../help.js';
 import { toIsoTime } from '../json-output.js';
 import { printable, printLine } from '../output.js';
 import { describePayload } from '../values/payload.js';

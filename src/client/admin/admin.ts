@@ -7,6 +7,7 @@ import { RollcallError } from '../../model/errors.js';
 import type { RememberedSuspect } from '../../model/instance.js';
 import { findTokenNamespace, normalizeNamespace } from '../../model/namespace.js';
 import { ROOT } from '../../model/path.js';
+import { decodeClusterEvent } from '../../rpc/cluster-events.js';
 import {
   fromInstanceMessage,
   fromOverrideMessage,
@@ -14,7 +15,6 @@ import {
 } from '../../rpc/convert.js';
 import { services } from '../../rpc/definitions.js';
 import type { Outgoing } from '../../rpc/message-types.js';
-import { decodeClusterEvent } from '../../rpc/timeline.js';
 import { createAbortableIterator } from '../core/observable.js';
 import { ignoreErrorCodes } from '../core/operation.js';
 import { check, checkObject, checkOptions } from '../core/validate.js';

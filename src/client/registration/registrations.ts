@@ -5,7 +5,7 @@
 
 import type { Random, Time } from '../../lib/environment.js';
 import { isLoopback } from '../../lib/net/address.js';
-import { getGracefulShutdown } from '../../lifecycle/server-exit.js';
+import { getGracefulShutdown } from '../../lifecycle/server-drainer.js';
 import { onSignals, SHUTDOWN_SIGNALS } from '../../lifecycle/signals.js';
 import { RollcallError } from '../../model/errors.js';
 import {

@@ -12,7 +12,7 @@ import { applySpecDefaults, generateCandidateIds } from '../../catalog/spec.js';
 import { isWildcard } from '../../lib/net/address.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { isHttpServer } from '../../lifecycle/http-drain.js';
-import { isHttp2 } from '../../lifecycle/server-exit.js';
+import { isHttp2 } from '../../lifecycle/server-drainer.js';
 import { RollcallError } from '../../model/errors.js';
 import { FIELD_DEFAULTS, type InstanceSpec } from '../../model/instance.js';
 import { withDeadline } from '../core/deadline.js';

@@ -11,7 +11,7 @@ import type { Client } from '../../client/index.js';
 import { PORT_MAX } from '../../lib/net/address.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { isHttpServer } from '../../lifecycle/http-drain.js';
-import { getGracefulShutdown, registerFastifyInstance } from '../../lifecycle/server-exit.js';
+import { getGracefulShutdown, registerFastifyInstance } from '../../lifecycle/server-drainer.js';
 import { type OptionSchemaFor, validateOptionNames } from '../../model/check-options.js';
 import { REGISTRATION_FIELD_SCHEMA } from '../../model/instance.js';
 import {

@@ -11,17 +11,17 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { type ConsulWatcher, WATCHERS } from '../../support/consul/followers.js';
 import {
   installPrograms,
   type Programs,
   startFailoverProxy,
 } from '../../support/consul/programs.js';
-import { WatcherScenario } from '../../support/consul/story.js';
+import { WatcherScenario } from '../../support/consul/watcher-scenario.js';
+import { type ConsulWatcher, WATCHERS } from '../../support/consul/watchers.js';
 import { recordMeasurement } from '../../support/drill.js';
 import { Program } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { TrafficGenerator } from '../../support/traffic.js';
 
 /**

@@ -16,9 +16,9 @@ import {
 } from '../../support/consul/programs.js';
 import { until } from '../../support/drill.js';
 import { Program } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { Processes } from '../../support/processes.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const SETUP_TIMEOUT_MS = 600_000;
 const TEST_MS = 120_000;

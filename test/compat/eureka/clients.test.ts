@@ -20,8 +20,8 @@ import {
   fetchClients,
 } from '../../support/eureka.js';
 import { Program, removeDir } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const SERVER = fileURLToPath(new URL('../../support/programs/dns-served.mjs', import.meta.url));
 const NAMES = ['npm', 'python', 'netflix'];

@@ -11,10 +11,10 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { MAIN } from '../../support/cluster.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { tmpfsMissing } from '../../support/small-disk.js';
-import { getUnitSetting } from '../../support/units.js';
+import { getUnitSetting } from '../../support/systemd-unit.js';
 
 const CLUSTER_DIR = fileURLToPath(new URL('../../../cluster/', import.meta.url));
 const read = (path: string): string => readFileSync(join(CLUSTER_DIR, path), 'utf8');

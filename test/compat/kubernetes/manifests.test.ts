@@ -19,8 +19,8 @@ import { VERSION } from '../../../src/gen/version.js';
 import { issueMemberCertificate, mintAuthority } from '../../support/credentials.js';
 import { until } from '../../support/drill.js';
 import { describeMissingLoopbackRange } from '../../support/loopback.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { Pods, readManifests, type StatefulSet } from '../../support/pods.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 async function startPods(): Promise<Pods> {
   const pods = await Pods.create();

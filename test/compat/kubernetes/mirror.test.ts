@@ -21,8 +21,8 @@ import {
 import { issueMemberCertificate, mintAuthority } from '../../support/credentials.js';
 import { until } from '../../support/drill.js';
 import { Program } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const SETUP_TIMEOUT_MS = 300_000;
 const TEST_MS = 180_000;

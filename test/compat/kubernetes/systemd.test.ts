@@ -13,10 +13,10 @@ import { connect, type TlsOptions } from '../../../src/client/index.js';
 import { MAIN } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import { describeMissingLoopbackRange } from '../../support/loopback.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { exitMessage, normalizeOutput } from '../../support/process-output.js';
 import { Process } from '../../support/processes.js';
-import { getUnitSetting, SimulatedMachines, UNIT_FILE } from '../../support/units.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { getUnitSetting, SimulatedMachines, UNIT_FILE } from '../../support/systemd-unit.js';
 
 /**
  * Maximum exposure score, out of 100. From 20 upward, systemd-analyze starts to rate a unit as

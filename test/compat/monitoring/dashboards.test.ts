@@ -21,11 +21,11 @@ import {
   type Registration,
 } from '../../../src/client/index.js';
 import { instrument } from '../../../src/integrations/metrics/index.js';
+import { toScrapeTarget } from '../../support/alert-scenarios.js';
 import { TestCluster } from '../../support/cluster.js';
 import { Monitoring, missingMonitoringTools, type ScrapeTarget } from '../../support/monitoring.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
-import { toScrapeTarget } from '../../support/sick-clusters.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const PROGRAM = fileURLToPath(
   new URL('../../support/programs/registers-many.mjs', import.meta.url),

@@ -14,8 +14,8 @@ import { parse, stringify } from 'yaml';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const CONFIG = new URL('../../../cluster/prometheus/prometheus.yaml', import.meta.url);
 const TOOLS = ['prometheus', 'prometheus-node-exporter'];

@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { hasCommand } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { MINUTE_MS, runTool } from '../../support/tools.js';
 
 test.for([22, 24])(

@@ -13,8 +13,8 @@ import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } fro
 import { packPackages } from '../../../scripts/release/packages.mjs';
 import { install } from '../../support/install.js';
 import { readCodeBlocks } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { freeBasePort } from '../../support/ports.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const run = promisify(execFile);
 const TIMEOUT_MS = 120_000;

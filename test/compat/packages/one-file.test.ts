@@ -13,8 +13,8 @@ import {
   buildSingleExecutable,
   checkSeaPrerequisites,
 } from '../../../scripts/release/one-file.mjs';
-import { skipIfMissing } from '../../support/needs.js';
 import { freeBasePort } from '../../support/ports.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const WAIT_OPTIONS = { timeout: 30_000, interval: 50 };
 const skipReason = checkSeaPrerequisites();

@@ -13,8 +13,8 @@ import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { install } from '../../support/install.js';
 import { findCommands, findProgram, readCodeBlocks } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
-import { pack } from '../../support/packed.js';
+import { pack } from '../../support/npm-pack.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const run = promisify(execFile);
 const BLOCKS = readCodeBlocks('docs/guides/sdk.md');

@@ -16,8 +16,8 @@ import {
   startNginx,
 } from '../../support/dns-proxies.js';
 import { recordMeasurement, until } from '../../support/drill.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { TrafficGenerator } from '../../support/traffic.js';
 
 const PROGRAM = fileURLToPath(new URL('../../support/programs/dns-served.mjs', import.meta.url));

@@ -15,9 +15,9 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
 import { recordMeasurement, until } from '../../support/drill.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { type Process, Processes } from '../../support/processes.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const repoPath = (path: string) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
 const GUIDE_TEXT = readFileSync(repoPath('docs/guides/templates.md'), 'utf8');

@@ -15,11 +15,11 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { recordMeasurement, until } from '../../support/drill.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { Processes } from '../../support/processes.js';
-import { createDnsClient } from '../../support/protocols/dns/ask.js';
-import { get as read, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
+import { createDnsClient } from '../../support/protocols/dns/query.js';
+import { get as read, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const ROLLBACK_MS_MAX = 20_000;
 const VERSION_BY_ADDRESS = { '127.0.0.1': '7', '127.0.0.2': '7', '127.0.0.8': '8' } as const;

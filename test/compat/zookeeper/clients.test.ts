@@ -12,9 +12,9 @@ import {
   removeDir,
   runOrThrow,
 } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { expectDocumented, expectSteps } from '../../support/zookeeper/compatibility-table.js';
 import { connectString, startEnsemble } from '../../support/zookeeper/ensemble.js';
-import { expectDocumented, expectSteps } from '../../support/zookeeper/table.js';
 
 const PROGRAMS = fileURLToPath(new URL('../../support/programs/zookeeper', import.meta.url));
 /** Debian's system Python, which sees the Python packages installed with apt. */

@@ -10,12 +10,12 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { mentioning } from '../../support/errors.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { extractNumbers } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
-import type { ZkAclEntry, ZkRequest } from '../../support/zookeeper/asks.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { findMissingJavaTools } from '../../support/zookeeper/java.js';
 import { RawClient } from '../../support/zookeeper/raw-client.js';
+import type { ZkAclEntry, ZkRequest } from '../../support/zookeeper/requests.js';
 import { startStandalone } from '../../support/zookeeper/standalone.js';
 
 const JOBS = 3_000;

@@ -6,8 +6,9 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { until } from '../../support/drill.js';
 import { Program } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { Processes } from '../../support/processes.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { expectSteps, recordResult } from '../../support/zookeeper/compatibility-table.js';
 import { connectString, startEnsemble } from '../../support/zookeeper/ensemble.js';
 import {
   classPath,
@@ -15,7 +16,6 @@ import {
   FAST_STARTUP_FLAGS,
   findMissingJavaTools,
 } from '../../support/zookeeper/java.js';
-import { expectSteps, recordResult } from '../../support/zookeeper/table.js';
 
 const TIMEOUT_MS = 120_000;
 const skipReason = findMissingJavaTools();

@@ -7,8 +7,8 @@ import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
 import { Program } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { Processes } from '../../support/processes.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import {
   classPath,
   compilePrograms,

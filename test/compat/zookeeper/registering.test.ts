@@ -7,7 +7,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { until } from '../../support/drill.js';
 import { hasCommand, Program } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
+import { recordResult } from '../../support/zookeeper/compatibility-table.js';
 import { connectString, startEnsemble } from '../../support/zookeeper/ensemble.js';
 import {
   classPath,
@@ -15,7 +16,6 @@ import {
   FAST_STARTUP_FLAGS,
   findMissingJavaTools,
 } from '../../support/zookeeper/java.js';
-import { recordResult } from '../../support/zookeeper/table.js';
 
 const PROGRAMS = fileURLToPath(new URL('../../support/programs/zookeeper', import.meta.url));
 /** Debian's system Python, which sees the Python packages installed with apt. */

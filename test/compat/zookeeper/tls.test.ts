@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
 import { hasCommand } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { Processes } from '../../support/processes.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import {
   classPath,
   FAST_STARTUP_FLAGS,

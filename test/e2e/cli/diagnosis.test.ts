@@ -12,9 +12,9 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { MAIN, TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { MEMBER_NAME, normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const INSTANCES = 60;
 const SECRET = 'what-a-node-holds';

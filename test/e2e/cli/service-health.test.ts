@@ -6,8 +6,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import type { OverviewView, ServicesView } from '../../../src/model/ui-views.js';
 import { TestCluster } from '../../support/cluster.js';
-import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import { Processes } from '../../support/processes.js';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
 
 const UNHEALTHY = [
   'dead down none_up',

@@ -8,8 +8,8 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { ClusterView, OverviewView, ServiceView } from '../../../src/model/ui-views.js';
 import { TestCluster } from '../../support/cluster.js';
 import { mentioning } from '../../support/errors.js';
-import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import { Processes } from '../../support/processes.js';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
 
 const TIMEOUT_MS = 90_000;
 

@@ -14,9 +14,9 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { type Client, connect } from '../../../src/client/index.js';
 import { MAIN, TestCluster } from '../../support/cluster.js';
 import { describeMissingLoopbackRange } from '../../support/loopback.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { type Process, Processes } from '../../support/processes.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 /**
  * Interval between the requests of a polling client. It is much longer than the time that watchers

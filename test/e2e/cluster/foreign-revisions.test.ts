@@ -31,9 +31,9 @@ import {
   runOrThrow,
   writeFileIn,
 } from '../../support/languages.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { findPython } from '../../support/python.js';
 import { connectRaw } from '../../support/raw-stream.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import {
   classPath,
   compilePrograms,

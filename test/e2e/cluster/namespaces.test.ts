@@ -11,7 +11,7 @@ import { TestCluster } from '../../support/cluster.js';
 import { errorWith } from '../../support/errors.js';
 import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
-import { create, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
+import { create, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
 
 /** Long enough for several CLI commands in sequence. */
 const TIMEOUT_MS = 60_000;

@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { MAIN } from '../../support/cluster.js';
 import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { MEMBER_NAME, normalizeOutput } from '../../support/process-output.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const MEMBERS = { r1: '10.79.0.1', r2: '10.79.0.2', r3: '10.79.0.3' } as const;
 type Name = keyof typeof MEMBERS;

@@ -13,8 +13,12 @@ import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
 import { Processes } from '../../support/processes.js';
-import { auth, create, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
-import { findLeaks } from '../../support/search.js';
+import {
+  auth,
+  create,
+  ZooKeeperWireClient,
+} from '../../support/protocols/zookeeper/wire-client.js';
+import { findLeaks } from '../../support/secret-search.js';
 
 const JOIN_SECRET = 'join-secret-6f1c29d47be0a853';
 const PASSWORD = 'swordfish-5d20c1f7';

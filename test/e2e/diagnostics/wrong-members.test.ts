@@ -7,9 +7,9 @@ import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
-import { newerBuildPatches } from '../../support/changed-build.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
+import { newerBuildPatches } from '../../support/patched-build.js';
 import { freePorts } from '../../support/ports.js';
 import {
   exitMessage,

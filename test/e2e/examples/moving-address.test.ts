@@ -14,7 +14,7 @@ import { AddressOwners } from '../../support/address-owners.js';
 import { MAIN } from '../../support/cluster.js';
 import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
 import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
-import { skipIfMissing } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const HOLD_IP = fileURLToPath(new URL('../../../cluster/address/hold-ip.sh', import.meta.url));
 const POLLING_CLIENT = fileURLToPath(

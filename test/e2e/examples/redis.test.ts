@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { runExample } from '../../support/example.js';
-import { skipIfMissing } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const missingTools = ['redis-server', 'setpriv']
   .filter((tool) => spawnSync(tool, ['--version']).error !== undefined)

@@ -11,7 +11,7 @@ import { MAIN } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import { mentioning } from '../../support/errors.js';
 import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
-import { skipIfMissing } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const REGISTER_PROGRAM = fileURLToPath(
   new URL('../../support/programs/registers.mjs', import.meta.url),

@@ -16,7 +16,7 @@ import {
   summarizeDurations,
   until,
 } from '../../support/drill.js';
-import { LiveInstances } from '../../support/live-roll.js';
+import { LiveInstances } from '../../support/live-instances.js';
 
 const SERVERS = scaled(12, 60);
 const ROUNDS = scaled(1, 10);

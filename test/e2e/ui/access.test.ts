@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { useUiFixture } from '../../support/page-rig.js';
+import { useUiFixture } from '../../support/ui-fixture.js';
 
 const uiFixture = useUiFixture();
 

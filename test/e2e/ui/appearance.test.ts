@@ -15,7 +15,7 @@ import {
   NARROW_VIEWPORT,
   openTab,
 } from '../../support/browser.js';
-import { skipIfMissing } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { serveSamples } from '../../support/ui/sample-server.js';
 
 const UI_DIST_DIR = fileURLToPath(new URL('../../../dist/ui', import.meta.url));

@@ -5,8 +5,8 @@
 import { expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { MAIN } from '../../support/cluster.js';
-import { useUiFixture } from '../../support/page-rig.js';
 import { freePorts } from '../../support/ports.js';
+import { useUiFixture } from '../../support/ui-fixture.js';
 
 const uiFixture = useUiFixture();
 const SLOW_TEST_MS = 90_000;

@@ -7,7 +7,7 @@ import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
 import { UI_FILE_BYTES_MAX } from '../../../src/model/limits.js';
 import { findAccessibilityViolations } from '../../support/browser.js';
-import { useUiFixture } from '../../support/page-rig.js';
+import { useUiFixture } from '../../support/ui-fixture.js';
 
 const uiFixture = useUiFixture();
 const HISTORY_MIN_AGE_MS = 10_500;

@@ -11,7 +11,7 @@ import {
   CLIENTS,
   readCapture,
   readCapturedRequests,
-} from '../../support/protocols/zookeeper/jute/said.js';
+} from '../../support/protocols/zookeeper/jute/captures.js';
 import { roundTrip, type Target } from '../target.js';
 
 const BYTES_MAX = 512;

@@ -7,7 +7,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, WatchEvent } from '../../../src/client/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';
-import { errorDetail } from '../../support/client/twin-stat.js';
+import { errorDetail } from '../../support/client/fake-messages.js';
 import { until } from '../../support/drill.js';
 
 describe('during failover to another member', () => {

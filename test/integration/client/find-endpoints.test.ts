@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { DEFAULT_ENDPOINT, setUpProject } from '../../support/client/endpoints-file.js';
 import { mentioning } from '../../support/errors.js';
-import { skipIfMissing } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 test('an endpoints file owned by another user is ignored, even through a symlink', (context) => {
   skipIfMissing(

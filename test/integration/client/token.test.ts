@@ -11,8 +11,8 @@ import { createAccessApi } from '../../../src/client/admin/admin.js';
 import { connect } from '../../../src/client/index.js';
 import type { Client } from '../../../src/client/types.js';
 import { mentioning } from '../../support/errors.js';
-import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
 
 let harness: Harness;
 let admin: Client;

@@ -13,7 +13,7 @@ import { KINDS, SdkFleet } from '../../sim/clients/sdk/index.js';
 import { Machine } from '../../sim/clients/sdk/machine.js';
 import type { SdkProgram } from '../../sim/clients/sdk/program.js';
 import { Cluster } from '../../sim/cluster.js';
-import type { StepCheck } from '../../sim/parts.js';
+import type { StepCheck } from '../../sim/interfaces.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
 

@@ -8,7 +8,7 @@ import {
   createEnforcingDriver,
   roleBinding,
   setRule,
-} from '../../support/state/guarded.js';
+} from '../../support/state/rbac-driver.js';
 
 it('the cost of previewing an RBAC change in one namespace does not depend on sessions in other namespaces', () => {
   const driver = createEnforcingDriver({ 'cert:web-*': roleBinding('service') });

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { mentioning } from '../../support/errors.js';
-import { ConsulHarness } from '../../support/protocols/consul/asking.js';
+import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 
 /**
  * A TTL that outlasts the tests. Members keep serving instances that time out together as suspects,

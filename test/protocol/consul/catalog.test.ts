@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../support/client.js';
 import { mentioning } from '../../support/errors.js';
-import { ConsulHarness, type ConsulResponse } from '../../support/protocols/consul/asking.js';
+import { ConsulHarness, type ConsulResponse } from '../../support/protocols/consul/harness.js';
 
 let consul: ConsulHarness;
 beforeAll(async () => {

@@ -6,8 +6,8 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { CheckAllowlist } from '../../../src/protocols/consul/check-allowlist.js';
 import { connect } from '../../support/client.js';
 import { mentioning } from '../../support/errors.js';
-import { ConsulHarness } from '../../support/protocols/consul/asking.js';
 import { checkStatus, runChecksUntil, serve } from '../../support/protocols/consul/checks.js';
+import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 
 let consul: ConsulHarness;
 beforeAll(async () => {

@@ -1,8 +1,8 @@
 /** Tests that an instance with several Consul checks is passing only while all of them pass. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
-import { ConsulHarness } from '../../support/protocols/consul/asking.js';
 import { checkStatus, runChecksUntil, serve } from '../../support/protocols/consul/checks.js';
+import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 
 const time = new FastForwardClock();
 let consul: ConsulHarness;

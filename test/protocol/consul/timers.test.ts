@@ -1,7 +1,7 @@
 /** Tests Consul TTL checks and blocking query timeouts, in virtual time. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
-import { ConsulHarness } from '../../support/protocols/consul/asking.js';
+import { ConsulHarness } from '../../support/protocols/consul/harness.js';
 
 async function start() {
   const time = new FastForwardClock();

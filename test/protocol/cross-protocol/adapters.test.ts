@@ -10,7 +10,7 @@ import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { connect } from '../../support/client.js';
 import { errorWith, mentioning } from '../../support/errors.js';
-import { createDnsClient, untilServing } from '../../support/protocols/dns/ask.js';
+import { createDnsClient, untilServing } from '../../support/protocols/dns/query.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const [CONSUL, EUREKA, REST, DNS] = [1, 2, 3, 4];

@@ -29,9 +29,9 @@ import {
 } from '../../support/conformance/readers.js';
 import { SITUATIONS, type Situation } from '../../support/conformance/situations.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
-import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import { freePorts } from '../../support/ports.js';
 import { NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
 
 const ADAPTERS = {
   grpc: startGrpcServer,

@@ -18,7 +18,11 @@ import { connect } from '../../support/client.js';
 import { type Listeners, send, startMembers } from '../../support/protocols/all-protocols.js';
 import { serve } from '../../support/protocols/consul/checks.js';
 import { callOn } from '../../support/protocols/grpc/harness.js';
-import { auth, create, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
+import {
+  auth,
+  create,
+  ZooKeeperWireClient,
+} from '../../support/protocols/zookeeper/wire-client.js';
 
 const { Catalog } = services;
 const MAX_REMOVAL_MS = 5_000;

@@ -13,7 +13,12 @@ import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js
 import { connect } from '../../support/client.js';
 import { errorWith } from '../../support/errors.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
-import { auth, create, get, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
+import {
+  auth,
+  create,
+  get,
+  ZooKeeperWireClient,
+} from '../../support/protocols/zookeeper/wire-client.js';
 
 const TARGET = { address: '10.0.0.1', port: 80 };
 const EPHEMERAL = 1;

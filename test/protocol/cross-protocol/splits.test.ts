@@ -11,7 +11,7 @@ import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { connect } from '../../support/client.js';
 import { until } from '../../support/drill.js';
-import { createDnsClient } from '../../support/protocols/dns/ask.js';
+import { createDnsClient } from '../../support/protocols/dns/query.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import {
   addWatch,
@@ -22,7 +22,7 @@ import {
   set,
   setWatches,
   ZooKeeperWireClient,
-} from '../../support/protocols/zookeeper/talk.js';
+} from '../../support/protocols/zookeeper/wire-client.js';
 
 let harness: Harness;
 let client: ReturnType<typeof connect>;

@@ -29,7 +29,7 @@ import {
 } from '../../support/credentials.js';
 import { errorWith } from '../../support/errors.js';
 import { callOn, Harness } from '../../support/protocols/grpc/harness.js';
-import { create, get, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
+import { create, get, ZooKeeperWireClient } from '../../support/protocols/zookeeper/wire-client.js';
 import { redact } from '../../support/redact.js';
 import { TestCredentialSource } from '../../support/transport/support.js';
 

@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { connect } from '../../support/client.js';
-import { createDnsClient, untilServing } from '../../support/protocols/dns/ask.js';
+import { createDnsClient, untilServing } from '../../support/protocols/dns/query.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

@@ -8,7 +8,7 @@ import { type Answer, type Packet, type RecordType, streamDecode, streamEncode }
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { connect } from '../../support/client.js';
-import { buildQuery, createDnsClient, untilServing } from '../../support/protocols/dns/ask.js';
+import { buildQuery, createDnsClient, untilServing } from '../../support/protocols/dns/query.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;

@@ -7,7 +7,10 @@ import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
 import { bytesField as field, numberField as number, varint } from '../../support/protobuf.js';
-import { expectErrorCodes, useInvalidRequestSender } from '../../support/protocols/grpc/thrower.js';
+import {
+  expectErrorCodes,
+  useInvalidRequestSender,
+} from '../../support/protocols/grpc/invalid-requests.js';
 
 const { Tree, Catalog, Sessions } = services;
 const sender = useInvalidRequestSender();

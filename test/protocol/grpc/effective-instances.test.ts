@@ -9,7 +9,7 @@ import { ChangeType, type SubscribeRequest } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../src/rpc/message-types.js';
 import { instanceNode } from '../../support/instance.js';
-import { HttpHarness } from '../../support/protocols/http/asking.js';
+import { HttpHarness } from '../../support/protocols/http/harness.js';
 
 const { Catalog, Tree } = services;
 let http: HttpHarness;

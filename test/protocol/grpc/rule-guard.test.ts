@@ -9,8 +9,8 @@ import { services } from '../../../src/rpc/definitions.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { connect } from '../../support/client.js';
 import { errorWith } from '../../support/errors.js';
-import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
 
 const ENDPOINT = { address: '10.0.0.1', port: 80 };
 

@@ -4,7 +4,7 @@
  */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { HttpHarness } from '../../support/protocols/http/asking.js';
+import { HttpHarness } from '../../support/protocols/http/harness.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

@@ -7,7 +7,7 @@ import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
 import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
-import { createFakeMemberContext } from '../../support/protocols/member.js';
+import { createFakeMemberContext } from '../../support/protocols/fake-member.js';
 
 /** Text injected into the error, to distinguish it from other errors with the same status. */
 const MARKER = 'injected-failure';

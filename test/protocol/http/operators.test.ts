@@ -5,7 +5,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../support/client.js';
-import { HttpHarness } from '../../support/protocols/http/asking.js';
+import { HttpHarness } from '../../support/protocols/http/harness.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

@@ -3,7 +3,7 @@
  * instance is a target, and scrapes do not delay a draining instance.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { HttpHarness } from '../../support/protocols/http/asking.js';
+import { HttpHarness } from '../../support/protocols/http/harness.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

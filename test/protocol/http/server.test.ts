@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { createRoutes, startHttpServer } from '../../../src/protocols/http/server.js';
 import type { ProtocolServer } from '../../../src/server/protocol.js';
 import type { ServiceStatus } from '../../../src/server/service.js';
-import { createFakeMemberContext } from '../../support/protocols/member.js';
+import { createFakeMemberContext } from '../../support/protocols/fake-member.js';
 
 async function startServer(status: Partial<ServiceStatus>): Promise<ProtocolServer> {
   const server = await startHttpServer(createFakeMemberContext(status));

@@ -15,7 +15,7 @@ import {
   type EventStream,
   HttpHarness,
   KEEP_ALIVE_MS,
-} from '../../support/protocols/http/asking.js';
+} from '../../support/protocols/http/harness.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

@@ -10,7 +10,7 @@ import {
   type EventStream,
   HttpHarness,
   KEEP_ALIVE_MS,
-} from '../../support/protocols/http/asking.js';
+} from '../../support/protocols/http/harness.js';
 
 const SECRET = 's'.repeat(43);
 const SHORT_MS = 30_000;

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
-import { HttpHarness } from '../../support/protocols/http/asking.js';
+import { HttpHarness } from '../../support/protocols/http/harness.js';
 
 test('a REST registration expires after its TTL unless it is renewed', async () => {
   const time = new FastForwardClock();

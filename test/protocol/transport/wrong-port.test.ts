@@ -8,7 +8,7 @@ import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { callPeerOnce, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
 import { mentioning } from '../../support/errors.js';
-import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
 
 const join = (port: number) =>
   callPeerOnce({

@@ -8,14 +8,14 @@ import { UNAUTHORIZED_FRAME_BYTES_MAX } from '../../../src/model/limits.js';
 import * as code from '../../../src/protocols/zookeeper/jute/codes.js';
 import { FAILURES_BEFORE_BACKOFF } from '../../../src/security/auth/failure-backoff.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import {
   auth,
   create,
   exists,
   get,
   ZooKeeperWireClient,
-} from '../../support/protocols/zookeeper/talk.js';
+} from '../../support/protocols/zookeeper/wire-client.js';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
 
 const passwordDigest = (user: string) =>
   createHash('sha1').update(`${user}:secret`).digest('base64');

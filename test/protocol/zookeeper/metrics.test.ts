@@ -17,7 +17,7 @@ import {
   get,
   set,
   ZooKeeperWireClient,
-} from '../../support/protocols/zookeeper/talk.js';
+} from '../../support/protocols/zookeeper/wire-client.js';
 
 it('ZooKeeper metrics count requests by type and result, connections and watches', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'rollcall-zookeeper-'));

@@ -7,14 +7,14 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { NO_AUTH, NO_NODE, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import {
   auth,
   create,
   exists,
   type ReplyFrame,
   ZooKeeperWireClient,
-} from '../../support/protocols/zookeeper/talk.js';
+} from '../../support/protocols/zookeeper/wire-client.js';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
 
 const TARGET = { address: '10.0.0.1', port: 80 };
 const EPHEMERAL = 1;

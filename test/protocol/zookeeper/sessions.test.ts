@@ -12,7 +12,7 @@ import {
   exists,
   setWatches,
   ZooKeeperWireClient,
-} from '../../support/protocols/zookeeper/talk.js';
+} from '../../support/protocols/zookeeper/wire-client.js';
 
 const EPHEMERAL = 1;
 

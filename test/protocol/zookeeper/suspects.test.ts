@@ -27,7 +27,7 @@ import {
   transaction,
   writeAcl,
   ZooKeeperWireClient,
-} from '../../support/protocols/zookeeper/talk.js';
+} from '../../support/protocols/zookeeper/wire-client.js';
 
 const EPHEMERAL = 1;
 const NAMESPACES = ['default', 'staging'];

@@ -20,7 +20,7 @@ import {
   setWatches,
   transaction,
   ZooKeeperWireClient,
-} from '../../support/protocols/zookeeper/talk.js';
+} from '../../support/protocols/zookeeper/wire-client.js';
 
 let cluster: TestCluster;
 beforeAll(async () => {

@@ -11,7 +11,7 @@ import {
 } from '../../support/crash-points.js';
 import { seed } from '../../support/drill.js';
 import { expectNoWritesLost, startRigOn } from '../../support/fault-rig.js';
-import { skipIfMissing } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { straceSkipReason } from '../../support/strace.js';
 
 let cluster: TestCluster;

@@ -16,8 +16,8 @@ import {
   waitForExit,
   waitForWrites,
 } from '../../support/fault-rig.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { logEvents, logRecords } from '../../support/process-output.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { ext4Missing, SmallDisk } from '../../support/small-disk.js';
 import {
   injectFault,

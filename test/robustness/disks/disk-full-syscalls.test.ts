@@ -11,8 +11,8 @@ import {
   waitForExit,
   waitForWrites,
 } from '../../support/fault-rig.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { logEvents } from '../../support/process-output.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { faultyMemberLaunch, injectFault, straceSkipReason } from '../../support/strace.js';
 
 test("C3: when the leader's log write fails with ENOSPC, another member takes over and the write is applied once", async (context) => {

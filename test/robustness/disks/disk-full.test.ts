@@ -12,8 +12,8 @@ import {
   waitForExit,
   waitForWrites,
 } from '../../support/fault-rig.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { logEvents } from '../../support/process-output.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
 import { faultyMemberLaunch } from '../../support/strace.js';
 

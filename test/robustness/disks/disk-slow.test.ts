@@ -12,8 +12,8 @@ import {
   startRigOn,
   waitForWrites,
 } from '../../support/fault-rig.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { logEvents } from '../../support/process-output.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/strace.js';
 
 test('C1: a leader whose syncs take 300 ms stays the leader and loses no write', async (context) => {

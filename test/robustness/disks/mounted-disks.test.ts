@@ -12,7 +12,7 @@ import { connect } from '../../../src/client/index.js';
 import { isMemberDataFile } from '../../../src/storage/data-dir-swap.js';
 import { MAIN, TestCluster } from '../../support/cluster.js';
 import { mentioning } from '../../support/errors.js';
-import { skipIfMissing } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { ext4Missing, SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
 
 const DISK_BYTES = 96 * 1024 * 1024;

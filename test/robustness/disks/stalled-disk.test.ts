@@ -7,8 +7,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
-import { skipIfMissing } from '../../support/needs.js';
 import { logEvents } from '../../support/process-output.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/strace.js';
 import { WriteLoad } from '../../support/write-load.js';
 

@@ -8,10 +8,10 @@ import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, isRollcallError } from '../../../src/client/index.js';
 import { WatchScope } from '../../../src/gen/index.js';
 import { until } from '../../support/drill.js';
-import { LiveInstances } from '../../support/live-roll.js';
+import { LiveInstances } from '../../support/live-instances.js';
 import { connectRaw, RawStream } from '../../support/raw-stream.js';
 import type { Rig } from '../../support/rig.js';
-import { startRig } from '../../support/rig-row.js';
+import { startRig } from '../../support/rig-scenario.js';
 import { faultyMemberLaunch } from '../../support/strace.js';
 
 const MIB = 1024 * 1024;

@@ -10,7 +10,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, isRollcallError } from '../../../src/client/index.js';
 import { until } from '../../support/drill.js';
 import type { Rig } from '../../support/rig.js';
-import { startRig } from '../../support/rig-row.js';
+import { startRig } from '../../support/rig-scenario.js';
 
 async function connectViaProxy(fixture: Rig, name: string): Promise<Client> {
   const client = connect(await fixture.createClientProxies(name), { learnMembers: false });

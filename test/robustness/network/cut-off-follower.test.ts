@@ -14,7 +14,7 @@ import {
 import { CONFIRMATION_AGE_MS_MAX } from '../../../src/model/limits.js';
 import { TestCluster, type TestMember } from '../../support/cluster.js';
 import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
-import { LiveInstances } from '../../support/live-roll.js';
+import { LiveInstances } from '../../support/live-instances.js';
 import { FaultProxy } from '../../support/proxy.js';
 import { holdsPort } from '../../support/socket-owner.js';
 

@@ -14,7 +14,7 @@ import {
   seed,
   until,
 } from '../../support/drill.js';
-import { LiveInstances } from '../../support/live-roll.js';
+import { LiveInstances } from '../../support/live-instances.js';
 import { createSeededRandom, FaultProxy } from '../../support/proxy.js';
 import { WriteLoad } from '../../support/write-load.js';
 

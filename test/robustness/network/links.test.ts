@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { until } from '../../support/drill.js';
 import type { Rig } from '../../support/rig.js';
-import { lostSessions, runFaultScenario, startRig } from '../../support/rig-row.js';
+import { lostSessions, runFaultScenario, startRig } from '../../support/rig-scenario.js';
 import { faultyMemberLaunch } from '../../support/strace.js';
 
 test('B1 client histories stay consistent when five members are repeatedly partitioned at random', async () => {

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished, test } from 'vitest';
 import { until } from '../../support/drill.js';
-import { healAndVerify, startRig, startRun } from '../../support/rig-row.js';
+import { healAndVerify, startRig, startRun } from '../../support/rig-scenario.js';
 
 const HOOK = fileURLToPath(new URL('../../support/programs/names-hook.mjs', import.meta.url));
 const hostOf = (member: string): string => `${member}.test`;

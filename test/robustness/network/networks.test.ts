@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Rig } from '../../support/rig.js';
-import { lostSessions, runFaultScenario } from '../../support/rig-row.js';
+import { lostSessions, runFaultScenario } from '../../support/rig-scenario.js';
 
 /** Duration of a partition, long enough for several election timeouts. */
 const PARTITION_MS = 1_500;

@@ -24,7 +24,7 @@ import {
   waitForFirstLine,
 } from '../../support/fleet.js';
 import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
-import { skipIfMissing } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { temporaryDirectory } from '../../support/temporary-directory.js';
 
 const CALLER = fileURLToPath(

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { Rig } from '../../support/rig.js';
-import { lostSessions, runFaultScenario, startRig } from '../../support/rig-row.js';
+import { lostSessions, runFaultScenario, startRig } from '../../support/rig-scenario.js';
 import { injectFaultFromStart, straceSkipReason } from '../../support/strace.js';
 
 function shuffledNames(fixture: Rig): string[] {

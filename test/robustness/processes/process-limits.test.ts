@@ -18,7 +18,7 @@ import {
   waitForExit,
   waitForWrites,
 } from '../../support/fault-rig.js';
-import { skipIfMissing } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/skip-if-missing.js';
 import { faultyMemberLaunch } from '../../support/strace.js';
 
 let cluster: TestCluster;

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Rig } from '../../support/rig.js';
-import { lostSessions, runFaultScenario } from '../../support/rig-row.js';
+import { lostSessions, runFaultScenario } from '../../support/rig-scenario.js';
 
 const cleanups: (() => Promise<void>)[] = [];
 let fixture: Rig;

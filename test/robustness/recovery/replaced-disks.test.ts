@@ -20,7 +20,7 @@ import {
   until,
 } from '../../support/drill.js';
 import { connectClient } from '../../support/fault-rig.js';
-import { LiveInstances } from '../../support/live-roll.js';
+import { LiveInstances } from '../../support/live-instances.js';
 import { createSeededRandom } from '../../support/proxy.js';
 import { TreeMirror } from '../../support/tree-mirror.js';
 import { WriteLoad } from '../../support/write-load.js';

@@ -10,11 +10,11 @@ import { waitUntilSafeToRestart } from '../../../src/cli/commands/status.js';
 import type { Client } from '../../../src/client/index.js';
 import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import type { History } from '../../sim/checkers/history.js';
-import { newerBuildPatches } from '../../support/changed-build.js';
 import { type LaunchOptions, MAIN } from '../../support/cluster.js';
+import { newerBuildPatches } from '../../support/patched-build.js';
 import { exitMessage, extractNumbers } from '../../support/process-output.js';
 import type { Rig } from '../../support/rig.js';
-import { lostSessions, runFaultScenario, startRig } from '../../support/rig-row.js';
+import { lostSessions, runFaultScenario, startRig } from '../../support/rig-scenario.js';
 
 /**
  * A lighter load than in the other fault tests, because each member restarts several times and

@@ -7,11 +7,11 @@
 import type { CommandBody } from '../../../src/model/command.js';
 import { parentPath } from '../../../src/model/path.js';
 import type { Checker, History, OperationRecord, RecordedResult, Violation } from './history.js';
-import { diffReadResult, getQueryRoot } from './model/answers.js';
+import { ModelApplyContext, type ModelState } from './model/apply-context.js';
 import { applyOperation, transact } from './model/operations.js';
+import { diffReadResult, getQueryRoot } from './model/read-results.js';
 import { getOperationRevision, getReplay, type Replay } from './model/replay.js';
-import { ModelApplyContext, type ModelState } from './model/work.js';
-import { RevisionWindows } from './windows.js';
+import { RevisionWindows } from './revision-windows.js';
 
 const RULE = 'I20 read';
 const REJECTION_RULE = 'I20 refusal';

@@ -6,7 +6,7 @@
 import { hasResult } from './exactly-once.js';
 import type { Checker, History, OperationRecord, Violation, WatchRecord } from './history.js';
 import { getOperationRevision } from './model/replay.js';
-import { countPrefix } from './windows.js';
+import { countPrefix } from './revision-windows.js';
 
 const FIFO_RULE = 'I15 first in first out';
 const MIN_REVISION_RULE = 'C4 floor';

@@ -2,11 +2,11 @@
  * Lists the white-box checks that run after each simulation step, and provides the ground truth for
  * the cluster's history.
  */
-import type { SimCluster, StepCheckFactory, TruthTap } from '../parts.js';
+import type { SimCluster, StepCheckFactory, TruthTap } from '../interfaces.js';
 import type { SimMember } from '../sim-member.js';
 import type { GroundTruth } from './history.js';
-import { WhiteBoxChecker } from './inside/inside.js';
-import { ProtocolChecker } from './inside/manners.js';
+import { ProtocolChecker } from './inside/protocol-checker.js';
+import { WhiteBoxChecker } from './inside/white-box-checker.js';
 
 const whiteBoxCheckers = new WeakMap<readonly SimMember[], WhiteBoxChecker>();
 

@@ -10,11 +10,11 @@ import type { Command, EntryContext } from '../../../src/model/command.js';
 import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
 import { asRevision, asTerm, NO_SESSION, type SessionId } from '../../../src/model/ids.js';
 import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
-import type { ReportViolation } from '../parts.js';
+import type { ReportViolation } from '../interfaces.js';
 import type { AppliedEntry, GroundTruth } from './history.js';
 import type { Entry } from './inside/entries.js';
 import type { Commit } from './inside/suspect-history.js';
-import { ValueHistoryChecker } from './past.js';
+import { ValueHistoryChecker } from './value-history.js';
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 

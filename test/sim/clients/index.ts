@@ -1,9 +1,9 @@
 /** Factories for every kind of client program that can run against a simulated cluster. */
-import type { FleetFactory } from '../parts.js';
-import { createTtlFleet } from './kept/fleet.js';
-import { createOutageFleet } from './kept/outages.js';
+import type { FleetFactory } from '../interfaces.js';
 import { createRawFleet } from './raw/fleet.js';
 import { SdkFleet } from './sdk/index.js';
+import { createTtlFleet } from './ttl/fleet.js';
+import { createOutageFleet } from './ttl/outages.js';
 import { createZooKeeperFleet } from './zookeeper/fleet.js';
 
 export const FLEETS: readonly FleetFactory[] = [

@@ -3,7 +3,7 @@
  * tolerate. Wall clocks jump to arbitrary times, which must affect nothing except the timestamps
  * that the leader puts on changes.
  */
-import type { Nemesis, SimCluster } from '../parts.js';
+import type { Nemesis, SimCluster } from '../interfaces.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom } from '../world.js';
 

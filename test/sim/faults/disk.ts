@@ -8,7 +8,7 @@
  * that can never rejoin under its ID is marked `isOut` and stays down for the rest of the run.
  */
 import { RollcallError } from '../../../src/model/errors.js';
-import type { Nemesis, SimCluster } from '../parts.js';
+import type { Nemesis, SimCluster } from '../interfaces.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom } from '../world.js';
 import { FaultAtlas } from './atlas.js';
@@ -19,8 +19,8 @@ import {
   type Misplace,
   type Misread,
 } from './disk-device.js';
-import { isDiskUnrecoverable } from './disk-end.js';
 import * as rot from './disk-rot.js';
+import { isDiskUnrecoverable } from './unrecoverable-disk.js';
 
 /** The parts of a cluster that the disk nemesis needs. */
 export type DiskCluster = Pick<SimCluster, 'world' | 'members'>;

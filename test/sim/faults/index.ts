@@ -1,6 +1,6 @@
 /** All nemeses (fault injectors) that a seed can enable. */
 import { createClientFaults } from '../clients/net/nemesis.js';
-import type { NemesisFactory } from '../parts.js';
+import type { NemesisFactory } from '../interfaces.js';
 import { createDrift, createWallJumps } from './clocks.js';
 import { createDiskFaults } from './disk.js';
 import { createMemberChanges } from './members.js';

@@ -6,7 +6,7 @@
  */
 import { isRollcallError } from '../../../src/model/errors.js';
 import { MEMBER_ACTIONS, VOTER_TARGETS } from '../../../src/model/membership.js';
-import type { Nemesis, SimCluster } from '../parts.js';
+import type { Nemesis, SimCluster } from '../interfaces.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom } from '../world.js';
 

@@ -3,7 +3,7 @@
  * is active at a time. Each ends with its links healed, and the next may begin immediately.
  */
 import type { MemberId } from '../../../src/model/ids.js';
-import type { Nemesis, SimCluster } from '../parts.js';
+import type { Nemesis, SimCluster } from '../interfaces.js';
 import { type SeededRandom, shuffled } from '../world.js';
 
 /** A directed link. While it is cut, messages from `from` do not reach `to`. */

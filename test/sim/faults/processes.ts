@@ -2,7 +2,7 @@
  * Process faults: kills members, cuts their power, pauses them, restarts them gracefully, or stalls
  * their disks.
  */
-import type { Nemesis, SimCluster } from '../parts.js';
+import type { Nemesis, SimCluster } from '../interfaces.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom, World } from '../world.js';
 

@@ -2,7 +2,7 @@
  * Faults on established peer links: frames stall in transit (clogging), and old frames are
  * replayed.
  */
-import type { Nemesis, SimCluster } from '../parts.js';
+import type { Nemesis, SimCluster } from '../interfaces.js';
 import type { SimMember } from '../sim-member.js';
 import type { SeededRandom } from '../world.js';
 

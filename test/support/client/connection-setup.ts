@@ -10,8 +10,8 @@ import { TreeCalls } from '../../../src/client/core/tree-calls.js';
 import type { ClientLogger } from '../../../src/client/index.js';
 import type { Random } from '../../../src/lib/environment.js';
 import type { RollcallError } from '../../../src/model/errors.js';
+import { FakeCluster } from './fake-cluster.js';
 import { firstChoice, TestTime } from './test-time.js';
-import { FakeCluster } from './twin.js';
 
 export const A = 'a:1';
 export const B = 'b:1';

@@ -16,10 +16,10 @@ import { ChangeType, Consistency, type Instance, InstanceState } from '../../../
 import { isRollcallError } from '../../../src/model/errors.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { connect } from '../client.js';
-import { WAIT_TIMEOUT_MS } from '../patience.js';
-import { createDnsClient } from '../protocols/dns/ask.js';
+import { createDnsClient } from '../protocols/dns/query.js';
 import { callOn } from '../protocols/grpc/harness.js';
-import { EventStream } from '../protocols/http/asking.js';
+import { EventStream } from '../protocols/http/harness.js';
+import { WAIT_TIMEOUT_MS } from '../timeouts.js';
 import { ServiceCache } from './service-cache.js';
 
 /** HOST:PORT of each listener of one member. */

@@ -9,7 +9,7 @@ import {
   get,
   type ReplyFrame,
   ZooKeeperWireClient,
-} from '../protocols/zookeeper/talk.js';
+} from '../protocols/zookeeper/wire-client.js';
 
 const NOTIFICATION_XID = -1;
 const SESSION_TIMEOUT_MS = 40_000;

@@ -20,7 +20,7 @@ import type {
   Transport,
   TransportHandler,
 } from '../../../src/transport/transport.js';
-import { WAIT_TIMEOUT_MS } from '../patience.js';
+import { WAIT_TIMEOUT_MS } from '../timeouts.js';
 
 export const CLUSTER = asClusterId('c'.repeat(32));
 const CLUSTER_EPOCH = initialEpoch(CLUSTER);

@@ -17,8 +17,8 @@ import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js
 import { startMember } from '../../../src/server/main.js';
 import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
 import { FastForwardClock } from '../fast-forward-clock.js';
-import { WAIT_TIMEOUT_MS } from '../patience.js';
 import { freePorts } from '../ports.js';
+import { WAIT_TIMEOUT_MS } from '../timeouts.js';
 import { NOOP_LOGGER } from './grpc/harness.js';
 
 const STEP_MS = 100;

@@ -10,8 +10,8 @@ import type { Core } from '../../../src/server/core.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../../src/server/main.js';
 import type { Member } from '../../../src/server/member.js';
 import type { Delivery } from '../../../src/server/service.js';
-import { WAIT_TIMEOUT_MS } from '../patience.js';
 import { freePorts } from '../ports.js';
+import { WAIT_TIMEOUT_MS } from '../timeouts.js';
 
 const TUNING = { checkpointEntries: 20, checkpointIntervalMs: 100, logRetainedBytes: 0 };
 

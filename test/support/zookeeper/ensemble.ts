@@ -5,8 +5,8 @@
  */
 import { TestCluster } from '../cluster.js';
 import { until } from '../drill.js';
-import { startZooKeeper } from './real.js';
-import { sendFourLetterCommand } from './words.js';
+import { sendFourLetterCommand } from './four-letter.js';
+import { startZooKeeper } from './real-ensemble.js';
 
 /** True if the test programs run against real ZooKeeper instead of Rollcall. */
 const USE_REAL_ZOOKEEPER = process.env.ROLLCALL_TEST_AGAINST === 'zookeeper';

@@ -3,8 +3,8 @@
  * and never retries, pings or reconnects on its own.
  */
 import { connect, type Socket } from 'node:net';
-import { readBody, readEvent, type SessionNamer, type Value } from './answers.js';
-import { encodeRequest, getOpcode, getXid, type ZkRequest } from './asks.js';
+import { encodeRequest, getOpcode, getXid, type ZkRequest } from './requests.js';
+import { readBody, readEvent, type SessionNamer, type Value } from './responses.js';
 import { WireReader, WireWriter } from './wire.js';
 
 export interface Handshake {

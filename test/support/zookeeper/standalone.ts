@@ -13,8 +13,8 @@ import {
 } from '../../../src/model/limits.js';
 import { until } from '../drill.js';
 import { freePorts } from '../ports.js';
+import { sendFourLetterCommand } from './four-letter.js';
 import { classPath, FAST_STARTUP_FLAGS } from './java.js';
-import { sendFourLetterCommand } from './words.js';
 
 const START_TIMEOUT_MS = 60_000;
 const FLAGS = [

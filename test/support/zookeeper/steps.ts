@@ -13,7 +13,7 @@ import { onTestFinished } from 'vitest';
 import { until } from '../drill.js';
 import { Program } from '../languages.js';
 import { connectString, type Ensemble, waitForLeaderPort } from './ensemble.js';
-import { sendFourLetterCommand } from './words.js';
+import { sendFourLetterCommand } from './four-letter.js';
 
 const STEP_RESULT_PATTERN = /^(ok|FAILED) ([^:]+): /;
 

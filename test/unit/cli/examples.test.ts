@@ -4,7 +4,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { validateHelpArgs } from '../../../src/cli/help-line.js';
+import { validateHelpArgs } from '../../../src/cli/help.js';
 import { createProgram } from '../../../src/cli/program.js';
 
 const ROOT = new URL('../../../', import.meta.url);

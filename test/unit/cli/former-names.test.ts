@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { expandLegacyAliases, validateHelpArgs } from '../../../src/cli/help-line.js';
+import { expandLegacyAliases, validateHelpArgs } from '../../../src/cli/help.js';
 import { createProgram } from '../../../src/cli/program.js';
 
 const program = await createProgram([]);

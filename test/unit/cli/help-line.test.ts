@@ -3,7 +3,7 @@
  * valid request shows help.
  */
 import { describe, expect, it } from 'vitest';
-import { normalizeHelpCommand, validateHelpArgs } from '../../../src/cli/help-line.js';
+import { normalizeHelpCommand, validateHelpArgs } from '../../../src/cli/help.js';
 import { createProgram } from '../../../src/cli/program.js';
 
 const program = await createProgram([]);

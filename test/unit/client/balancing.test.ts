@@ -9,7 +9,7 @@ import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-
 import type { DiscoverOptions, HealthEvent, PickHandle } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
-import { collectGarbage } from '../../support/collect.js';
+import { collectGarbage } from '../../support/garbage-collection.js';
 import { instance } from '../../support/instance.js';
 
 function setUp(options: DiscoverOptions, ...instances: readonly Instance[]) {

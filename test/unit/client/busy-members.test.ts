@@ -5,7 +5,7 @@
 import { describe, expect, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';
-import type { FakeCluster } from '../../support/client/twin.js';
+import type { FakeCluster } from '../../support/client/fake-cluster.js';
 
 const C = 'c:1';
 

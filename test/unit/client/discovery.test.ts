@@ -13,7 +13,7 @@ import type * as wire from '../../../src/gen/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asRevision } from '../../../src/model/ids.js';
 import type { InstanceState } from '../../../src/model/instance.js';
-import { suspectNode, timedOutSuspectNode } from '../../support/client/known-setup.js';
+import { suspectNode, timedOutSuspectNode } from '../../support/client/service-cache-setup.js';
 import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
 import { errorWith } from '../../support/errors.js';
 import { instanceNode } from '../../support/instance.js';

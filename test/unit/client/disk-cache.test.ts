@@ -9,6 +9,13 @@ import {
   CacheFileStore,
 } from '../../../src/client/discovery/disk-cache.js';
 import {
+  CACHE_KEY,
+  cachedInstanceList,
+  createCacheDir,
+  createDiskCache,
+  instances,
+} from '../../support/client/disk-cache-setup.js';
+import {
   events,
   formatCache,
   joinIds,
@@ -16,14 +23,7 @@ import {
   setUp,
   snapshot,
   suspectNodes,
-} from '../../support/client/known-setup.js';
-import {
-  CACHE_KEY,
-  cachedInstanceList,
-  createCacheDir,
-  createDiskCache,
-  instances,
-} from '../../support/client/saved-setup.js';
+} from '../../support/client/service-cache-setup.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
 import { until } from '../../support/drill.js';
 

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import type { TreeWatch } from '../../../src/client/core/watch.js';
 import { InstanceNodeWatch } from '../../../src/client/registration/node-watch.js';
 import type { Instance } from '../../../src/model/instance.js';
-import { node, snapshot } from '../../support/client/known-setup.js';
+import { node, snapshot } from '../../support/client/service-cache-setup.js';
 import { mentioning } from '../../support/errors.js';
 
 const OWN_INCARNATION = 5;

@@ -9,7 +9,7 @@ import { type ClusterEpoch, initialEpoch } from '../../../src/model/cluster-epoc
 import { asClusterId } from '../../../src/model/ids.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { A, B, captureError, setUp } from '../../support/client/connection-setup.js';
-import { TestLog } from '../../support/client/known-setup.js';
+import { TestLog } from '../../support/client/service-cache-setup.js';
 
 const OWN_EPOCH = initialEpoch(asClusterId('ours'));
 const OTHER_EPOCH = initialEpoch(asClusterId('other'));

@@ -9,8 +9,8 @@ import { TreeWatch } from '../../../src/client/core/watch.js';
 import { WatchSet } from '../../../src/client/core/watch-set.js';
 import type { WatchEvent } from '../../../src/client/index.js';
 import type * as wire from '../../../src/gen/index.js';
+import { FakeCluster } from '../../support/client/fake-cluster.js';
 import { firstChoice, TestTime } from '../../support/client/test-time.js';
-import { FakeCluster } from '../../support/client/twin.js';
 
 function setUp() {
   const activity = new StreamActivity(0);

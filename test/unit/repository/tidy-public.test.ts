@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { listPublicNames } from '../../support/tidy/public.js';
+import { listPublicNames } from '../../support/tidy/public-exports.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const ENTRIES = [

@@ -15,7 +15,7 @@ import {
   serializeDeliveries,
   setAcl,
   setUpAclFixture,
-} from './closed-nodes.js';
+} from './acl-fixture.js';
 import { rev, type TestClient } from './support.js';
 
 function startWatch(

@@ -14,7 +14,7 @@ import { SessionBinding } from '../../../src/server/clients/connection.js';
 import { ReadAuthorizer } from '../../../src/server/clients/read-authorizer.js';
 import { calls, INITIAL_ROLLOUT, STEP_INTERVAL_MS } from '../../support/rollouts.js';
 import { register, set } from '../../support/state/driver.js';
-import { createEnforcingDriver, ROOT_USER, roleBinding } from '../../support/state/guarded.js';
+import { createEnforcingDriver, ROOT_USER, roleBinding } from '../../support/state/rbac-driver.js';
 
 const HONEST_COUNTS = [0, 1, 3];
 

@@ -7,7 +7,7 @@ import { validateIdentities } from '../../../src/codec/command.js';
 import { IDENTITIES_MAX, TEXT_BYTES_MAX } from '../../../src/model/limits.js';
 import { mentioning } from '../../support/errors.js';
 import { set } from '../../support/state/driver.js';
-import { ANN, connectAs, serializeDeliveries, setUpAclFixture } from './closed-nodes.js';
+import { ANN, connectAs, serializeDeliveries, setUpAclFixture } from './acl-fixture.js';
 
 describe('changing the identities of a connection', () => {
   it('new identities apply from the next request on, not to earlier requests', () => {

@@ -3,7 +3,7 @@
  */
 import { expect, test } from 'vitest';
 import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
-import { ThreeMemberCluster } from './trio.js';
+import { ThreeMemberCluster } from './three-member-cluster.js';
 
 const TRANSFER_TIMEOUT_MS = DEFAULT_TUNING.electionTicksMin * DEFAULT_TUNING.raftTickMs;
 

@@ -13,7 +13,7 @@ import {
   clientActionArbitrary,
   normalizeDeliveries,
   performAction,
-} from './namespace-acts.js';
+} from './namespace-actions.js';
 import { SingleMemberCluster, type TestClient } from './support.js';
 
 const AUDIT_INFO = { actor: 'ann', reason: '' };

@@ -30,9 +30,9 @@ import {
   setQuota,
 } from '../../support/state/driver.js';
 import { makeServiceHealth } from '../../support/summary.js';
-import { createAllowAllAuthorizer } from './open-gate.js';
+import { createAllowAllAuthorizer } from './allow-all-authorizer.js';
 import { rev, SingleMemberCluster, sid } from './support.js';
-import { WatchFixture } from './watch-setting.js';
+import { WatchFixture } from './watch-fixture.js';
 
 const anonymousContext = {
   identities: [],

@@ -9,7 +9,7 @@ import type { ReadRequest } from '../../../src/server/service.js';
 import { WatchHub } from '../../../src/server/watches/watch-hub.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { makeServiceHealth } from '../../support/summary.js';
-import { createAllowAllAuthorizer } from './open-gate.js';
+import { createAllowAllAuthorizer } from './allow-all-authorizer.js';
 import { createStandaloneConnection, rev } from './support.js';
 
 class Fixture {

@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { create } from '../../support/state/driver.js';
-import { ThreeMemberCluster } from './trio.js';
+import { ThreeMemberCluster } from './three-member-cluster.js';
 
 test('the leader responds to a write only after it has sent the commit to the other members', () => {
   const trio = new ThreeMemberCluster();

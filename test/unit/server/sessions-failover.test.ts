@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { SessionId } from '../../../src/model/ids.js';
 import { create } from '../../support/state/driver.js';
 import type { TestClient } from './support.js';
-import { ThreeMemberCluster } from './trio.js';
+import { ThreeMemberCluster } from './three-member-cluster.js';
 
 const TIMEOUT_MS = 2_000;
 

@@ -19,7 +19,7 @@ import {
   ROOT_USER,
   roleBinding,
   setRule,
-} from '../../support/state/guarded.js';
+} from '../../support/state/rbac-driver.js';
 
 /**
  * Creates a member whose service `web` has a traffic split. Each report contains one failure and

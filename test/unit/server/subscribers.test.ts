@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { countSubscribers, listSubscribers } from '../../../src/server/clients/subscribers.js';
-import { WatchFixture } from './watch-setting.js';
+import { WatchFixture } from './watch-fixture.js';
 
 test('counts only clients that watch services as subscribers, each as current, behind or stale', () => {
   const fixture = new WatchFixture();

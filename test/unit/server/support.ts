@@ -27,7 +27,7 @@ import type {
 import { DEFAULT_TUNING, type Tuning } from '../../../src/server/tuning.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { secretHash } from '../../support/state/driver.js';
-import { settleAndApply } from './settled.js';
+import { settleAndApply } from './settle-and-apply.js';
 
 export const SELF = asMemberId('1'.repeat(16));
 export const OTHER = asMemberId('2'.repeat(16));

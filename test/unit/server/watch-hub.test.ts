@@ -3,7 +3,7 @@ import type { Delivery, WatchScope } from '../../../src/server/service.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { create, createDeepTree, remove, set } from '../../support/state/driver.js';
 import { rev } from './support.js';
-import { type EventsDelivery, WatchFixture } from './watch-setting.js';
+import { type EventsDelivery, WatchFixture } from './watch-fixture.js';
 
 describe('a watch', () => {
   it('a watch receives only the events within its scope', () => {

@@ -10,7 +10,7 @@ import type { Delivery } from '../../../src/server/service.js';
 import { propertyRuns } from '../../support/property-runs.js';
 import { bytes, create, remove, set } from '../../support/state/driver.js';
 import { formatDelivery, SingleMemberCluster } from './support.js';
-import { WatchFixture } from './watch-setting.js';
+import { WatchFixture } from './watch-fixture.js';
 
 /**
  * Returns the revisions of the event batches and snapshots that a client received, in delivery

@@ -1,8 +1,12 @@
 /** The majority check (C1) for a follower that has not received its leader's latest configuration. */
 import { describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
+import {
+  CheckerFixture,
+  fakeRaft,
+  singleEntryBatch,
+} from '../../sim/checkers/fixtures/checker-fixture.js';
 import { CommitConfigurations } from '../../sim/checkers/inside/commit-configurations.js';
-import { CheckerFixture, fakeRaft, singleEntryBatch } from '../../sim/checkers/proof/setting.js';
 import { createConfiguration } from '../../support/raft/entries.js';
 
 interface Scenario {

@@ -6,7 +6,7 @@
 import { expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
 import type { Delivery } from '../../../src/server/service.js';
-import { WhiteBoxChecker } from '../../sim/checkers/inside/inside.js';
+import { WhiteBoxChecker } from '../../sim/checkers/inside/white-box-checker.js';
 import { Cluster } from '../../sim/cluster.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';

@@ -8,14 +8,6 @@ import type { LogWrite } from '../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import type { Raft } from '../../../src/raft/raft.js';
 import type { Tree } from '../../../src/state/state-machine.js';
-import type { SessionRecord } from '../../sim/checkers/history.js';
-import { DeadSessionChecker } from '../../sim/checkers/inside/dead-sessions.js';
-import { ConvergenceChecker } from '../../sim/checkers/inside/ends.js';
-import { ElectionChecker } from '../../sim/checkers/inside/leaders.js';
-import type { MemberLog } from '../../sim/checkers/inside/member-log.js';
-import { MonotonicityChecker } from '../../sim/checkers/inside/monotony.js';
-import { PersistBeforeSendChecker } from '../../sim/checkers/inside/promises.js';
-import { StateChecker } from '../../sim/checkers/inside/states.js';
 import {
   A,
   B,
@@ -24,7 +16,15 @@ import {
   hardState,
   recoveredLog,
   singleEntryBatch,
-} from '../../sim/checkers/proof/setting.js';
+} from '../../sim/checkers/fixtures/checker-fixture.js';
+import type { SessionRecord } from '../../sim/checkers/history.js';
+import { ConvergenceChecker } from '../../sim/checkers/inside/convergence.js';
+import { DeadSessionChecker } from '../../sim/checkers/inside/dead-sessions.js';
+import { ElectionChecker } from '../../sim/checkers/inside/leaders.js';
+import type { MemberLog } from '../../sim/checkers/inside/member-log.js';
+import { MonotonicityChecker } from '../../sim/checkers/inside/monotonicity.js';
+import { PersistBeforeSendChecker } from '../../sim/checkers/inside/persist-before-send.js';
+import { StateChecker } from '../../sim/checkers/inside/states.js';
 
 describe('log matching check', () => {
   it('the log matching check accepts logs that agree on their common prefix', () => {

@@ -25,7 +25,7 @@ import {
   setAcl,
   setQuota,
 } from '../../support/state/driver.js';
-import { anyWideScript, type Step } from './scripts.js';
+import { anyWideScript, type Step } from './script-generators.js';
 
 /**
  * In-memory row store for tests. It applies checkpoint slices and returns all rows in key order.

@@ -10,7 +10,7 @@ import { EventHistory } from '../../../src/state/event-history.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { eventWith } from '../../support/event-with.js';
 import { bytes, create, Driver, remove, rev, set } from '../../support/state/driver.js';
-import { anyWideScript } from './scripts.js';
+import { anyWideScript } from './script-generators.js';
 
 const matchAll = () => true;
 const matchPrefix = (prefix: string) => (event: TreeEvent) => event.path.startsWith(prefix);

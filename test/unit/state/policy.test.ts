@@ -27,7 +27,7 @@ import {
   ROOT_USER,
   roleBinding,
   setRule,
-} from '../../support/state/guarded.js';
+} from '../../support/state/rbac-driver.js';
 
 const drain = { kind: 'setOverride', service: 'web', id: 'a', action: 'drain' } as const;
 const override = { ...drain, actor: 'ann', reason: '', until: 0 };

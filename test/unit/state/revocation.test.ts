@@ -10,7 +10,7 @@ import {
   createEnforcingDriver,
   roleBinding,
   setRule,
-} from '../../support/state/guarded.js';
+} from '../../support/state/rbac-driver.js';
 
 describe('a change of access rules', () => {
   /** Registers an instance in its own session, as an identity whose role allows nothing else. */

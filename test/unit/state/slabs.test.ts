@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { bytesInSlab, RowStore, readRowData, type Slab } from '../../../src/state/row-store.js';
-import { FakeRowHolder, ROW_HEADER } from './holder.js';
+import { FakeRowHolder, ROW_HEADER } from './fake-row-holder.js';
 
 class FilledRowHolder extends FakeRowHolder {
   fill = 0;

@@ -21,7 +21,7 @@ import {
   setQuota,
   sid,
 } from '../../support/state/driver.js';
-import { AUDIT_INFO, createEnforcingDriver, setRule } from '../../support/state/guarded.js';
+import { AUDIT_INFO, createEnforcingDriver, setRule } from '../../support/state/rbac-driver.js';
 
 const WEB = '/services/web';
 const A = `${WEB}/a`;

@@ -29,9 +29,9 @@ import {
   PREFACE,
 } from '../../../src/transport/link/frame.js';
 import { encodePayloads } from '../../../src/transport/transport.js';
-import { collectGarbage } from '../../support/collect.js';
 import { forward, heartbeat, memberId } from '../../support/contract/transport.js';
-import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
+import { collectGarbage } from '../../support/garbage-collection.js';
+import { WAIT_TIMEOUT_MS } from '../../support/timeouts.js';
 
 const A = memberId('a');
 const B = memberId('b');

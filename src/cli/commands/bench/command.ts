@@ -27,7 +27,7 @@ import {
   type Percentiles,
   type ResourceUsage,
   sampleResources,
-} from './outcome.js';
+} from './results.js';
 import { DEFAULT_SCENARIO, OPERATIONS, parseScenario, type Scenario } from './scenario.js';
 import type { LoadInterval } from './thread.js';
 import { WorkerPool } from './worker-pool.js';

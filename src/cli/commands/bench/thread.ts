@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parentPort, workerData } from 'node:worker_threads';
 import { isRollcallError } from '../../../model/errors.js';
 import { Fleet, type FleetConfig } from './fleet.js';
-import type { LoadResult } from './outcome.js';
+import type { LoadResult } from './results.js';
 import { type OperationName, pickOperation, scheduleRequests } from './scenario.js';
 
 /** A period of load at a constant rate. */

@@ -240,7 +240,7 @@ function checkVersions({ members, status }: ClusterDiagnostics): Finding[] {
     ? `the members run different builds: ${list}`
     : `new features are waiting for a cluster version upgrade: ${describeVersion(status, members)}`;
   const hint = isMixed
-    ? 'upgrade the remaining members one at a time: see docs/operations/upgrading.md'
+    ? 'upgrade the remaining members one at a time: see docs/operations/clustering.md'
     : 'run `rollcall upgrade` once you no longer need to downgrade';
   return [{ check: 'versions', level: 'warning', who: '', what, hint }];
 }

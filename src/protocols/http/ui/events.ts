@@ -12,7 +12,7 @@ import type { DisplayedAuditEntry } from '../../../model/audit-records.js';
 import { NO_INDEX } from '../../../model/ids.js';
 import { UI_ROWS_MAX } from '../../../model/limits.js';
 import type { EventRow, EventsView } from '../../../model/ui-views.js';
-import { decodeClusterEvent } from '../../../rpc/timeline.js';
+import { decodeClusterEvent } from '../../../rpc/cluster-events.js';
 import type { ViewDataSource } from './data-source.js';
 import { parseCount, type Query, toServiceRoute } from './query.js';
 

@@ -3,8 +3,9 @@
  * defined as narrowly as possible. docs/compatibility/zookeeper.md has a row with the reason for
  * each, under the same name.
  */
-import type { Value } from '../../../support/zookeeper/answers.js';
-import { getOpcode, OPCODES, type ZkRequest } from '../../../support/zookeeper/asks.js';
+
+import { getOpcode, OPCODES, type ZkRequest } from '../../../support/zookeeper/requests.js';
+import type { Value } from '../../../support/zookeeper/responses.js';
 import type { Difference } from './compare.js';
 
 interface AllowedDifference {

@@ -3,7 +3,7 @@
  * random sequences avoid them. Replaying each of them must still produce a difference. The names
  * match the table in docs/compatibility/zookeeper.md.
  */
-import type { ZkRequest } from '../../../support/zookeeper/asks.js';
+import type { ZkRequest } from '../../../support/zookeeper/requests.js';
 import { ALICE } from './draw-access.js';
 import { credentialOf, OPEN_ACL } from './janitor.js';
 import type { Step } from './steps.js';

@@ -3,8 +3,9 @@
  * connection, in order. Zxids are compared only by their order and equality across all received
  * messages, never by their numeric values.
  */
-import type { Value } from '../../../support/zookeeper/answers.js';
-import { getOpcode, OPCODES } from '../../../support/zookeeper/asks.js';
+
+import { getOpcode, OPCODES } from '../../../support/zookeeper/requests.js';
+import type { Value } from '../../../support/zookeeper/responses.js';
 import type { ConnectionLog, Entry, Recording } from './player.js';
 import { ZxidPairs } from './zxid-pairs.js';
 

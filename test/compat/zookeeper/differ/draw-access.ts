@@ -1,7 +1,7 @@
 /** Users and ACLs for the differential test. */
 import { createHash } from 'node:crypto';
 import type { Random } from '../../../../src/lib/environment.js';
-import type { ZkAclEntry, ZkRequest } from '../../../support/zookeeper/asks.js';
+import type { ZkAclEntry, ZkRequest } from '../../../support/zookeeper/requests.js';
 import { credentialOf, OPEN_ACL } from './janitor.js';
 
 function digestAclEntry(user: string, perms: number): ZkAclEntry {

@@ -4,7 +4,7 @@
  * runs against the same server could respond to differently.
  */
 import type { Random } from '../../../../src/lib/environment.js';
-import type { ZkRead, ZkRequest, ZkWrite } from '../../../support/zookeeper/asks.js';
+import type { ZkRead, ZkRequest, ZkWrite } from '../../../support/zookeeper/requests.js';
 import { isRestrictedPath, randomAcl, randomAuthRequest } from './draw-access.js';
 import { OPEN_ACL } from './janitor.js';
 import type { HandshakeVariant, Step } from './steps.js';

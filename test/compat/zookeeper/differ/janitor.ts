@@ -3,9 +3,10 @@
  * nodes exist, and cleans up. It authenticates as all test users, so that almost no ACL keeps it
  * out.
  */
-import type { Fields, Value } from '../../../support/zookeeper/answers.js';
-import type { ZkAclEntry, ZkRequest } from '../../../support/zookeeper/asks.js';
+
 import { RawClient } from '../../../support/zookeeper/raw-client.js';
+import type { ZkAclEntry, ZkRequest } from '../../../support/zookeeper/requests.js';
+import type { Fields, Value } from '../../../support/zookeeper/responses.js';
 
 const USERS = ['alice', 'bob', 'janitor'] as const;
 export const OPEN_ACL: readonly ZkAclEntry[] = [{ perms: 31, scheme: 'world', id: 'anyone' }];

@@ -3,7 +3,7 @@
  * transactions. Some client libraries send null for an empty string. Random sequences rarely
  * contain null, so each case is sent here once.
  */
-import type { ZkAclEntry, ZkRequest, ZkWrite } from '../../../support/zookeeper/asks.js';
+import type { ZkAclEntry, ZkRequest, ZkWrite } from '../../../support/zookeeper/requests.js';
 import { credentialOf, OPEN_ACL } from './janitor.js';
 import type { Step } from './steps.js';
 

@@ -4,14 +4,14 @@
  * end of a session with several ephemeral nodes). Otherwise they stay in arrival order.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Value } from '../../../support/zookeeper/answers.js';
-import { getOpcode, OPCODES, type ZkRequest } from '../../../support/zookeeper/asks.js';
 import {
   type ClientObservation,
   type Handshake,
   type HandshakeResponse,
   RawClient,
 } from '../../../support/zookeeper/raw-client.js';
+import { getOpcode, OPCODES, type ZkRequest } from '../../../support/zookeeper/requests.js';
+import type { Value } from '../../../support/zookeeper/responses.js';
 import { Janitor, OPEN_ACL } from './janitor.js';
 import { type HandshakeVariant, resolvePaths, type Step } from './steps.js';
 

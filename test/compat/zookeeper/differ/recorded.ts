@@ -3,8 +3,11 @@
  * against any server.
  */
 
-import { type CapturedFrame, readCapture } from '../../../support/protocols/zookeeper/jute/said.js';
-import { OPCODES, type ZkRequest } from '../../../support/zookeeper/asks.js';
+import {
+  type CapturedFrame,
+  readCapture,
+} from '../../../support/protocols/zookeeper/jute/captures.js';
+import { OPCODES, type ZkRequest } from '../../../support/zookeeper/requests.js';
 import { WireReader } from '../../../support/zookeeper/wire.js';
 import type { Step } from './steps.js';
 

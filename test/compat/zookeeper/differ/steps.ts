@@ -2,7 +2,7 @@
  * A sequence of steps by several clients, as plain data. The differential test generates such
  * sequences, runs them against two servers, shrinks them and prints them.
  */
-import type { ZkRequest } from '../../../support/zookeeper/asks.js';
+import type { ZkRequest } from '../../../support/zookeeper/requests.js';
 
 /**
  * One step of a sequence. Strings that start with "~" are paths below the sequence's own root node.

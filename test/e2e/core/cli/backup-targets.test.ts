@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { writeBackup } from '../../../../src/backup/backup-file.js';
 import { createSampleState, generateBackupBlocks } from '../../../support/backup.js';
-import { skipIfMissing } from '../../../support/needs.js';
+import { skipIfMissing } from '../../../support/skip-if-missing.js';
 import { SmallDisk, tmpfsMissing } from '../../../support/small-disk.js';
 import { temporaryDirectory } from '../../../support/temporary-directory.js';
 

@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { lstatSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { skipIfMissing } from '../../../support/needs.js';
-import { setUpWrites } from '../../../support/whole-files.js';
+import { setUpWrites } from '../../../support/atomic-write-setup.js';
+import { skipIfMissing } from '../../../support/skip-if-missing.js';
 
 test('an output file that is a pipe is written to and stays a pipe, even through a symlink', async () => {
   const { dir, pathTo, write } = setUpWrites();

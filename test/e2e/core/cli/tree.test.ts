@@ -144,7 +144,7 @@ describe('tree commands: node kinds', () => {
     'deletes the ephemeral node %s and exits with 0 when the CLI is signalled as it prints its first line',
     async (path, args) => {
       const preloadScript = new URL(
-        '../../../support/programs/told-at-first-line.mjs',
+        '../../../support/programs/sigterm-on-first-line.mjs',
         import.meta.url,
       );
       const env = {

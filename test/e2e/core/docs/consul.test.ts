@@ -4,8 +4,8 @@ import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { hasCommand } from '../../../support/languages.js';
-import { skipIfMissing } from '../../../support/needs.js';
-import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
+import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
+import { skipIfMissing } from '../../../support/skip-if-missing.js';
 
 const DOC_URL = new URL('../../../../docs/compatibility/consul.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;

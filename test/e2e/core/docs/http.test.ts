@@ -11,8 +11,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { ROUTES_TEXT } from '../../../../src/protocols/http/routes/table.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { hasCommand } from '../../../support/languages.js';
-import { skipIfMissing } from '../../../support/needs.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
+import { skipIfMissing } from '../../../support/skip-if-missing.js';
 
 const DOC_URL = new URL('../../../../docs/reference/http.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;

@@ -14,7 +14,7 @@ import {
   scaled,
   until,
 } from '../../../support/drill.js';
-import { LiveInstances } from '../../../support/live-roll.js';
+import { LiveInstances } from '../../../support/live-instances.js';
 import { TreeMirror } from '../../../support/tree-mirror.js';
 import { WriteLoad } from '../../../support/write-load.js';
 

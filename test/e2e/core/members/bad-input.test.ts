@@ -11,7 +11,7 @@ import { type Client, connect } from '../../../../src/client/index.js';
 import { encodeFrame } from '../../../../src/transport/link/frame.js';
 import { TestCluster } from '../../../support/cluster.js';
 import { seed, until } from '../../../support/drill.js';
-import { LiveInstances } from '../../../support/live-roll.js';
+import { LiveInstances } from '../../../support/live-instances.js';
 import { logEvents } from '../../../support/process-output.js';
 import { createSeededRandom } from '../../../support/proxy.js';
 import { RawLink } from '../../../support/raw-link.js';

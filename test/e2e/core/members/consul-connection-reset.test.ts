@@ -1,7 +1,7 @@
 /** A request to the Consul adapter from a process that resets its connection at once. */
 import { execFileSync } from 'node:child_process';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
+import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 
 test('a Consul request whose connection is reset before accept has no source address and cannot change instances of other clients', async () => {
   const consul = await ConsulHarness.start();

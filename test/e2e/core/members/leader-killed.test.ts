@@ -14,7 +14,7 @@ import {
   summarizeDurations,
   until,
 } from '../../../support/drill.js';
-import { LiveInstances } from '../../../support/live-roll.js';
+import { LiveInstances } from '../../../support/live-instances.js';
 import { WriteLoad } from '../../../support/write-load.js';
 
 const REGISTERED_CLIENTS = 6;

@@ -8,8 +8,8 @@ import { readCredentials } from '../../../../src/security/tls/credentials.js';
 import { parseMemberIdentities } from '../../../../src/security/tls/uri-identity.js';
 import { r1, setUpCredentials } from '../../../support/credential-files.js';
 import { errorWith } from '../../../support/errors.js';
-import { skipIfMissing } from '../../../support/needs.js';
 import { opensslMissing } from '../../../support/openssl.js';
+import { skipIfMissing } from '../../../support/skip-if-missing.js';
 
 const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'];
 const { certDir, ca, read, getRejectionMessage } = await setUpCredentials();

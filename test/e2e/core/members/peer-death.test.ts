@@ -15,8 +15,8 @@ import {
   type PeerProbeResult,
 } from '../../../../src/transport/link/peer-link.js';
 import { createSocketTransport } from '../../../../src/transport/socket-transport.js';
+import { createBlackholePort } from '../../../support/blackhole-port.js';
 import { CLUSTER, memberId, Recorder, until } from '../../../support/contract/transport.js';
-import { createBlackholePort } from '../../../support/deaf-port.js';
 import { helloFrame } from '../../../support/raw-link.js';
 import { silentLogger } from '../../../support/transport/support.js';
 

@@ -19,7 +19,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { SUGGESTED_COMMANDS } from '../../../../src/cli/demo/screen.js';
 import { MAIN } from '../../../support/cluster.js';
-import { pack } from '../../../support/packed.js';
+import { pack } from '../../../support/npm-pack.js';
 import { freeBasePort, freePorts } from '../../../support/ports.js';
 import { Process } from '../../../support/processes.js';
 

@@ -6,8 +6,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { MIRRORED_FROM } from '../../../../src/catalog/reserved-tags.js';
 import { CONSUL_METADATA_TAG } from '../../../../src/protocols/consul/metadata.js';
-import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
 import { checkStatus, serve } from '../../../support/protocols/consul/checks.js';
+import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 
 /** Long enough for a member to run several rounds of health checks. */
 const SEVERAL_CHECK_ROUNDS_MS = 2_500;

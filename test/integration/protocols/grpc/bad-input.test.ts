@@ -16,7 +16,7 @@ import {
   expectErrorCodes,
   sendCompressed,
   useInvalidRequestSender,
-} from '../../../support/protocols/grpc/thrower.js';
+} from '../../../support/protocols/grpc/invalid-requests.js';
 
 const { Tree, Catalog } = services;
 const thrower = useInvalidRequestSender();

@@ -20,7 +20,7 @@ import {
   readBody,
 } from '../../../../src/protocols/http-common/request-limits.js';
 import { until } from '../../../support/drill.js';
-import { HttpHarness } from '../../../support/protocols/http/asking.js';
+import { HttpHarness } from '../../../support/protocols/http/harness.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { PAGE_NODES_MAX } from '../../../../src/model/limits.js';
 import { connect } from '../../../support/client.js';
 import { until } from '../../../support/drill.js';
-import { HttpHarness } from '../../../support/protocols/http/asking.js';
+import { HttpHarness } from '../../../support/protocols/http/harness.js';
 
 let http: HttpHarness;
 beforeAll(async () => {

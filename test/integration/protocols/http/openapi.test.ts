@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ERROR_CODES } from '../../../../src/model/errors.js';
 import { scaled } from '../../../support/drill.js';
-import { HttpHarness } from '../../../support/protocols/http/asking.js';
+import { HttpHarness } from '../../../support/protocols/http/harness.js';
 
 interface Schema {
   readonly type?: string;

@@ -15,7 +15,7 @@ import {
   set,
   setWatches,
   ZooKeeperWireClient,
-} from '../../../support/protocols/zookeeper/talk.js';
+} from '../../../support/protocols/zookeeper/wire-client.js';
 
 let cluster: TestCluster;
 let healthyClient: ZooKeeperWireClient;

@@ -8,7 +8,7 @@ import {
   get,
   transaction,
   ZooKeeperWireClient,
-} from '../../../support/protocols/zookeeper/talk.js';
+} from '../../../support/protocols/zookeeper/wire-client.js';
 
 it('getChildren returns all 60,000 children, in order with the other pipelined responses', async () => {
   await using cluster = await startTestCluster({ members: 1, zookeeper: true });

@@ -14,7 +14,7 @@ import {
   PING,
   set,
   ZooKeeperWireClient,
-} from '../../../support/protocols/zookeeper/talk.js';
+} from '../../../support/protocols/zookeeper/wire-client.js';
 
 const EPHEMERAL = 1;
 

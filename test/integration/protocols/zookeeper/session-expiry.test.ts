@@ -6,7 +6,11 @@ import {
   EXPIRED_SESSION_RESPONSE,
   existsAfterSync,
 } from '../../../support/protocols/zookeeper/sessions.js';
-import { create, PING, ZooKeeperWireClient } from '../../../support/protocols/zookeeper/talk.js';
+import {
+  create,
+  PING,
+  ZooKeeperWireClient,
+} from '../../../support/protocols/zookeeper/wire-client.js';
 
 const EPHEMERAL = 1;
 

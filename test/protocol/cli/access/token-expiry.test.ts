@@ -13,7 +13,7 @@ import { TOKEN_EXPIRED } from '../../../../src/model/audit-records.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import { connect } from '../../../support/client.js';
 import { mentioning } from '../../../support/errors.js';
-import { HttpHarness } from '../../../support/protocols/http/asking.js';
+import { HttpHarness } from '../../../support/protocols/http/harness.js';
 
 const SECRET = 's'.repeat(43);
 const MINUTE = 60_000;

@@ -14,7 +14,7 @@ import { services } from '../../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../../src/rpc/message-types.js';
 import { connect } from '../../../support/client.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
-import { EventStream, KEEP_ALIVE_MS } from '../../../support/protocols/http/asking.js';
+import { EventStream, KEEP_ALIVE_MS } from '../../../support/protocols/http/harness.js';
 import { redact } from '../../../support/redact.js';
 
 const SECRET = 's'.repeat(43);

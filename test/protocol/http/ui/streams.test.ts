@@ -5,9 +5,9 @@
 import { get, type IncomingMessage } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { UI_REFRESH_INTERVAL_MS } from '../../../../src/model/limits.js';
-import { WAIT_TIMEOUT_MS } from '../../../support/patience.js';
-import { HttpHarness } from '../../../support/protocols/http/asking.js';
+import { HttpHarness } from '../../../support/protocols/http/harness.js';
 import { refreshUntil, useFixedRefreshInterval } from '../../../support/protocols/http/views.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.js';
 
 useFixedRefreshInterval();
 

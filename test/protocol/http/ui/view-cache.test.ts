@@ -8,9 +8,9 @@ import { UI_CACHED_VIEWS_MAX } from '../../../../src/model/limits.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
 import { createApi } from '../../../../src/protocols/http/api.js';
 import { ViewCache, type ViewRequest } from '../../../../src/protocols/http/ui/view-cache.js';
-import { WAIT_TIMEOUT_MS } from '../../../support/patience.js';
-import { HttpHarness } from '../../../support/protocols/http/asking.js';
-import { createFakeMemberContext } from '../../../support/protocols/member.js';
+import { createFakeMemberContext } from '../../../support/protocols/fake-member.js';
+import { HttpHarness } from '../../../support/protocols/http/harness.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.js';
 
 let member: HttpHarness;
 beforeAll(async () => {

@@ -12,8 +12,8 @@ import {
   type NamedServer,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
-import { WAIT_TIMEOUT_MS } from '../../../support/patience.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.js';
 
 const POLICY = 'looks_at_endpoints';
 

@@ -13,8 +13,8 @@ import {
   type NamedServer,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
-import { WAIT_TIMEOUT_MS } from '../../../support/patience.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/timeouts.js';
 
 describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   let cluster: TestCluster;

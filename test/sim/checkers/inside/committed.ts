@@ -5,7 +5,7 @@
  * every leader must have it (I3).
  */
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { ReportViolation } from '../../parts.js';
+import type { ReportViolation } from '../../interfaces.js';
 import type { Entry, EntryRegistry } from './entries.js';
 import type { MemberLog } from './member-log.js';
 

@@ -10,7 +10,7 @@ import type { MemberId } from '../../../../src/model/ids.js';
 import { quorumSize } from '../../../../src/model/membership.js';
 import type { Configuration, ConfiguredMember } from '../../../../src/model/raft-log.js';
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { ReportViolation } from '../../parts.js';
+import type { ReportViolation } from '../../interfaces.js';
 import type { CommittedLog } from './committed.js';
 import type { Entry, EntryRegistry, RecordedConfiguration } from './entries.js';
 

@@ -12,7 +12,7 @@ import type { SessionReport, SessionReportReply } from '../../../../src/model/pe
 import type { LogBatch } from '../../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { ReportViolation } from '../../parts.js';
+import type { ReportViolation } from '../../interfaces.js';
 import { HeartbeatRoundTracker } from './rounds.js';
 
 export interface ObservedMember {

@@ -7,7 +7,7 @@
 import type { SessionInfo } from '../../../../src/model/session.js';
 import type { Tree } from '../../../../src/state/state-machine.js';
 import { RATE_ERROR } from '../../clock.js';
-import type { ReportViolation } from '../../parts.js';
+import type { ReportViolation } from '../../interfaces.js';
 import type { SessionRecord } from '../history.js';
 
 /**

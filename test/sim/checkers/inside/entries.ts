@@ -5,7 +5,7 @@
  */
 import { decodeConfiguration } from '../../../../src/codec/log-batch.js';
 import type { Configuration, LogBatch, LogBatchKind } from '../../../../src/model/raft-log.js';
-import type { ReportViolation } from '../../parts.js';
+import type { ReportViolation } from '../../interfaces.js';
 
 export interface Entry {
   readonly index: number;

@@ -4,7 +4,7 @@
  * every committed entry (I3).
  */
 import type { Raft } from '../../../../src/raft/raft.js';
-import type { ReportViolation } from '../../parts.js';
+import type { ReportViolation } from '../../interfaces.js';
 import type { CommittedLog } from './committed.js';
 import type { MemberLog } from './member-log.js';
 

@@ -11,10 +11,10 @@ import type {
   SnapshotMeta,
 } from '../../../../src/model/raft-log.js';
 import type { RecoveredLog } from '../../../../src/storage/wal.js';
-import type { ReportViolation } from '../../parts.js';
+import type { ReportViolation } from '../../interfaces.js';
+import { DurabilityGuarantee } from './durability-guarantee.js';
 import type { EntryRegistry } from './entries.js';
-import { DurabilityGuarantee } from './promised.js';
-import { LogTerms, toLogTerms } from './terms.js';
+import { LogTerms, toLogTerms } from './log-terms.js';
 
 interface PendingWrite {
   /** Entries from this index on may be gone once the write reaches the disk. */

@@ -5,7 +5,7 @@
  * mistake a clean power loss for corruption.
  */
 import { openWal } from '../../../../src/storage/wal.js';
-import type { ReportViolation, SimCluster } from '../../parts.js';
+import type { ReportViolation, SimCluster } from '../../interfaces.js';
 import type { SimMember } from '../../sim-member.js';
 import type { SeededRandom } from '../../world.js';
 import type { MemberLog } from './member-log.js';

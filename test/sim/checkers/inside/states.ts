@@ -4,7 +4,7 @@
  * links, owners, quotas and recomputed digest.
  */
 import type { Tree } from '../../../../src/state/state-machine.js';
-import type { ReportViolation } from '../../parts.js';
+import type { ReportViolation } from '../../interfaces.js';
 
 type DigestSource = { digestAt(revision: number): string | undefined };
 type CheckedTree = Pick<Tree, 'revision' | 'digest' | 'checkTree'>;

@@ -7,7 +7,7 @@
 import { decodeHostPort, isInstancePath } from '../../../../src/codec/instance.js';
 import type { Tree } from '../../../../src/state/state-machine.js';
 import { RATE_ERROR } from '../../clock.js';
-import type { ReportViolation } from '../../parts.js';
+import type { ReportViolation } from '../../interfaces.js';
 import {
   type Commit,
   type ObservedSuspect,

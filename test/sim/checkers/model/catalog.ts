@@ -14,7 +14,7 @@ import type {
 import { asRevision } from '../../../../src/model/ids.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import type { Outcome, RejectedOutcome } from '../../../../src/model/outcome.js';
-import { type ModelApplyContext, rejection } from './work.js';
+import { type ModelApplyContext, rejection } from './apply-context.js';
 
 const SERVICES_PATH = '/services';
 const NO_DATA = new Uint8Array(0);

@@ -11,19 +11,19 @@ import type { TreeNode } from '../../../../src/model/node.js';
 import type { Outcome } from '../../../../src/model/outcome.js';
 import { parentPath } from '../../../../src/model/path.js';
 import type { AppliedEntry } from '../history.js';
-import * as catalog from './catalog.js';
-import { nodeDifference } from './equal.js';
-import * as nodes from './operations.js';
-import * as sessions from './sessions.js';
-import * as suspects from './suspects.js';
-import { Versions } from './versions.js';
 import {
   type EntryInfo,
   indexEphemeral,
   ModelApplyContext,
   type ModelState,
   rejection,
-} from './work.js';
+} from './apply-context.js';
+import * as catalog from './catalog.js';
+import { nodeDifference } from './equal.js';
+import * as nodes from './operations.js';
+import * as sessions from './sessions.js';
+import * as suspects from './suspects.js';
+import { Versions } from './versions.js';
 
 export interface ModelResult {
   readonly outcome: Outcome;

@@ -28,8 +28,8 @@ import type {
   TransactResult,
 } from '../../../../src/model/outcome.js';
 import { comparePaths, parentPath } from '../../../../src/model/path.js';
+import { ModelApplyContext, rejection } from './apply-context.js';
 import { areBytesEqual } from './equal.js';
-import { ModelApplyContext, rejection } from './work.js';
 
 export function applyOperation(
   body: TransactOperation,

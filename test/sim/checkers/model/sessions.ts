@@ -14,8 +14,8 @@ import { asSessionId } from '../../../../src/model/ids.js';
 import type { Outcome } from '../../../../src/model/outcome.js';
 import { comparePaths } from '../../../../src/model/path.js';
 import type { AppliedEntry } from '../history.js';
+import { type ModelApplyContext, type ModelSession, rejection } from './apply-context.js';
 import * as suspects from './suspects.js';
-import { type ModelApplyContext, type ModelSession, rejection } from './work.js';
 
 const DONE: Outcome = { type: 'done' };
 

@@ -13,7 +13,12 @@ import { SUSPECT_TIMEOUT_MS_MAX } from '../../../../src/model/limits.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import type { Outcome } from '../../../../src/model/outcome.js';
 import { comparePaths, parentPath } from '../../../../src/model/path.js';
-import { type ModelApplyContext, type ModelState, type ModelSuspect, rejection } from './work.js';
+import {
+  type ModelApplyContext,
+  type ModelState,
+  type ModelSuspect,
+  rejection,
+} from './apply-context.js';
 
 const DONE: Outcome = { type: 'done' };
 const decoder = new TextDecoder();

@@ -5,7 +5,7 @@
 import type { EventBatch } from '../../../../src/model/event.js';
 import type { History, WatchRecord } from '../history.js';
 import { isInWatchScope } from '../model/equal.js';
-import { countPrefix } from '../windows.js';
+import { countPrefix } from '../revision-windows.js';
 
 const channelCache = new WeakMap<History, Map<string, Channel>>();
 

@@ -4,6 +4,7 @@ import { atomic } from './atomic.js';
 import { bookmarkable } from './bookmarkable.js';
 import { createFlag } from './create-flag.js';
 import { watchEnds } from './ends.js';
+import { eventualDelivery } from './eventual-delivery.js';
 import { filter } from './filter.js';
 import { futureRevision } from './future-revision.js';
 import { oneOrder } from './one-order.js';
@@ -11,7 +12,6 @@ import { ordered } from './ordered.js';
 import { previousValue } from './previous-value.js';
 import { reliable } from './reliable.js';
 import { resumable } from './resumable.js';
-import { eventualDelivery } from './told-at-last.js';
 import { unique } from './unique.js';
 
 export const WATCH_CHECKERS: readonly Checker[] = [

@@ -3,13 +3,13 @@
  * responses and watch events.
  */
 import type { Violation } from '../history.js';
-import { responsesInOrder } from './answers-in-order.js';
 import type { ZooKeeperLog } from './log.js';
+import { zxidsAreMonotonic } from './monotonic-zxids.js';
+import { notifiedAtMostOnce } from './notification-at-most-once.js';
+import { notifiedBeforeResponse } from './notification-before-response.js';
+import { responsesInOrder } from './responses-in-order.js';
 import type { Rule, RuleContext } from './rules.js';
-import { notifiedBeforeResponse } from './told-first.js';
-import { notifiedAtMostOnce } from './told-once.js';
 import { watchTablesAgree } from './watches-known.js';
-import { zxidsAreMonotonic } from './zxids-rise.js';
 
 const RULES: readonly (readonly [name: string, rule: Rule])[] = [
   ['Z1 answers in order', responsesInOrder],

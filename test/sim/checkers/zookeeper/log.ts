@@ -3,7 +3,7 @@
  * its connections. Like the rest of a history, it is plain data, from which the ZooKeeper-specific
  * rules are checked.
  */
-import type { ZkRequest } from '../../../support/zookeeper/asks.js';
+import type { ZkRequest } from '../../../support/zookeeper/requests.js';
 
 export type LogLine =
   /** The session was accepted on a new connection. */

@@ -3,8 +3,8 @@
  * client's log.
  */
 import type { GroundTruth } from '../history.js';
+import { ExpectedEvents } from './expected-events.js';
 import type { ZooKeeperLog } from './log.js';
-import { ExpectedEvents } from './notices.js';
 
 export interface RuleContext {
   readonly expectedEvents: ExpectedEvents;

@@ -3,9 +3,14 @@
  * watch stores the zxid of the latest response, up to which a correct member has delivered all
  * matching notifications.
  */
-import type { ZkRequest } from '../../../support/zookeeper/asks.js';
+import type { ZkRequest } from '../../../support/zookeeper/requests.js';
+import {
+  type ExpectedEvent,
+  triggersWatch,
+  WATCH_KINDS,
+  type WatchKind,
+} from './expected-events.js';
 import type { LogLine, ZooKeeperLog } from './log.js';
-import { type ExpectedEvent, triggersWatch, WATCH_KINDS, type WatchKind } from './notices.js';
 
 const NO_NODE = -101;
 /**

@@ -2,17 +2,17 @@
  * The simulated network between clients and members: the listeners, the routes in both directions,
  * and the open connections that faults act on. There is one per simulated cluster.
  */
-import type { SimCluster } from '../../parts.js';
+import type { SimCluster } from '../../interfaces.js';
 import type { SimProcess } from '../../process.js';
 import type { Boot, SimMember } from '../../sim-member.js';
 import type { SeededRandom } from '../../world.js';
-import { type Keepalive, SimGrpcListener } from '../sdk/door.js';
+import { type Keepalive, SimGrpcListener } from '../sdk/grpc-listener.js';
 import type { MemberEnd } from '../sdk/member-end.js';
-import { ZooKeeperListener } from '../zookeeper/door.js';
+import { ZooKeeperListener } from '../zookeeper/listener.js';
 import type { SocketEnd } from '../zookeeper/socket-end.js';
-import type { MemberListener, MemberSide } from './door.js';
 import { type ClientEnd, Link } from './link.js';
-import { Route } from './way.js';
+import type { MemberListener, MemberSide } from './listener.js';
+import { Route } from './route.js';
 
 export interface Path {
   readonly out: Route;

@@ -5,9 +5,9 @@
  */
 import type { SimProcess } from '../../process.js';
 import type { World } from '../../world.js';
-import type { MemberListener, MemberSide } from './door.js';
+import type { MemberListener, MemberSide } from './listener.js';
 import { Pipe } from './pipe.js';
-import type { Route } from './way.js';
+import type { Route } from './route.js';
 
 /** Size of a control packet such as settings, ping or close. */
 const SMALL_BYTES = 64;

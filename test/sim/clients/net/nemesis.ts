@@ -2,7 +2,7 @@
  * Nemesis for the client network. Injects routes blocked in one or both directions, high latency,
  * low bandwidth, connection resets, and members that redirect their clients.
  */
-import type { Nemesis, SimCluster } from '../../parts.js';
+import type { Nemesis, SimCluster } from '../../interfaces.js';
 import type { SeededRandom } from '../../world.js';
 import { type ClientNet, clientNetOf, type Path } from './client-net.js';
 

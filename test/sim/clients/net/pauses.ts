@@ -2,7 +2,7 @@
  * Pauses client machines periodically during fault injection, sometimes for longer than their
  * session timeout.
  */
-import type { SimCluster } from '../../parts.js';
+import type { SimCluster } from '../../interfaces.js';
 import type { SeededRandom } from '../../world.js';
 import { clientNetOf } from './client-net.js';
 

@@ -4,7 +4,7 @@
  * the rest queues at the sender, which is notified when a packet is sent.
  */
 import type { World } from '../../world.js';
-import type { Route } from './way.js';
+import type { Route } from './route.js';
 
 /**
  * Flow-control window: the bytes that HTTP/2 and both kernels buffer for a receiver that does not

@@ -1,7 +1,7 @@
 /**
  * Creates the simulator's fleet of raw clients, which call the member's service interface directly.
  */
-import type { Fleet, SimCluster } from '../../parts.js';
+import type { Fleet, SimCluster } from '../../interfaces.js';
 import type { SeededRandom } from '../../world.js';
 import { EPH, LOG, OWN, SERVICES, SHARED, WEB } from './changes.js';
 import { RawClient } from './client.js';

@@ -16,10 +16,10 @@ import { RollcallError } from '../../../../src/model/errors.js';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import type { Caller, ClientNet } from '../net/client-net.js';
 import type { Link } from '../net/link.js';
-import { type CallResult, UnaryCall } from './asked-call.js';
 import { CLOSE_TIMEOUT_MS, ClientStream } from './client-stream.js';
 import type { MemberEnd } from './member-end.js';
 import type { StreamTap } from './tap.js';
+import { type CallResult, UnaryCall } from './unary-call.js';
 
 /** The same keepalive settings as in the grpc-js channel. */
 const KEEPALIVE = { everyMs: 30_000, timeoutMs: 20_000 };

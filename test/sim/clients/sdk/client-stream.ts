@@ -14,11 +14,11 @@ import type { Time } from '../../../../src/lib/environment.js';
 import type { CallStatus } from '../../../../src/protocols/grpc/status.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../../src/rpc/message-types.js';
-import type { ReportViolation } from '../../parts.js';
+import type { ReportViolation } from '../../interfaces.js';
 import type { Link } from '../net/link.js';
-import { CONNECTION_DROPPED } from './asked-call.js';
 import type { MemberEnd } from './member-end.js';
 import type { StreamTap } from './tap.js';
+import { CONNECTION_DROPPED } from './unary-call.js';
 
 /**
  * How long to wait for the member to confirm a half-close before cancelling the stream, as over
@@ -65,7 +65,7 @@ export class ClientStream implements ChannelStream {
         const frame = responseDeserialize(bytes);
         if (history !== '' && frame.clusterEpoch !== '' && frame.clusterEpoch !== history)
           reportViolation(
-            `H2: a stream that expected cluster epoch ${clusterEpoch} is served by ${frame.clusterEpoch}`,
+            `H2: a stream that expected cluster epoch ${history} is served by ${frame.clusterEpoch}`,
           );
         tap.received(frame);
         epochTracker.record(frame.clusterEpoch);

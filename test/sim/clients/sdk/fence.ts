@@ -5,7 +5,7 @@
  * unless that other process was paused (contract S13, I19).
  */
 import type { GrantRecorder } from '../../checkers/recorder.js';
-import type { ReportViolation } from '../../parts.js';
+import type { ReportViolation } from '../../interfaces.js';
 import type { Machine } from './machine.js';
 
 export interface Grant {

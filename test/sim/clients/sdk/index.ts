@@ -3,18 +3,18 @@
  * handlers. Each program's kind, and whether its machine pauses, is chosen at random.
  */
 import { listEras } from '../../checkers/steps.js';
-import type { Fleet, SimCluster, StepCheck } from '../../parts.js';
+import type { Fleet, SimCluster, StepCheck } from '../../interfaces.js';
 import type { SeededRandom } from '../../world.js';
 import { clientNetOf } from '../net/client-net.js';
 import { drawPauses, type Pauses } from '../net/pauses.js';
+import { DiscoveryViewer } from './discovery-viewer.js';
 import { Fence } from './fence.js';
 import { IdUser } from './id-user.js';
 import { LockUser } from './lock-user.js';
 import type { Machine } from './machine.js';
 import { PermitHolders, PermitUser } from './permit-user.js';
 import { SdkProgram, type Workload, type WorkloadFactory } from './program.js';
-import { RegisteringServer } from './roll-server.js';
-import { DiscoveryViewer } from './roll-view.js';
+import { RegisteringServer } from './registering-server.js';
 import { type ResponseCounts, RolloutUser } from './rollout-user.js';
 import { SlowReader } from './slow-reader.js';
 import { SplitAssignments, SplitUser } from './split-user.js';

@@ -11,7 +11,7 @@ import type { Time } from '../../../../src/lib/environment.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import { createProcessTime, drawRate } from '../../clock.js';
-import type { SimCluster } from '../../parts.js';
+import type { SimCluster } from '../../interfaces.js';
 import { SimProcess } from '../../process.js';
 import type { SeededRandom } from '../../world.js';
 import { type Caller, type ClientNet, clientNetOf } from '../net/client-net.js';

@@ -7,9 +7,9 @@ import type { Metadata } from '@grpc/grpc-js';
 import type { CallStatus } from '../../../../src/protocols/grpc/status.js';
 import { getSendBudget } from '../../../../src/protocols/grpc/wire/send-budget.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
-import type { MemberSide } from '../net/door.js';
 import type { Link, LinkEnd } from '../net/link.js';
-import type { SimGrpcListener } from './door.js';
+import type { MemberSide } from '../net/listener.js';
+import type { SimGrpcListener } from './grpc-listener.js';
 import { ServerCall } from './server-call.js';
 
 /** The client-side callbacks of a call. */

@@ -4,7 +4,7 @@
  * session timeout.
  */
 import { isRollcallError } from '../../../../src/client/index.js';
-import type { SimProgram } from '../../parts.js';
+import type { SimProgram } from '../../interfaces.js';
 import { type Pauses, schedulePauses } from '../net/pauses.js';
 import { Machine, type MachineOptions } from './machine.js';
 

@@ -14,8 +14,8 @@ import { RecordedTree } from '../../../support/rig-recorded.js';
 import type { RecordedResult } from '../../checkers/history.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
-import { ProgramSession } from './own-session.js';
 import type { Workload } from './program.js';
+import { ProgramSession } from './program-session.js';
 import { type RecordedWatch, watchImmediately } from './recorded-watch.js';
 
 const DIRECTORIES = ['/sdk/a', '/sdk/b'];

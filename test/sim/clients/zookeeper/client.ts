@@ -3,7 +3,7 @@
  * pings when idle, fails over when a member stops responding, and re-registers its watches there.
  * Requests pending on a lost connection have an unknown outcome and are never retried.
  */
-import { encodeRequest, getXid, type ZkRequest } from '../../../support/zookeeper/asks.js';
+import { encodeRequest, getXid, type ZkRequest } from '../../../support/zookeeper/requests.js';
 import type { WireReader } from '../../../support/zookeeper/wire.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
 import type { LogLine, ZooKeeperLog } from '../../checkers/zookeeper/log.js';

@@ -3,13 +3,16 @@
  * programs.
  */
 import { type Era, listEras } from '../../checkers/steps.js';
-import { DELIVERY_DEADLINE_MS, getRevisionAppliedBy } from '../../checkers/watches/told-at-last.js';
+import {
+  DELIVERY_DEADLINE_MS,
+  getRevisionAppliedBy,
+} from '../../checkers/watches/eventual-delivery.js';
 import { checkZooKeeperRules } from '../../checkers/zookeeper/index.js';
 import { createRuleContext } from '../../checkers/zookeeper/rules.js';
-import type { Fleet, SimCluster } from '../../parts.js';
+import type { Fleet, SimCluster } from '../../interfaces.js';
 import { clientNetOf } from '../net/client-net.js';
-import { DIRECTORIES } from './mix.js';
 import { ZooKeeperProgram } from './program.js';
+import { DIRECTORIES } from './request-mix.js';
 
 export function createZooKeeperFleet(cluster: SimCluster): Fleet {
   clientNetOf(cluster);

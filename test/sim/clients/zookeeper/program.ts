@@ -5,18 +5,18 @@
 
 import { asSessionId } from '../../../../src/model/ids.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT } from '../../../../src/model/limits.js';
-import type { ZkRequest } from '../../../support/zookeeper/asks.js';
+import type { ZkRequest } from '../../../support/zookeeper/requests.js';
 import type { RecordedResult } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { ZooKeeperLog } from '../../checkers/zookeeper/log.js';
 import { drawRate } from '../../clock.js';
-import type { SimCluster, SimProgram } from '../../parts.js';
+import type { SimCluster, SimProgram } from '../../interfaces.js';
 import { SimProcess } from '../../process.js';
 import type { SeededRandom } from '../../world.js';
 import { clientNetOf } from '../net/client-net.js';
 import { drawPauses, type Pauses, schedulePauses } from '../net/pauses.js';
 import { ZooKeeperClient } from './client.js';
-import { RequestMix } from './mix.js';
+import { RequestMix } from './request-mix.js';
 import { toRecordedRequest, toRecordedResult } from './translation.js';
 
 const PENDING_MAX = 6;

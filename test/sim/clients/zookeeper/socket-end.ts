@@ -7,8 +7,8 @@ import type {
   ZooKeeperConnection,
   ZooKeeperTransport,
 } from '../../../../src/protocols/zookeeper/connection.js';
-import type { MemberListener, MemberSide } from '../net/door.js';
 import type { Link, LinkEnd } from '../net/link.js';
+import type { MemberListener, MemberSide } from '../net/listener.js';
 
 /**
  * High-water mark of Node.js sockets. A writer that exceeds it is notified when the buffer has

@@ -14,7 +14,7 @@ import {
   OPCODES,
   type ZkRequest,
   type ZkWrite,
-} from '../../../support/zookeeper/asks.js';
+} from '../../../support/zookeeper/requests.js';
 import type { WireReader } from '../../../support/zookeeper/wire.js';
 import type { RecordedRequest, RecordedResult } from '../../checkers/history.js';
 import type { ZooKeeperResponse } from './client.js';

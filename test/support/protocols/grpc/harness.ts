@@ -12,7 +12,7 @@ import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import { type RunningMember, startMember } from '../../../../src/server/main.js';
 import type { ProtocolServerFactory } from '../../../../src/server/protocol.js';
 import { FastForwardClock } from '../../fast-forward-clock.js';
-import { WAIT_TIMEOUT_MS } from '../../patience.js';
+import { WAIT_TIMEOUT_MS } from '../../timeouts.js';
 
 const STEP_MS = 50;
 

@@ -13,7 +13,7 @@ import {
   set,
   transaction,
   type ZooKeeperWireClient,
-} from '../zookeeper/talk.js';
+} from '../zookeeper/wire-client.js';
 
 const EPHEMERAL = 1;
 

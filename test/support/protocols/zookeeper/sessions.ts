@@ -1,5 +1,5 @@
 /** Helpers for the tests of ZooKeeper sessions. */
-import { exists, ZooKeeperWireClient } from './talk.js';
+import { exists, ZooKeeperWireClient } from './wire-client.js';
 
 /** The connect response for a session that has expired. */
 export const EXPIRED_SESSION_RESPONSE = { timeoutMs: 0, session: 0, password: new Uint8Array(16) };

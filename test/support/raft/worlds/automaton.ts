@@ -5,7 +5,7 @@
  * is represented by the input that delivers it.
  */
 import { Effects, type Input, type ServedRead, type WorldMember } from './member.js';
-import { fingerprint } from './opened.js';
+import { fingerprint } from './raft-introspection.js';
 import { createMemberView, type MemberView } from './view.js';
 
 export interface Transition {

@@ -15,7 +15,7 @@ import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import { lastIndexOfBatch } from '../../../../src/raft/log.js';
 import { Raft, type RaftOptions, type SnapshotInstallRequest } from '../../../../src/raft/raft.js';
 import { applyWrite, toEntryBatch, trimThroughIndex } from '../entries.js';
-import { deepClone, fingerprint, getPrivateState } from './opened.js';
+import { deepClone, fingerprint, getPrivateState } from './raft-introspection.js';
 import { toEntryIds } from './view.js';
 
 export interface WorldDisk {

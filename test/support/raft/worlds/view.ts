@@ -8,7 +8,7 @@ import type { Configuration, LogBatch } from '../../../../src/model/raft-log.js'
 import type { Role } from '../../../../src/raft/raft.js';
 import { toPlainEntries } from '../entries.js';
 import type { WorldMember } from './member.js';
-import { getPrivateState } from './opened.js';
+import { getPrivateState } from './raft-introspection.js';
 
 export interface MemberView {
   readonly self: MemberId;

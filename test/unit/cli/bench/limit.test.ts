@@ -13,7 +13,7 @@ import {
   mergeResults,
   type ResourceSample,
   type ResourceUsage,
-} from '../../../../src/cli/commands/bench/outcome.js';
+} from '../../../../src/cli/commands/bench/results.js';
 
 const member = { name: 'r1', role: 'leader', cores: 0.3, disk: 0.1, residentBytes: 1 };
 const makeCost = (followerOverrides: object, machine = 0.5): ResourceUsage => ({

@@ -8,8 +8,8 @@ import { DNS_WAITING_MAX } from '../../../../src/model/limits.js';
 import { DnsHandler } from '../../../../src/protocols/dns/handler.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
 import type { Delivery, Sink } from '../../../../src/server/service.js';
-import { buildQuery } from '../../../support/protocols/dns/ask.js';
-import { createFakeMemberContext } from '../../../support/protocols/member.js';
+import { buildQuery } from '../../../support/protocols/dns/query.js';
+import { createFakeMemberContext } from '../../../support/protocols/fake-member.js';
 import {
   advanceUntilSettled,
   useVirtualTimers,

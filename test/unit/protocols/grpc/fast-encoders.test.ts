@@ -24,7 +24,7 @@ import {
 import { codec } from '../../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../../src/rpc/message-types.js';
 import { MessageWriter } from '../../../../src/rpc/message-writer.js';
-import { decodeWithDefaults } from './full.js';
+import { decodeWithDefaults } from './decode-with-defaults.js';
 
 const uint53Arbitrary = fc.oneof(
   fc.nat(300),

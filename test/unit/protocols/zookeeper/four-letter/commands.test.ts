@@ -12,7 +12,7 @@ import {
 import type { FourLetterStats } from '../../../../../src/protocols/zookeeper/four-letter/stats.js';
 
 const RECORDED_RESPONSES = new Map(
-  readFileSync(new URL('./said.txt', import.meta.url), 'utf8')
+  readFileSync(new URL('./captures.txt', import.meta.url), 'utf8')
     .split(/^=== /m)
     .slice(1)
     .map((section) => [section.slice(0, section.indexOf('\n')), section] as const)

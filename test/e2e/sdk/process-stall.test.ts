@@ -1,0 +1,24 @@
+/**
+ * Tests that a client process that stalls does not consider its member dead when it resumes. The
+ * process blocks during a keepalive ping, for longer than a member normally takes to respond.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/index.js';
+import { TestCluster } from '../../support/cluster.js';
+import { stallAtPing } from '../../support/stall-at-ping.js';
+
+test('a client keeps its connection and session after its own process stalls during a keepalive ping', async () => {
+  const cluster = await TestCluster.start({ members: 1 });
+  const warnings: string[] = [];
+  const ignore = () => undefined;
+  const warn = (_: object, text: string) => void warnings.push(text);
+  const logger = { debug: ignore, info: ignore, warn, error: warn };
+  const client = connect(cluster.endpoints, { logger });
+  onTestFinished(() => client.close());
+  const session = await client.session({ timeoutMs: 30_000 });
+  await stallAtPing(cluster.endpoints[0]!, 8_000);
+  await sleep(1_000);
+  expect(warnings).toEqual([]);
+  expect(session.state).toBe('CONNECTED');
+});

@@ -1,0 +1,144 @@
+/**
+ * Services whose instances are cut off from the cluster together, so that suspects are listed, held
+ * and ended (M1 to M5). Each program is one service. Faults alone hardly ever cause this: every new
+ * leader restarts the session timers.
+ */
+import { createFaultHandler } from '../../../../src/api/fault-isolation.js';
+import { withLocalClient } from '../../../../src/api/local-client.js';
+import { SUSPECT_TIMEOUT_FIELD } from '../../../../src/codec/balancing-fields.js';
+import { encodeSettings } from '../../../../src/codec/settings.js';
+import { isRollcallError } from '../../../../src/model/errors.js';
+import { createProcessTime } from '../../clock.js';
+import type { Fleet, SimCluster, SimProgram } from '../../interfaces.js';
+import type { Boot, SimMember } from '../../sim-member.js';
+import type { SeededRandom } from '../../world.js';
+import { THROWING_LOGGER } from '../net/listener.js';
+import { INTERNAL_CALLER, type MemberCall, TtlServer, type TtlServerOptions } from './server.js';
+
+const TTL_MS = 2_000;
+/** The faults last 6 s, and a stable leader follows for as long. */
+const STABLE_FROM_MS = 6_500;
+/**
+ * Duration of an outage: long enough for every instance to time out and for the leader to evaluate
+ * that.
+ */
+const OUTAGE_MS = TTL_MS + 1_100;
+/** Instances start, and so send heartbeats and return, up to this far apart. */
+const STAGGER_MS = 500;
+const SETTINGS_RETRY_MS = 400;
+
+/** Calls a random member from within its process, as its own prober does. */
+type CallMember = (random: SeededRandom, call: MemberCall) => void;
+
+export function createOutageFleet(cluster: SimCluster): Fleet {
+  const { world } = cluster;
+  const boots = new Map<SimMember, Boot>();
+  const trackBoots = (sim: SimMember): void => sim.onServing((boot) => void boots.set(sim, boot));
+  cluster.members.forEach(trackBoots);
+  cluster.onReplaced(() => cluster.members.forEach(trackBoots));
+  cluster.onAdded(trackBoots);
+  const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
+  const callMember: CallMember = (random, call) => {
+    const boot = boots.get(random.pick(cluster.members));
+    boot?.process.run(() => {
+      const deps = createProcessTime(boot.process, clock);
+      call(
+        { service: boot.member, deps, onFault: createFaultHandler(THROWING_LOGGER) },
+        boot,
+      ).catch((error) => {
+        if (!isRollcallError(error)) throw error;
+      });
+    });
+  };
+  let services = 0;
+  return {
+    name: 'outages',
+    paths: [],
+    checks: [],
+    create: (name, random) => new Service({ cluster, name, random, callMember }, services++),
+  };
+}
+
+interface ServiceDeps {
+  readonly cluster: SimCluster;
+  readonly name: string;
+  readonly random: SeededRandom;
+  readonly callMember: CallMember;
+}
+
+class Service implements SimProgram {
+  readonly name: string;
+  readonly isGone = false;
+  readonly #deps: ServiceDeps;
+  /**
+   * True if the service's outage begins after fault injection ends. Otherwise its suspects are
+   * meant to expire under a new leader.
+   */
+  readonly #isOutageAfterFaults: boolean;
+  readonly #servers: readonly TtlServer[];
+
+  constructor(deps: ServiceDeps, index: number) {
+    const { cluster, name, random, callMember } = deps;
+    this.name = name;
+    this.#deps = deps;
+    const size = random.pick([2, 2, 3, 3, 3, 4]);
+    const cutOffCount = random.pick([size, size, size, size - 1]);
+    const isProbed = random.below(4) === 0;
+    this.#isOutageAfterFaults = !isProbed && random.below(3) > 0;
+    const afterMs = this.#isOutageAfterFaults
+      ? STABLE_FROM_MS + random.below(500)
+      : 1_000 + random.below(5_000);
+    const fromMs = cluster.world.nowMs() + afterMs;
+    const returningCount = random.pick([0, 0, 1, size - 1, size]);
+    this.#servers = Array.from({ length: size }, (_, i) => {
+      const untilMs = i < returningCount ? fromMs + OUTAGE_MS : Number.POSITIVE_INFINITY;
+      const isCutOff = () =>
+        i < cutOffCount && cluster.world.nowMs() >= fromMs && cluster.world.nowMs() < untilMs;
+      const options: TtlServerOptions = {
+        service: name,
+        address: `10.1.${index}.${i + 1}`,
+        ttlMs: TTL_MS,
+        isSteady: true,
+        isCutOff,
+        ...(isProbed && { probe: (call: MemberCall) => callMember(random, call) }),
+      };
+      return new TtlServer(cluster, `${name}-${i}`, random, options);
+    });
+  }
+
+  start(): void {
+    const { cluster, random } = this.#deps;
+    for (const server of this.#servers)
+      cluster.world.schedule(random.below(STAGGER_MS), () => server.start());
+    this.#configure();
+  }
+
+  die(): void {
+    for (const server of this.#servers) server.die();
+  }
+
+  drain(): void {}
+
+  problems(): readonly string[] {
+    return [];
+  }
+
+  /** Writes the service's settings, and retries until a member confirms them. */
+  #configure(): void {
+    const { cluster, random, callMember } = this.#deps;
+    const minimumHealthy = random.pick([0, 0, 0, 60]);
+    const fields = {
+      [SUSPECT_TIMEOUT_FIELD]: `${random.pick(this.#isOutageAfterFaults ? [1_000, 300_000, 300_000] : [4_000, 6_000])}`,
+    };
+    const data = encodeSettings({ policy: '', minimumHealthy, fields });
+    const settings = { service: this.name, data, version: -1, actor: '', reason: '' };
+    const stop = cluster.world.every(SETTINGS_RETRY_MS, () =>
+      callMember(random, async (context) => {
+        await withLocalClient(context, INTERNAL_CALLER, (client) =>
+          client.write({ kind: 'setSettings', ...settings }, 0),
+        );
+        stop();
+      }),
+    );
+  }
+}

@@ -1,0 +1,200 @@
+/**
+ * A simulated server with a TTL registration. It calls `Catalog.RegisterTtl` over a new connection
+ * each time, as a script would.
+ */
+import type { CallContext } from '../../../../src/api/fault-isolation.js';
+import { TtlRegistrations } from '../../../../src/api/ttl-registration.js';
+import { instancePath } from '../../../../src/codec/instance.js';
+import type { Time } from '../../../../src/lib/environment.js';
+import { formatEpochToken } from '../../../../src/model/cluster-epoch.js';
+import { isRollcallError } from '../../../../src/model/errors.js';
+import { services } from '../../../../src/rpc/definitions.js';
+import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
+import { createProcessTime } from '../../clock.js';
+import type { SimCluster, SimProgram } from '../../interfaces.js';
+import { SimProcess } from '../../process.js';
+import type { Boot } from '../../sim-member.js';
+import type { SeededRandom } from '../../world.js';
+import { type Caller, type ClientNet, clientNetOf } from '../net/client-net.js';
+import { SimChannel } from '../sdk/channel.js';
+import type { StreamTap } from '../sdk/tap.js';
+
+export const SERVICE = 'kept';
+const TIMEOUT_MS = 1_000;
+const { Catalog } = services;
+
+/** Caller identity for calls that a member makes on its own behalf. */
+export const INTERNAL_CALLER = {
+  principal: { identities: ['ip:10.0.0.7'] },
+  address: '10.0.0.7',
+  timeoutMs: TIMEOUT_MS,
+};
+
+export type MemberCall = (context: CallContext, boot: Boot) => Promise<void>;
+
+export interface TtlServerOptions {
+  readonly service: string;
+  readonly address: string;
+  readonly ttlMs: number;
+  /** If true, the server never changes its port and never deregisters. */
+  readonly isSteady: boolean;
+  isCutOff(): boolean;
+  /** While it is cut off, a member renews its session and reports that its probes time out. */
+  probe?(call: MemberCall): void;
+}
+
+export class TtlServer implements SimProgram {
+  readonly name: string;
+  readonly #options: TtlServerOptions;
+  readonly #cluster: SimCluster;
+  readonly #random: SeededRandom;
+  readonly #net: ClientNet;
+  readonly #process: SimProcess;
+  readonly #time: Time;
+  readonly #caller: Caller;
+  readonly #recorder: ClientRecorder;
+  readonly #sessions = new Map<number, SessionRecorder>();
+  /** Cluster epoch of the most recent response. */
+  #clusterEpoch: string | undefined;
+  #port = 80;
+  /**
+   * True while a deregistration is unconfirmed. The request may still reach a member and end a
+   * session that the server has opened since.
+   */
+  #isDeregistering = false;
+  isGone = false;
+
+  constructor(cluster: SimCluster, name: string, random: SeededRandom, options: TtlServerOptions) {
+    const { world } = cluster;
+    this.name = name;
+    this.#options = options;
+    this.#cluster = cluster;
+    this.#random = random;
+    this.#net = clientNetOf(cluster);
+    this.#process = new SimProcess(world);
+    const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
+    this.#time = createProcessTime(this.#process, clock);
+    this.#caller = { name, process: this.#process, peer: `10.0.0.${random.below(200) + 1}:9999` };
+    this.#recorder = cluster.recorder.client(name, () => this.#clusterEpoch);
+  }
+
+  start(): void {
+    const tick = (): void => void (this.#options.isCutOff() ? this.#probe() : this.#tick());
+    this.#process.run(tick);
+    this.#process.every(this.#options.ttlMs / 3, tick);
+  }
+
+  die(): void {
+    this.isGone = true;
+    this.#process.kill();
+    this.#recorder.died();
+    for (const session of this.#sessions.values()) session.died();
+    this.#net.forget(this.#caller);
+  }
+
+  drain(): void {}
+
+  problems(): readonly string[] {
+    return [];
+  }
+
+  /**
+   * Sends a heartbeat. Occasionally changes the port first, or deregisters until the next
+   * heartbeat.
+   */
+  async #tick(): Promise<void> {
+    const draw = this.#options.isSteady ? undefined : this.#random.below(20);
+    if (draw === 0) this.#port++;
+    const channelOptions = {
+      net: this.#net,
+      caller: this.#caller,
+      time: this.#time,
+      tap: noStream,
+    };
+    const channel = new SimChannel(this.#random.pick(this.#net.endpoints), channelOptions);
+    try {
+      await (draw === 1 ? this.#deregister(channel) : this.#renew(channel));
+    } catch (error) {
+      if (!isRollcallError(error)) throw error;
+      this.#cluster.world.note(`${this.name} ${error.code}`);
+    } finally {
+      channel.close();
+    }
+  }
+
+  async #renew(channel: SimChannel): Promise<void> {
+    const { world } = this.#cluster;
+    const sentMs = world.nowMs();
+    const endpoint = { address: this.#options.address, port: this.#port, takeover: true };
+    const request = {
+      service: this.#options.service,
+      id: this.name,
+      ...endpoint,
+      ttlMs: this.#options.ttlMs,
+    };
+    const { instance } = await channel.callUnary(Catalog.RegisterTtl, request, {
+      timeoutMs: TIMEOUT_MS,
+    });
+    world.count('kept registrations heard');
+    this.#recordHeartbeat(
+      instance!.incarnation,
+      sentMs,
+      channel.history && formatEpochToken(channel.history),
+    );
+  }
+
+  #probe(): void {
+    const { service, ttlMs, probe } = this.#options;
+    const { history, world } = this.#cluster;
+    const sentMs = world.nowMs();
+    const path = instancePath(service, this.name);
+    probe?.(async (context, { member }) => {
+      // A member probes only registered instances. Otherwise it would renew an unrecorded session.
+      if (member.core.tree.get(path) === undefined) return;
+      const instanceRef = { service, id: this.name };
+      await new TtlRegistrations(context).reportTimeout(instanceRef, INTERNAL_CALLER, ttlMs);
+      const node = member.core.tree.get(path);
+      if (node !== undefined) this.#recordHeartbeat(node.stat.incarnation, sentMs, history);
+    });
+  }
+
+  async #deregister(channel: SimChannel): Promise<void> {
+    for (const session of this.#sessions.values()) session.recordCloseRequest();
+    this.#isDeregistering = true;
+    await channel.callUnary(
+      Catalog.DeregisterTtl,
+      { service: this.#options.service, id: this.name },
+      { timeoutMs: TIMEOUT_MS },
+    );
+    this.#isDeregistering = false;
+  }
+
+  /**
+   * Records an acknowledged heartbeat. Looks up the owning session in the members' state, and does
+   * nothing if it has already ended.
+   */
+  #recordHeartbeat(incarnation: number, sentMs: number, clusterEpoch: string | undefined): void {
+    // Session IDs start over in a new cluster epoch.
+    if (clusterEpoch !== this.#clusterEpoch) this.#sessions.clear();
+    this.#clusterEpoch = clusterEpoch;
+    const path = instancePath(this.#options.service, this.name);
+    const nodes = this.#cluster.members.flatMap(({ member }) => member?.core.tree.get(path) ?? []);
+    const session = nodes.find(({ stat }) => stat.incarnation === incarnation)?.stat.owner;
+    if (session === undefined) return;
+    const existing = this.#sessions.get(session);
+    if (existing !== undefined) return existing.touched(sentMs);
+    const sessionParams = {
+      session,
+      timeoutMs: this.#options.ttlMs,
+      graceMs: 0,
+      history: this.#clusterEpoch,
+    };
+    const record = this.#recorder.session(sessionParams, sentMs);
+    if (this.#isDeregistering) record.recordCloseRequest();
+    this.#sessions.set(session, record);
+  }
+}
+
+function noStream(): StreamTap {
+  throw new Error('a server with a TTL registration never opens a stream');
+}

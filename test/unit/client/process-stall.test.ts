@@ -1,0 +1,33 @@
+/**
+ * Tests what a view reports when it is read right after a process stall, before any timer has fired
+ * (contract 8).
+ */
+import { expect, test } from 'vitest';
+import { NOOP_LOGGER } from '../../../src/client/core/log.js';
+import { CONFIRMATION_MS_MAX, StreamActivity } from '../../../src/client/core/session-stream.js';
+import { TreeWatch } from '../../../src/client/core/watch.js';
+import { WatchSet } from '../../../src/client/core/watch-set.js';
+import { ServiceCache } from '../../../src/client/discovery/service-cache.js';
+import { nodes, snapshot } from '../../support/client/service-cache-setup.js';
+import { firstChoice, TestTime } from '../../support/client/test-time.js';
+
+test('a view that was not confirmed for too long reads as STALE immediately after a process stall', () => {
+  const time = new TestTime();
+  const ignore = () => undefined;
+  const deps = { random: firstChoice, seen: { revision: 0, history: '' }, onChanged: ignore };
+  const activity = new StreamActivity(time.nowMs());
+  const watches = new WatchSet({ ...deps, time, activity });
+  const watch = (path: string) => new TreeWatch(watches, path, { scope: 'subtree' });
+  const cacheDeps = { time, log: NOOP_LOGGER, watch, read: () => new Promise<never>(ignore) };
+  const listener = { onSettings: ignore, onInstances: ignore, onEnd: ignore };
+  const serviceCache = new ServiceCache(cacheDeps, { service: 's' }, listener);
+  let lastId = 0;
+  const [startMessage] = watches.takeMessages(() => ++lastId);
+  watches.receive(startMessage!.id, snapshot(5, nodes('ab')));
+  watches.onResponse(startMessage!.id + 1, false);
+  watches.confirm(5);
+  expect([serviceCache.state, serviceCache.ageMs]).toEqual(['LIVE', 0]);
+  void time.stall(CONFIRMATION_MS_MAX);
+  expect([serviceCache.ageMs, serviceCache.state]).toEqual([CONFIRMATION_MS_MAX, 'STALE']);
+  expect(serviceCache.instances).toHaveLength(2);
+});

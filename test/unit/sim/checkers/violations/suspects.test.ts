@@ -1,0 +1,210 @@
+/**
+ * Tests that the checker of the suspect guarantees M1 to M5 reports each violation, and accepts the
+ * same history when the leader acts in time. The tests act as the leader on a real state machine.
+ */
+import { describe, expect, it } from 'vitest';
+import type {
+  CommandBody,
+  ExpireSession,
+  UpdateSuspect,
+} from '../../../../../src/model/command.js';
+import { asTerm } from '../../../../../src/model/ids.js';
+import { CheckerFixture } from '../../../../sim/checkers/fixtures/checker-fixture.js';
+import { SuspectChecker } from '../../../../sim/checkers/inside/suspects.js';
+import {
+  bytes,
+  Driver,
+  type EnvelopeOptions,
+  openBody,
+  register,
+} from '../../../../support/state/driver.js';
+
+const TIMEOUT_MS = 2_000;
+const ALL_IDS = ['a', 'b', 'c'];
+
+class Cluster {
+  readonly driver = new Driver();
+  readonly #fixture = new CheckerFixture();
+  readonly checker = new SuspectChecker(this.driver.tree, this.#fixture.problem, () => {});
+  #nowMs = 0;
+
+  constructor(ids = ALL_IDS, settings: object = {}) {
+    const data = bytes(JSON.stringify(settings));
+    this.#apply({ kind: 'setSettings', service: 'web', data, version: -1, actor: '', reason: '' });
+    this.register(...ids).wait(TIMEOUT_MS);
+  }
+
+  wait(ms: number): this {
+    this.#nowMs += ms;
+    return this;
+  }
+
+  register(...ids: string[]): this {
+    for (const id of ids) {
+      this.#apply(openBody({ timeoutMs: TIMEOUT_MS, graceMs: 1_000 }));
+      const sender = { session: this.driver.tree.revision, epoch: 1 };
+      this.#apply(register('web', id, { address: id }), sender);
+    }
+    return this;
+  }
+
+  expire(
+    ids: string[],
+    suspects: ExpireSession['suspects'],
+    cause: ExpireSession['cause'] = 'expiry',
+  ) {
+    const { tree, term } = this.driver;
+    for (const id of ids) {
+      const entryFields = {
+        session: tree.get(`/services/web/${id}`)!.stat.owner,
+        epoch: 1,
+        term: asTerm(term),
+      };
+      if (cause === 'grace') this.#apply({ kind: 'detachSession', ...entryFields });
+      this.#apply({
+        kind: 'expireSession',
+        ...entryFields,
+        lastRevision: tree.revision,
+        cause,
+        suspects,
+      });
+    }
+    return this;
+  }
+
+  update(action: UpdateSuspect['action']): this {
+    for (const { path, row } of this.driver.tree.members.suspects('/services/web'))
+      this.#apply({ kind: 'updateSuspect', path, revision: row.revision, action });
+    return this;
+  }
+
+  elect(): this {
+    this.driver.term++;
+    this.#apply({ kind: 'skip' });
+    return this;
+  }
+
+  endEmptyPlaceholders(): this {
+    for (const { session, epoch, lastRevision, paths } of [
+      ...this.driver.tree.placeholderSessions(),
+    ]) {
+      const entryFields = { session, epoch, lastRevision, term: asTerm(this.driver.term) };
+      if (paths.length === 0)
+        this.#apply({ kind: 'expireSession', ...entryFields, cause: 'expiry', suspects: 'none' });
+    }
+    return this;
+  }
+
+  violations(faultFreeFromMs = 0): string {
+    this.checker.final({ fromMs: faultFreeFromMs, untilMs: this.#nowMs });
+    return this.#fixture.violationText;
+  }
+
+  #apply(body: CommandBody, sender?: EnvelopeOptions): void {
+    const { events } = this.driver.apply(body, sender);
+    const { tree, term } = this.driver;
+    const entryFields = { revision: tree.revision, term: asTerm(term), time: this.#nowMs };
+    this.checker.observe({ ...entryFields, body, events, atMs: this.#nowMs });
+  }
+}
+
+describe('M1: only a timeout creates a suspect', () => {
+  it('the M1 checker reports a suspect created by a grace expiry, and accepts one created by a timeout', () => {
+    expect(new Cluster().expire(['a'], 'unlisted', 'grace').violations()).toMatch(
+      /^M1: .* by grace/,
+    );
+    expect(new Cluster().expire(['a'], 'unlisted').violations()).toBe('');
+  });
+
+  it('the M1 checker reports a suspect that survives a registration at its address', () => {
+    const cluster = new Cluster().expire(['a'], 'unlisted');
+    // Another state machine applies the registration, so the suspect stays in the observed one.
+    const body = register('billing', 'x', { address: 'a', isStatic: true });
+    const { events } = new Driver().apply(body);
+    const { revision } = cluster.driver.tree;
+    cluster.checker.observe({ revision, term: asTerm(1), time: 0, body, events, atMs: 0 });
+    expect(cluster.violations()).toMatch(/^M1: \/services\/web\/a is still a suspect/);
+  });
+});
+
+describe('M2: suspects are not served beside healthy instances', () => {
+  const withListedSuspect = (settings = {}) =>
+    new Cluster(ALL_IDS, settings).expire(['a'], 'listed');
+
+  it('the M2 checker reports a suspect that is listed beside healthy instances beyond one timeout', () => {
+    expect(withListedSuspect().wait(TIMEOUT_MS).violations()).toBe('');
+    expect(
+      withListedSuspect()
+        .wait(2 * TIMEOUT_MS)
+        .violations(),
+    ).toMatch(/^M2: /);
+  });
+
+  it('the M2 checker accepts a listed suspect below minimumHealthy, during faults, and after an election', () => {
+    expect(withListedSuspect({ minimumHealthy: 70 }).wait(10_000).violations()).toBe('');
+    expect(withListedSuspect().wait(10_000).violations(10_000)).toBe('');
+    expect(withListedSuspect().wait(10_000).elect().wait(TIMEOUT_MS).violations()).toBe('');
+  });
+});
+
+describe('M3: when suspects must be served', () => {
+  const expireOneByOne = (apartMs: number) =>
+    ALL_IDS.reduce((cluster, id) => cluster.wait(apartMs).expire([id], 'unlisted'), new Cluster());
+
+  it('the M3 checker reports three instances that time out within a minute and are not listed', () => {
+    expect(expireOneByOne(20_000).wait(2_000).violations()).toMatch(
+      /^M3: .* not listed as a last resort/,
+    );
+    expect(expireOneByOne(20_000).wait(300).update('list').wait(10_000).violations()).toBe('');
+    expect(expireOneByOne(40_000).wait(2_000).violations()).toBe('');
+  });
+
+  it('the M3 checker reports suspects that are listed after only two timeouts', () => {
+    const cluster = new Cluster(['a', 'b']).expire(['a', 'b'], 'listed').wait(10_000);
+    expect(cluster.violations()).toMatch(/^M3: .* fewer than 3/);
+  });
+
+  it('the M3 checker reports a suspect that is not listed although the service is below minimumHealthy', () => {
+    const cluster = new Cluster(ALL_IDS, { minimumHealthy: 70 })
+      .expire(['a'], 'unlisted')
+      .wait(2_000);
+    expect(cluster.violations()).toMatch(/^M3: .* protection threshold/);
+  });
+});
+
+describe('M4: the instance list does not shrink during a partition', () => {
+  it('the M4 checker reports an instance list that shrinks while the whole service times out', () => {
+    const partitionService = (apartMs: number) =>
+      new Cluster().expire(['a'], 'unlisted').wait(apartMs).expire(['b', 'c'], 'listed');
+    expect(partitionService(500).violations()).toMatch(/^M4: \/services\/web\/a .* whole service/);
+    expect(partitionService(1_500).violations()).toBe('');
+  });
+
+  it('the M4 checker reports suspects that are unlisted as soon as the first instance re-registers', () => {
+    const recovered = () => new Cluster().expire(ALL_IDS, 'listed').wait(5_000).register('a');
+    expect(recovered().wait(200).update('unlist').violations()).toMatch(/^M4: .* registered again/);
+    expect(recovered().wait(TIMEOUT_MS).update('unlist').violations()).toBe('');
+  });
+});
+
+describe('M5: suspects are removed on time', () => {
+  const suspect = () =>
+    new Cluster(ALL_IDS, { fields: { suspectTimeoutMs: '10000' } }).expire(['a'], 'unlisted');
+
+  it('the M5 checker reports a suspect that is removed too late or too early', () => {
+    expect(suspect().wait(10_200).update('end').wait(10_000).violations()).toBe('');
+    expect(suspect().wait(12_000).violations()).toMatch(/^M5: .* outlived/);
+    expect(suspect().wait(5_000).update('end').violations()).toMatch(/^M5: .* too early/);
+  });
+
+  it('the M5 checker reports a suspect timeout that a new leader restarts', () => {
+    expect(suspect().wait(8_000).elect().wait(2_000).update('end').violations()).toBe('');
+    expect(suspect().wait(8_000).elect().wait(10_000).update('end').violations()).toMatch(/^M5: /);
+  });
+
+  it('the M5 checker reports an empty placeholder session that is never ended', () => {
+    const reclaimed = () => new Cluster().expire(['a'], 'listed').register('a').wait(1_000);
+    expect(reclaimed().endEmptyPlaceholders().wait(5_000).violations()).toBe('');
+    expect(reclaimed().wait(5_000).violations()).toMatch(/^M5: placeholder session/);
+  });
+});
