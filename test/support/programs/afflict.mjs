@@ -59,11 +59,11 @@ const FAULTS = {
   },
   'unary handler': async () => {
     const { UnaryCallerPool } = await importFromBuild('protocols/grpc/unary-calls.js');
-    throwOnce(UnaryCallerPool.prototype, 'of');
+    throwOnce(UnaryCallerPool.prototype, 'getCaller');
   },
   'stream handler': async () => {
     const { AckValidator } = await importFromBuild('protocols/grpc/stream.js');
-    throwOnce(AckValidator.prototype, 'sent');
+    throwOnce(AckValidator.prototype, 'recordSent');
   },
   delivery: async () => {
     const { SessionStream } = await importFromBuild('protocols/grpc/stream.js');
