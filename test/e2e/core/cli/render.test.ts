@@ -83,7 +83,7 @@ it('`render` retries a failed reload command until it succeeds, with the latest 
   const reloadCommand = `test -e ${pathOf('ready')} && cp ${pathOf('fails')} ${pathOf('taken')}`;
   const renderProcess = processes.start('render', writeTemplate('fails'), '--exec', reloadCommand);
   await renderProcess.until(
-    ({ err }) => (err.match(/ended with 1/g)?.length ?? 0) >= 2 || undefined,
+    ({ err }) => (err.match(/exited with 1/g)?.length ?? 0) >= 2 || undefined,
   );
   await register('fails', 'b');
   await expect.poll(() => read('fails'), POLL_OPTIONS).toBe('a b ');

@@ -166,7 +166,7 @@ describe('the README demo', () => {
       const line = await demo.until(({ lines }) =>
         lines.find((text) => text.includes(expectedText)),
       );
-      expect(line).toMatch(/rev \d+( {2}caller told in \d+ ms)?$/);
+      expect(line).toMatch(/rev \d+( {2}caller notified in \d+ ms)?$/);
     }
     const joins = ({ lines }: Process) => lines.filter((line) => line.includes('join   web/blue'));
     await demo.until((process) => joins(process)[1]);
@@ -230,7 +230,7 @@ test('a member accepts the multi-machine serve command from the clustering guide
   );
   const portFlags = ['--client-port', String(ports[0]), '--http-port', String(ports[4])];
   const member = rollcall(...args, ...portFlags);
-  await member.until(({ err }) => (err.includes('controls it') ? true : undefined));
+  await member.until(({ err }) => (err.includes('has full control of the member') ? true : undefined));
   member.kill('SIGTERM');
   expect((await member.ended).code).toBe(0);
 });

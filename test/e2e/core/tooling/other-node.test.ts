@@ -29,7 +29,7 @@ test('--node fails with an explanation, without a fallback, when the version can
     stderr: expect.stringContaining(text),
   });
   await expect(runWithMissingVersion()).rejects.toMatchObject(
-    failureWith('micromamba, which is not there: install that'),
+    failureWith('micromamba was not found. Install micromamba'),
   );
   const failingScript = '#!/bin/sh\necho "no package nodejs" >&2; exit 1\n';
   writeFileSync(join(dir, 'micromamba'), failingScript, { mode: 0o755 });

@@ -25,7 +25,7 @@ test('an instance can be drained with a reason, and the drain undone, using only
   const { client, open } = uiFixture();
   for (const id of ['a', 'b']) await client.register('web', { port: 80 }, { id });
   const { page, browserErrors } = await open('overview', noonTimezone());
-  await page.getByText('has what it needs').waitFor();
+  await page.getByText('The only service is healthy').waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('web');
   await page.locator('.found a', { hasText: 'web' }).focus();
@@ -76,7 +76,7 @@ test('draining the last instance of a service requires typing the service name',
   const { page } = await open('services/lone', { viewport: NARROW_VIEWPORT });
   await page.getByRole('button', { name: 'Drain only' }).click();
   const dialog = page.getByRole('dialog');
-  await dialog.getByText('Nobody would serve lone').waitFor();
+  await dialog.getByText('No instance of lone would remain UP').waitFor();
   await dialog.getByLabel('Reason').fill('test');
   const confirmButton = dialog.getByRole('button', { name: 'Drain anyway' });
   expect(await confirmButton.isDisabled()).toBe(true);

@@ -152,7 +152,7 @@ test('mirrored instances stay registered while the source is unreachable, even a
   const { stop } = startMirror(target, createClusterSource(sourceCluster));
   await waitForIds(target, 'old-one');
   await sourceCluster.kill('r1');
-  await until(() => output.includes('its instances stay on the roll'), 'the outage to be logged');
+  await until(() => output.includes('its instances stay registered'), 'the outage to be logged');
   await stop();
   const [before] = (await target.instances('web')).instances;
   startMirror(targetCluster.connect(), createClusterSource(sourceCluster));
@@ -198,7 +198,7 @@ test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
         await waitForIds(target, 'old-one');
         yield toListReader([{ ...two, ...invalidFields } as InstanceSpec]);
         await until(
-          () => output.includes('told:// cannot be followed: '),
+          () => output.includes('cannot watch told://: '),
           'the error to be logged',
         );
       }
@@ -225,9 +225,9 @@ test('the mirror logs one failure and backs off when the source repeatedly lists
     await waitForAbort(signal);
   });
   startMirror(target, source);
-  await until(() => output.includes('told:// answers again'), 'the recovery to be logged');
+  await until(() => output.includes('told:// is reachable again'), 'the recovery to be logged');
   expect(output.split('no watch')).toHaveLength(2);
-  expect(output.split('answers again')).toHaveLength(2);
+  expect(output.split('is reachable again')).toHaveLength(2);
   expect(attemptTimesMs).toHaveLength(3);
   // The backoff starts at one second and doubles. A busy machine can only lengthen a delay, so
   // check the lower bound.
