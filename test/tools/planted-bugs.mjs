@@ -127,8 +127,8 @@ function report({ rule, name, bug, seedsMax }, found) {
   const seeds = found === undefined ? `not in ${seedsMax}` : location;
   const summary = found === undefined ? 'NOT FOUND' : (found.problems[0] ?? '').split('\n')[0];
   const detail = isStalePatch(found) ? `THE PATCH NO LONGER FITS THE CODE: ${summary}` : summary;
-  const columns = [rule.padEnd(12), name.padEnd(24), seeds.padStart(10)];
-  process.stdout.write(`${columns.join(' ')}  ${bug}\n${' '.repeat(50)}${detail.slice(0, 150)}\n`);
+  const columns = [rule.padEnd(12), name.padEnd(26), seeds.padStart(10)];
+  process.stdout.write(`${columns.join(' ')}  ${bug}\n${' '.repeat(52)}${detail.slice(0, 150)}\n`);
 }
 
 async function inParallel(tasks, jobs) {

@@ -22,7 +22,7 @@ const IGNORED_FIELDS = new Set([...CONSTANT_FIELDS, 'token', '_lastToken']);
  * Lists of messages that are sent together. The network is a set, so their order and duplicates do
  * not matter.
  */
-const UNORDERED_FIELDS = new Set(['held', 'sendAfterPersist']);
+const UNORDERED_FIELDS = new Set(['heldMessages', 'sendAfterPersist']);
 
 export function getPrivateState(raft: Raft): ConsensusState {
   const state: unknown = Reflect.get(raft, '_state');
