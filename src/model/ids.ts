@@ -13,7 +13,7 @@ export type Index = Brand<number, 'Index'>;
 
 /**
  * The Raft index of the entry that made a change. Revisions give all changes a total order
- * (DECISIONS 1).
+ * (DECISIONS.md, record 1).
  */
 export type Revision = Index;
 
