@@ -1,7 +1,7 @@
 /**
  * Builds all release artifacts into one directory: `npm run release [-- --out DIR]`. The script
  * publishes nothing; its last line of output is the command that publishes.
- * docs/internals/releasing.md describes each artifact.
+ * CONTRIBUTING.md describes each artifact.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
