@@ -151,7 +151,7 @@ function checkQuorum({ members, status }: ClusterDiagnostics): Finding[] {
   const what = describeFailures(status, members);
   const hint =
     alive < voters.length
-      ? 'restart the unavailable members listed in this report'
+      ? 'restore the unavailable members listed in this report'
       : 'run at least three members: `rollcall serve --join` adds one';
   const level = status.hasQuorum ? 'warning' : 'broken';
   return [{ check: 'quorum', level, who: '', what, hint }];
