@@ -47,9 +47,9 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
         ? Number(n) <= truth.reachableMembers.length
         : Number(n) === truth.reachableMembers.length),
   ],
-  [/^quorum +NO, \d of 3 members answers?$/, isQuorumLost],
+  [/^quorum +NO, \d of 3 members responds?$/, isQuorumLost],
   [
-    /^quorum +NO at (r\d), (\d) of 3 members answers?$/,
+    /^quorum +NO at (r\d), (\d) of 3 members responds?$/,
     (truth, _member, n) => isCutOff(truth) && Number(n) === truth.reachableMembers.length,
   ],
   [/^(?:failures +|warning +)?survives 1 member failure$/, areAllReachable],
@@ -58,14 +58,14 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
     ({ reachableMembers }) => reachableMembers.length === 2,
   ],
   [
-    /^(?:failures +|broken +)no writes through r1: (\d) of 3 voters answers?$/,
+    /^(?:failures +|broken +)no writes through r1: (\d) of 3 voters responds?$/,
     (truth, n) => isCutOff(truth) && Number(n) === truth.reachableMembers.length,
   ],
   [/^(?:failures +|broken +)no writes: /, isQuorumLost],
-  [/^(?:failures +|warning +)?writes work; /, hasMajority],
+  [/^(?:failures +|warning +)?writes are available; /, hasMajority],
   [/^version +\S+, cluster version \d+$/, always],
   [/^(NAME|ID) +(ADDRESS|STATE) /, always],
-  [/^(r\d) +\S+:8655 +no answer /, isMissing],
+  [/^(r\d) +\S+:8655 +no response /, isMissing],
   [
     /^(r\d) +\S+:8655 +(?:leader|follower|follows r\d|candidate|no leader) +\d+ .*(?:no answer|yes)$/,
     ({ reachableMembers }, member) => reachableMembers.includes(member!),
@@ -73,25 +73,25 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
   // Messages about an unreachable member or a missing quorum.
   [/^(?:error: |broken +)(r\d):? is not responding to r\d(?:$|: )/, isMissing],
   [/^(r\d) is not responding to r\d: /, isMissing],
-  [/^error: r1 has no quorum, so there are no writes/, isCutOff],
-  [/^error: (?:NO_QUORUM: )?no quorum at r1(?:, r\d)?: r1.* of no leader/, isCutOff],
+  [/^error: r1 has no quorum, so writes and consistent reads are unavailable/, isCutOff],
+  [/^error: (?:NO_QUORUM: )?no quorum at r1(?:, r\d)?: r1.* (?:has|have) no leader/, isCutOff],
   [/^error: (?:NO_QUORUM: )?no quorum: /, isQuorumLost],
   // Findings of `rollcall doctor` that are based on measurements.
   [
-    /^warning +(r\d): (?:a small write takes|its machine has|it was held up for) /,
+    /^warning +(r\d): (?:a small synced write takes|its machine has|its event loop was blocked for) /,
     ({ reachableMembers }, member) => reachableMembers.includes(member!),
   ],
   [
-    /^broken +(r\d): (?:a small write takes|it cannot write to its disk as it should|it was held up) /,
+    /^broken +(r\d): (?:a small synced write takes|a test write to its disk failed:|its event loop was blocked) /,
     ({ reachableMembers }, member) => reachableMembers.includes(member!),
   ],
   [
-    /^warning +(r\d): its machine could not be diagnosed: .*(?:no answer within|not answered within)/,
+    /^warning +(r\d): its machine could not be diagnosed: .*timed out after/,
     always,
   ],
-  [/^warning +no machine could be diagnosed: .*(?:no answer within|not answered within)/, always],
+  [/^warning +no machine could be diagnosed: .*timed out after/, always],
   [
-    /^ok +of ([r\d, ]+): /,
+    /^ok +on ([r\d, ]+): /,
     ({ reachableMembers }, member) =>
       splitNames(member!).every((name) => reachableMembers.includes(name)),
   ],
@@ -100,13 +100,13 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
     (truth, checks) =>
       areAllReachable(truth) || !/quorum|members|ports|disk|files|memory|load/.test(checks!),
   ],
-  [/^(\d) (?:of 3 )?members examined(?:, without ([r\d, ]+))?: \d+ findings?$/, always],
+  [/^(\d) (?:of 3 )?members diagnosed(?:, without ([r\d, ]+))?: \d+ findings?$/, always],
   // Output of `rollcall why`.
   [/^web\/here is registered: UP at 10\.0\.0\.7:80, for .*; static\.$/, isOperational],
   [/^web\/gone is not registered\.$/, isOperational],
   [/^It left .*: .*(?:operator|hand|deregister|removed)/, isOperational],
   [
-    /^(?:It was at 10\.0\.0\.8:80|What else happened then|Advice: |The record of web keeps)/,
+    /^(?:It was at 10\.0\.0\.8:80|For other events at that time|Hint: |The cluster records the last \d+ departures of web)/,
     isOperational,
   ],
   // Output of `rollcall sessions`.
@@ -114,13 +114,13 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
   // Output of `rollcall lock`.
   [/^ran$/, isOperational],
   [/^rollcall: waiting for \/locks\/\S+, held by rollcall lock /, isOperational],
-  [/^error: \/locks\/held was not acquired at once: another process holds it$/, isOperational],
+  [/^error: \/locks\/held was not acquired immediately: another process holds it$/, isOperational],
   // Timeouts, which claim nothing about the cluster state.
   [
     /^error: no member responded in time at 10\.80\.0\.5:8655(?:$|: it accepts connections)/,
     always,
   ],
-  [/^error: TIMEOUT: \/locks\/\S+ was not acquired in time/, always],
+  [/^error: TIMEOUT: timed out waiting to acquire \/locks\/\S+/, always],
   [/^error: (?:TIMEOUT: )?.*request timed out after \d+ ms/, always],
 ];
 

@@ -37,13 +37,13 @@ export function newerBuildPatches(): SourcePatch[] {
   return [
     {
       file,
-      line: /export const KNOWN_VERSION = [^;]+;/,
-      replacement: `export const KNOWN_VERSION = ${MAX_SUPPORTED_VERSION + 1};`,
+      line: /export const MAX_SUPPORTED_VERSION = [^;]+;/,
+      replacement: `export const MAX_SUPPORTED_VERSION = ${MAX_SUPPORTED_VERSION + 1};`,
     },
     {
       file,
-      line: /const SINCE = \{/,
-      replacement: `const SINCE = { setQuota: ${MAX_SUPPORTED_VERSION + 1},`,
+      line: /const COMMAND_MIN_VERSIONS = \{/,
+      replacement: `const COMMAND_MIN_VERSIONS = { setQuota: ${MAX_SUPPORTED_VERSION + 1},`,
     },
   ];
 }

@@ -104,7 +104,7 @@ test(
     await put(adapterAddress, 'service/register', { ...web, ID: 'web/1', Port: 1 });
     await waitForInstances(['old-three@c1 UP 3', 'web%2F1@127.0.0.1 UP 1']);
     await sourceConsul.program.kill();
-    await mirror.until(({ err }) => err.includes('its instances stay on the roll') || undefined);
+    await mirror.until(({ err }) => err.includes('its instances stay registered') || undefined);
     await waitForInstances(['old-three@c1 UP 3', 'web%2F1@127.0.0.1 UP 1']);
   },
   TEST_MS,

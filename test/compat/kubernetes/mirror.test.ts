@@ -193,11 +193,11 @@ test(
     const first = run();
     await waitUntilReady();
     const { waitForInstances, waitForOutput, listDepartedIds } = await startMirror(port);
-    await waitForOutput('the rights get, list and watch for endpointslices');
+    await waitForOutput('get, list and watch on endpointslices are required');
     await grant(request);
     expect(await request('POST', SLICES_PATH, createSlice('x', { a: UP, b: UP, c: {} }))).toBe(201);
     await waitForInstances('k8s-a-one UP', 'k8s-b-one UP', 'k8s-c-one UP');
-    await waitForOutput('answers again');
+    await waitForOutput('is reachable again');
 
     // When Kubernetes redistributes pods among EndpointSlices, some pods are briefly in no slice.
     expect(await request('PUT', `${SLICES_PATH}/x`, createSlice('x', { a: TERMINATING }))).toBe(
@@ -209,7 +209,7 @@ test(
     expect(await listDepartedIds()).toEqual(['k8s-c-one']);
 
     await first.kill();
-    await waitForOutput('cannot be followed: ', 2);
+    await waitForOutput('rollcall: cannot watch ', 2);
     await waitForInstances('k8s-a-one DRAINING', 'k8s-b-one UP');
     run();
     await waitUntilReady();

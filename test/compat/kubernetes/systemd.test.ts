@@ -90,7 +90,7 @@ test('the systemd unit bootstraps a cluster, replaces a lost disk, and exits wit
   const { code, err } = await replacedMember.ended;
   expect(normalizeOutput(exitMessage(err))).toMatchInlineSnapshot(`
     "error: REMOVED: r2 was removed from the cluster, or replaced by another member
-      hint: if it is to come back: empty <tmp>/var/lib/rollcall-2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
+      hint: to rejoin the cluster: empty <tmp>/var/lib/rollcall-2 and start the member with --join; if an operator removed it, first add its name with \`rollcall members add\`"
   `);
   expect(String(code)).toBe(getUnitSetting('RestartPreventExitStatus'));
 }, 120_000);

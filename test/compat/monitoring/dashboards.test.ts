@@ -39,13 +39,13 @@ const RETRIES_MAX = 10;
 
 /** Panels that must change when instances or the leader are lost. */
 const OUTAGE_PANELS = [
-  'Rollcall: daily overview: Instances missing',
+  'Rollcall: daily overview: Missing instances',
   'Rollcall: daily overview: Current failure tolerance',
   'Rollcall: daily overview: 1. Services that are degraded or down',
-  'Rollcall: daily overview: Instances that are UP',
+  'Rollcall: daily overview: Instances in state UP',
   'Rollcall: daily overview: 2. Departed instances by reason',
   'Rollcall: daily overview: 3. Failure tolerance',
-  'Rollcall: on-call: Alarms now',
+  'Rollcall: on-call: Active alerts',
   'Rollcall: on-call: Failed requests, by caller and service',
   'Rollcall: on-call: If one more member fails',
   'Rollcall: on-call: Reachable members',

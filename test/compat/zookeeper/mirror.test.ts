@@ -87,9 +87,9 @@ test(
     const before = observedLists.length;
     const killedAtMs = performance.now();
     await zookeeper.kill();
-    await mirror.until(({ err }) => err.includes('its instances stay on the roll') || undefined);
+    await mirror.until(({ err }) => err.includes('its instances stay registered') || undefined);
     recordMeasurement(
-      'the mirror says that ZooKeeper is gone, after',
+      'the mirror reports that ZooKeeper is unreachable, after',
       formatSeconds(performance.now() - killedAtMs),
     );
     await secondCurator.kill();
@@ -104,7 +104,7 @@ test(
       'an instance that died during the outage is removed, time since ZooKeeper restarted',
       await waitForInstances('r1,r3,zk-c1'),
     );
-    await mirror.until(({ err }) => err.includes('answers again') || undefined);
+    await mirror.until(({ err }) => err.includes('is reachable again') || undefined);
     // The mirror never drops c1. Curator's own callers briefly do, because the server recreates its
     // node when ZooKeeper is back.
     expect(observedLists.slice(before).filter((ids) => !ids.includes('zk-c1'))).toEqual([]);

@@ -230,7 +230,7 @@ describe('the cluster', () => {
     ).toMatchInlineSnapshot(`"quorum      yes, 3 of 3 members follow <member>"`);
     const { out } = await processes.run('upgrade');
     expect(normalizeOutput(out, { version: MAX_SUPPORTED_VERSION })).toMatchInlineSnapshot(
-      `"the cluster version is <version>, the newest that its members support; later ones wait for \`rollcall upgrade\`"`,
+      `"the cluster version is <version>, the newest that its members support; future versions require \`rollcall upgrade\`"`,
     );
   });
 

@@ -57,9 +57,9 @@ async function registerThree(service: string): Promise<Registration[]> {
 
 describe('an --exec hook', () => {
   it('`watch --exec` runs for the initial snapshot and then for each change, with the details in environment variables', async () => {
-    processes.start('watch', 'told', '--exec', '--', 'sh', '-c', recordingScript());
+    processes.start('watch', 'notified', '--exec', '--', 'sh', '-c', recordingScript());
     await expect.poll(readRuns, POLL_OPTIONS).toEqual(['snapshot   []']);
-    const registration = await rig.client.register('told', addressAt(1), { id: 'a' });
+    const registration = await rig.client.register('notified', addressAt(1), { id: 'a' });
     await expect.poll(readRuns, POLL_OPTIONS).toHaveLength(2);
     await registration.setState('DRAINING');
     await expect.poll(readRuns, POLL_OPTIONS).toHaveLength(3);
@@ -119,7 +119,7 @@ describe('an --exec hook', () => {
 
   it('`watch --exec` reports a failing command and keeps watching', async () => {
     const watch = processes.start('watch', 'fails', '--exec', recordingScript('exit 3'));
-    await watch.until(({ err }) => (err.includes('ended with 3') ? true : undefined));
+    await watch.until(({ err }) => (err.includes('exited with code 3') ? true : undefined));
     await rig.client.register('fails', addressAt(1), { id: 'a' });
     await watch.until(({ err }) => (err.includes('join fails/a') ? true : undefined));
     expect(readRuns()).toHaveLength(2);

@@ -38,7 +38,7 @@ test('a standby mirror takes over when the active one is killed, and no instance
     err: mentioning('old', sourceUrl),
   });
   const second = processes.start('mirror', sourceUrl, '--as', 'old');
-  await second.until(({ err }) => err.includes('waiting to take its place') || undefined);
+  await second.until(({ err }) => err.includes('standing by to take over') || undefined);
   first.kill('SIGKILL');
   await source.register('web', { ...serverAddress, port: 8002 }, { id: 'two' });
   await until(() => events.includes('join old-two'), 'the second mirror takes over', 30_000);
@@ -46,7 +46,7 @@ test('a standby mirror takes over when the active one is killed, and no instance
   const { code, err } = await second.ended;
   expect(code).toBe(0);
   expect(normalizeOutput(err).split('\n').at(-1)).toMatchInlineSnapshot(
-    `"rollcall: 2 instances of rollcall://127.0.0.1:<port>: on the roll for another 2m, or until another mirror takes over"`,
+    `"rollcall: keeping 2 instances of rollcall://127.0.0.1:<port> registered for another 2m, or until another mirror takes over"`,
   );
   const third = processes.start('mirror', sourceUrl, '--as', 'old');
   await third.until(({ lines }) => /^old\b\D*2\b/.test(lines[0] ?? '') || undefined);

@@ -26,8 +26,12 @@ afterAll(async () => {
   await closeCluster();
 });
 
-// Run five at a time, because each command spends most of its time waiting.
-it.concurrent.for([
+const NO_QUORUM_ERROR = [
+  'error: NO_QUORUM: no quorum at r1: r1 responds, but has no leader backed by a majority',
+  '  hint: start the members that are down: `rollcall status` lists the unreachable ones',
+].join('\n');
+
+const COMMANDS = [
   ['lock', '-n', 'nightly', '--', 'echo', 'never'],
   ['lock', 'nightly', '--timeout', '1s', '--', 'echo', 'never'],
   ['wait', 'web', '--timeout', '1s'],
@@ -41,13 +45,16 @@ it.concurrent.for([
   ['namespace', 'list'],
   ['access', 'token', 'revoke', 'ci'],
   ['access', 'explain', 'me', 'read', '/'],
-])(
-  'without a quorum, the command %s %s %s reports the outage and exits with code 3',
+];
+
+// Run five at a time, because each command spends most of its time waiting.
+it.concurrent.for(COMMANDS.map((args) => args.join(' ')))(
+  'without a quorum, `%s` reports the outage and exits with code 3',
   { timeout: 60_000 },
-  async (args, { expect }) => {
-    const { code, out, err } = await processes.run(...args);
+  async (command, { expect }) => {
+    const { code, out, err } = await processes.run(...command.split(' '));
     // Compare only the error and its hint. The progress lines before them depend on timing.
-    expect(normalizeOutput(err).split('\n').slice(-2).join('\n')).toMatchSnapshot(args.join(' '));
+    expect(normalizeOutput(err).split('\n').slice(-2).join('\n')).toBe(NO_QUORUM_ERROR);
     expect([code, out]).toEqual([NO_QUORUM_EXIT_CODE, '']);
   },
 );

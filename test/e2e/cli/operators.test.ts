@@ -131,7 +131,7 @@ describe('rollcall why', () => {
     expect(explanationLines[2]).toContain(`127.0.0.1:${ports[0]}`);
     expect(redactExplanation(explanationLines.join('\n'))).toMatchInlineSnapshot(`
       "web/closed is not registered.
-      It left <duration> ago (<time>), revision <revision>: it deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session <session>, last attached through <member>).
+      It left <duration> ago (<time>), revision <revision>: it deregistered itself or closed its session: its process was stopped, or the command run by \`rollcall register\` exited (session <session>, last attached through <member>).
       It was at 127.0.0.1:<port>, and had joined at revision <revision>.
       Advice: if that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` says how its command ended."
     `);
@@ -142,7 +142,7 @@ describe('rollcall why', () => {
     const [, departureLine] = await explainDeparture('killed');
     expect(departureLine).toContain('300ms');
     expect(redactExplanation(departureLine)).toMatchInlineSnapshot(
-      `"It left <duration> ago (<time>), revision <revision>: its connection closed and did not come back within its grace of <duration> (session <session>, last attached through <member>)."`,
+      `"It left <duration> ago (<time>), revision <revision>: its connection closed and it did not reconnect within its grace period of <duration> (session <session>, last attached through <member>)."`,
     );
   });
 
@@ -202,7 +202,7 @@ describe('rollcall why', () => {
     expect(departureLine).toEqual(mentioning(session, '"runaway"'));
     expect(normalizeOutput((await run(...args)).err)).toMatchInlineSnapshot(`
       "error: session <session> not found: it has expired, was closed or never existed
-        hint: list them with \`rollcall sessions\`"
+        hint: list sessions with \`rollcall sessions\`"
     `);
   });
 
@@ -217,7 +217,7 @@ describe('rollcall why', () => {
     }, 'the takeover');
     expect(redactExplanation(explanationLines.slice(0, 3).join('\n'))).toMatchInlineSnapshot(`
       "web/replaced is registered: UP at 127.0.0.1:<port>, for <duration> (since <time>), revision <revision>; session <session>.
-      It was replaced <duration> ago (<time>), revision <revision>: another registration (at 127.0.0.1:<port>) took its id.
+      It was replaced <duration> ago (<time>), revision <revision>: another registration (at 127.0.0.1:<port>) took over its id.
       It kept its position in the join order."
     `);
   });
@@ -239,14 +239,14 @@ describe('rollcall why', () => {
     expect(
       normalizeOutput(err, { duration: DURATION, n: /\b(?!50\b)\d+\b/g }),
     ).toMatchInlineSnapshot(`
-      "error: no instance web/kiled; did you mean web/killed?
+      "error: instance web/kiled not found; did you mean web/killed?
         The cluster records the last 50 departures of web; it has <n>, the oldest from <duration> ago.
-        hint: list them with \`rollcall instances web\`, and who left with \`rollcall why web\`"
+        hint: list instances with \`rollcall instances web\`, and departed ones with \`rollcall why web\`"
     `);
     expect(normalizeOutput((await run('why', 'wbe/here')).err)).toMatchInlineSnapshot(`
       "error: service 'wbe' not found; did you mean web?
-        No instance has left wbe lately.
-        hint: list them with \`rollcall services\`; a new one is there once its first server has registered"
+        No instance has left wbe recently.
+        hint: list services with \`rollcall services\`; a service appears once its first server has registered"
     `);
   });
 
@@ -256,7 +256,7 @@ describe('rollcall why', () => {
     expect(normalizeOutput(err)).toMatchInlineSnapshot(`
       "nope: 0 of 1 UP
       error: service 'nope' not found, after 3s
-        hint: list them with \`rollcall services\`; a new one is there once its first server has registered"
+        hint: list services with \`rollcall services\`; a service appears once its first server has registered"
     `);
     expect(err).not.toContain('rollcall instances nope');
   });
@@ -339,7 +339,7 @@ describe('services and sessions', () => {
     `);
     // The watch of an earlier test is the subscriber.
     expect(normalizeOutput((await runForLines(...setArgs)).at(-1))).toMatchInlineSnapshot(
-      `"web: 1 subscriber is told; version 1, revision <revision>"`,
+      `"web: 1 subscriber is notified; version 1, revision <revision>"`,
     );
     // Unchanged settings are not written again: no new version, no audit entry and no notification.
     expect(await runForLines(...setArgs)).toMatchInlineSnapshot(`

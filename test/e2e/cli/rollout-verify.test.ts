@@ -152,7 +152,7 @@ test('a rollout started with --verify cannot be resumed, joined or driven withou
   );
   expect(await readRollout()).toMatchObject({ state: 'paused' });
   await runRolloutCommand('status');
-  expect(output).toEqual(mentioning('promotion waits', 'paused', `resume ${service} --verify`));
+  expect(output).toEqual(mentioning('promotion blocked', 'paused', `resume ${service} --verify`));
   await expect(runRolloutCommand('resume', '--verify', 'true')).rejects.toMatchObject({ code: 0 });
   expect(await readRollout()).toMatchObject({ state: 'done' });
 });

@@ -75,7 +75,7 @@ test('services at 0 UP, at 30 % errors and at 5 of 6 are unhealthy in the UI, th
       ).json()) as ServicesView;
       expect(rows.map((row) => formatRow(row.name, row))).toEqual(UNHEALTHY);
       const { problems } = (await (await get('ui/views/now')).json()) as OverviewView;
-      expect(problems.map(({ word }) => word)).toEqual(['NOBODY UP', 'FAILING', 'SHORT']);
+      expect(problems.map(({ word }) => word)).toEqual(['NONE UP', 'FAILING', 'TOO FEW']);
     }, WAIT_TIMEOUT_MS);
 
   const { unhealthy } = JSON.parse((await processes.run('status', '-o', 'json')).out);

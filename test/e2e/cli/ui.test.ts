@@ -72,7 +72,7 @@ test(
     await processes.run('services', 'set', 'web', '--expect', '3');
     await vi.waitFor(async () => {
       expect(await fetchAlerts()).toMatchObject([
-        { word: 'SHORT', text: expect.stringMatching(/\bweb\b\D*1\D+3\b/) },
+        { word: 'TOO FEW', text: expect.stringMatching(/\bweb\b\D*1\D+3\b/) },
       ]);
     }, WAIT_TIMEOUT_MS);
 
@@ -82,7 +82,7 @@ test(
       const overview = await fetchView<OverviewView>('now');
       expect(overview.frame.member).not.toBe(member);
       expect(overview.problems).toMatchObject([
-        { word: 'SHORT' },
+        { word: 'TOO FEW' },
         { word: 'RISK', text: mentioning(member) },
       ]);
     }, WAIT_TIMEOUT_MS);
@@ -98,7 +98,7 @@ test(
     }, WAIT_TIMEOUT_MS);
     cluster.signal(member, 'SIGCONT');
     await vi.waitFor(async () => {
-      expect((await fetchAlerts()).map(({ word }) => word)).toEqual(['SHORT', 'RISK']);
+      expect((await fetchAlerts()).map(({ word }) => word)).toEqual(['TOO FEW', 'RISK']);
     }, WAIT_TIMEOUT_MS);
     server.close();
     server.closeAllConnections();

@@ -69,7 +69,7 @@ test(
     expect(setResult.code).toBe(0);
     expect(normalizeOutput(setResult.err)).toMatchInlineSnapshot(`
       "service 'api' not found
-      no metric and no alarm counts services of staging: see \`rollcall services\` there
+      metrics and alerts do not cover services in namespace staging: check them with \`rollcall services\`
       if the service name was a typo, undo this with: rollcall services set api --expect 0"
     `);
     expect((await processes.run(...STAGING, 'services')).out).toMatch(/^api .*3/m);
@@ -160,14 +160,14 @@ test(
     const rejectedRemoval = await processes.run('namespace', 'remove', 'brief');
     expect(normalizeOutput(rejectedRemoval.err)).toMatchInlineSnapshot(`
       "error: NOT_EMPTY: namespace brief contains 1 nodes: delete them first, or remove it recursively
-        hint: \`rollcall --namespace brief sessions\` names its clients; --recursive deletes its nodes with it"
+        hint: \`rollcall --namespace brief sessions\` lists its clients; --recursive also deletes its nodes"
     `);
     const removal = await processes.run('namespace', 'remove', 'brief', '--recursive');
     expect(removal).toMatchObject({ code: 0, err: '' });
     const accessAfterRemoval = await processes.run('--namespace', 'brief', 'tree', 'ls', '/');
     expect(normalizeOutput(accessAfterRemoval.err)).toMatchInlineSnapshot(`
       "error: namespace "brief" not found
-        hint: see \`rollcall namespace list\`, or make it with \`rollcall namespace create\`"
+        hint: see \`rollcall namespace list\`, or create it with \`rollcall namespace create\`"
     `);
   },
   TIMEOUT_MS,

@@ -30,7 +30,7 @@ function createClient(endpoints: readonly string[], warnings: string[] = []): Cl
 
 /** Counts the warnings that report a different cluster. */
 const countReplacementWarnings = (warnings: readonly string[]): number =>
-  warnings.filter((text) => text.startsWith('another cluster')).length;
+  warnings.filter((text) => text.startsWith('the cluster was replaced')).length;
 
 test.each([1, 3])(
   'discoveries, watches and registrations move to a replacement cluster of %i members',

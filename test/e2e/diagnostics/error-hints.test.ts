@@ -127,7 +127,7 @@ async function runWithoutToken(): Promise<ProcessResult> {
 async function saveBackupOnDisk(prepare: (disk: SmallDisk) => void): Promise<ProcessResult> {
   const disk = SmallDisk.mount('tmpfs', 1 << 20);
   prepare(disk);
-  return runAgainst(plaintextCluster, 'backup', 'save', join(disk.path, 'roll.backup'));
+  return runAgainst(plaintextCluster, 'backup', 'save', join(disk.path, 'cluster.backup'));
 }
 
 const REPRODUCTIONS: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessResult>>> = {
@@ -168,9 +168,9 @@ const REPRODUCTIONS: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessR
   unusableFiles: () => runAgainst(tlsCluster, '--ca', '/nowhere/ca.crt', 'services'),
   readOnlyDisk: () => saveBackupOnDisk((disk) => disk.remount('ro')),
   fullDisk: () => saveBackupOnDisk((disk) => disk.fill()),
-  missingFile: () => runAgainst(plaintextCluster, 'backup', 'save', '/nowhere/roll.backup'),
+  missingFile: () => runAgainst(plaintextCluster, 'backup', 'save', '/nowhere/cluster.backup'),
   // Not even root may create files in /sys.
-  noRight: () => runAgainst(plaintextCluster, 'backup', 'save', '/sys/roll.backup'),
+  noRight: () => runAgainst(plaintextCluster, 'backup', 'save', '/sys/cluster.backup'),
 };
 const CAUSES_NEEDING_TMPFS: readonly string[] = ['readOnlyDisk', 'fullDisk'];
 
@@ -207,8 +207,8 @@ test(
     expect(err).toContain(CAUSES.readOnlyDisk.hint);
     expect(err).not.toContain(CAUSES.noRight.hint);
     expect(normalizeOutput(err, { disk: disk.path })).toMatchInlineSnapshot(`
-      "error: <disk> is on a read-only disk
-        hint: that file system is read-only: it was mounted so, or the system made it so after a fault of the disk (see \`dmesg\`)"
+      "error: <disk> is on a read-only file system
+        hint: that file system is read-only: it was mounted that way, or remounted after a disk error (see \`dmesg\`)"
     `);
   },
   TIMEOUT_MS,

@@ -62,10 +62,10 @@ async function registerUntilRejected(
   await server.until(({ lines }) => lines.find((line) => line.startsWith('registered web')));
   await expireCredentials();
   await server.until(
-    ({ err }) => (/cannot keep its place.* ended/.test(err) ? true : undefined),
+    ({ err }) => (/cannot renew its registration.* expired/.test(err) ? true : undefined),
     30_000,
   );
-  await server.until(({ err }) => (err.includes('may have left the roll') ? true : undefined));
+  await server.until(({ err }) => (err.includes('may have been deregistered') ? true : undefined));
   // A member that has just restarted gives every session its full timeout again.
   const runWhy = async (...flags: string[]) =>
     (await processes.run(...caFlags, 'why', `web/${id}`, ...flags)).out;
@@ -101,7 +101,7 @@ test(
     const [rejection, ...hintLines] = why.split('\n');
     expect(rejection).toMatch(/UNAUTHENTICATED.*\bbrief\b/);
     expect(hintLines.join('\n')).toMatchInlineSnapshot(
-      `"Advice: rotate the token with \`rollcall access token create NAME --replace\`, and give the new one to the server at 127.0.0.1:9; \`rollcall access list\` shows which tokens have expired."`,
+      `"Hint: rotate the token with \`rollcall access token create NAME --replace\`, and give the new one to the server at 127.0.0.1:9; \`rollcall access list\` shows which tokens have expired."`,
     );
   },
   TIMEOUT_MS,

@@ -83,7 +83,7 @@ test(
     const { members: rows } = await statusRows();
     expect(rows.map(({ fromHere }) => fromHere)).toEqual(['yes', 'no answer', 'no answer']);
     const doctor = await run('doctor');
-    expect(doctorSummary(doctor.out)).toMatchInlineSnapshot(`"3 members examined"`);
+    expect(doctorSummary(doctor.out)).toMatchInlineSnapshot(`"3 members diagnosed"`);
     expect(doctor.out).toMatch(/^ok +quorum, members, /m);
     expect(normalizeOutput((await run('services', 'callers')).err)).toMatchInlineSnapshot(
       `"0 callers: 0 current, 0 behind, 0 stale"`,
@@ -110,9 +110,9 @@ test(
   `);
     const doctor = await run('doctor');
     expect(normalizeOutput(doctorSummary(doctor.out), { hung })).toMatchInlineSnapshot(
-      `"2 of 3 members examined, without <hung>"`,
+      `"2 of 3 members diagnosed, without <hung>"`,
     );
-    expect(doctor.out).not.toMatch(/^ok +(?! |of ).*disk/m);
+    expect(doctor.out).not.toMatch(/^ok +(?! |on ).*disk/m);
     members.get(hung)!.kill('SIGCONT');
     expect((await run('status', '--wait', '--timeout', '60s')).code).toBe(0);
   },
@@ -127,8 +127,8 @@ test(
     await expect.poll(async () => (await run('status')).code, { timeout: 60_000 }).toBe(3);
     const { out, err } = await run('status');
     expect(statusHeader(out)).toMatchInlineSnapshot(`
-      "quorum      NO at r1, 1 of 3 members answers
-      failures    no writes through r1: 1 of 3 voters answers"
+      "quorum      NO at r1, 1 of 3 members responds
+      failures    no writes through r1: 1 of 3 voters responds"
     `);
     expect(err.split('\n')[0]).toMatchInlineSnapshot(
       `"error: r1 has no quorum, so writes and consistent reads are unavailable through it"`,
@@ -162,7 +162,7 @@ test(
     );
     expect(
       doctorSummary((await runOn('r1', ...ownerTokenFlags, 'doctor')).out),
-    ).toMatchInlineSnapshot(`"3 members examined"`);
+    ).toMatchInlineSnapshot(`"3 members diagnosed"`);
     await runOn('r1', ...ownerTokenFlags, 'access', 'mode', 'open', '--yes');
   },
 );

@@ -126,7 +126,7 @@ async function runFailingCommands(admin: string): Promise<void> {
   const jwt = await issuer.sign({});
   secrets.set('a JWT', secretPart(jwt));
   await withToken(jwt, () => run('status'));
-  const forged = await issuer.sign({ aud: 'somebody else' });
+  const forged = await issuer.sign({ aud: 'another audience' });
   secrets.set('a JWT check another identity', secretPart(forged));
   await withToken(forged, () => run('status'));
   // A mistyped token is still secret, because all but one character of it is correct.

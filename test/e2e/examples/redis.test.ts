@@ -28,7 +28,7 @@ test('the sharded-cache example moves only the keys of a lost shard, and moves t
   expect(movedKeys).toBeLessThan(430);
   expect(output).toContain('keys of other shards: 0 moved, 0 lost');
   expect(parseNumber(output, /; (\d+) keys moved back/)).toBe(movedKeys);
-  expect(output).toContain('displaced for good: 0 keys; callers that disagree: 0');
+  expect(output).toContain('permanently displaced: 0 keys; callers that disagree: 0');
 });
 
 test('the primary-replica example replaces a failed primary without losing a confirmed write', async (context) => {
@@ -41,7 +41,7 @@ test('the primary-replica example replaces a failed primary without losing a con
     failureModes.join(),
   ]);
   for (const failureMode of failureModes)
-    expect(output).toContain(`confirmed, ${failureMode}: another took writes after`);
+    expect(output).toContain(`confirmed, ${failureMode}: the new primary accepted writes after`);
   expect(output.match(/the old one: /g)).toHaveLength(2);
   expect(output.match(/lost: 0 of \d{3,} acknowledged; late: 0/g)).toHaveLength(2);
 });

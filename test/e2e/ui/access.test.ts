@@ -52,9 +52,9 @@ test('after sign-in the UI shows the requested view and only the actions that th
   await token.fill(callerToken);
   await page.keyboard.press('Enter');
   await page.getByRole('button', { name: 'a', exact: true }).waitFor();
-  expect(await page.getByRole('button', { name: /Drain|Take off/ }).count()).toBe(0);
-  await page.getByRole('link', { name: 'Values' }).first().click();
-  await page.getByText('There is no value that you may see.').waitFor();
+  expect(await page.getByRole('button', { name: /Drain|Deregister/ }).count()).toBe(0);
+  await page.getByRole('link', { name: 'Tree' }).first().click();
+  await page.getByText('You do not have permission to see any nodes.').waitFor();
   await page.goBack();
   const drainStatus = await page.evaluate(
     `fetch('../api/v1/services/web/instances/a/override', {

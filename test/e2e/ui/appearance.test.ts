@@ -75,7 +75,7 @@ test.each(ROUTES)(
 test("the UI's initial load takes three requests, under 40 kB compressed, and nothing from other origins", async () => {
   sampleOptions = { services: 41, isDegraded: false };
   const { page, requests } = await openTab(browser!, address);
-  await page.getByText('have what they need').waitFor();
+  await page.getByText('services are healthy').waitFor();
   expect(requests.filter((url) => !url.startsWith(address))).toEqual([]);
   // Exclude the favicon, because the browser decides when to fetch it.
   const files = requests.filter((url) => !/\/views\/|\.svg$/.test(url));
@@ -93,10 +93,10 @@ test('the service list loads 200 of 5,000 services and finds one by a partial na
   const view = requests.find((url) => url.includes('/views/'))!.replace(HOST, '127.0.0.1');
   const bytes = (await fetch(view).then((response) => response.arrayBuffer())).byteLength;
   expect(bytes).toBeLessThan(LIST_VIEW_BYTES_MAX);
-  await page.getByLabel('Find by name').fill('stock-29');
+  await page.getByLabel('Filter by name').fill('stock-29');
   await page.getByRole('link', { name: 'stock-293' }).waitFor();
   expect(await page.locator('tbody tr').count()).toBeLessThan(20);
-  expect(await page.getByLabel('Find by name').inputValue()).toBe('stock-29');
+  expect(await page.getByLabel('Filter by name').inputValue()).toBe('stock-29');
 });
 
 test('timestamps from before a daylight saving change are displayed with the offset that applied then', async () => {
@@ -134,7 +134,7 @@ test("the tab's title and icon show an alert without waiting for the next frame"
 test('the / search shortcut works as soon as the UI is rendered', async () => {
   const page = await openWithoutFrames('services');
   await page.keyboard.type('/web');
-  expect(await page.getByLabel(/^Find a service/).inputValue()).toBe('web');
+  expect(await page.getByLabel(/^Search services/).inputValue()).toBe('web');
 });
 
 test('a confirmation dialog captures keystrokes immediately and restores the focus when it closes', async () => {

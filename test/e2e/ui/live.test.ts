@@ -47,7 +47,7 @@ test('the UI overview leads with a service that lost an instance, and shows when
   await killed.until(({ lines }) => (lines.length > 0 ? true : undefined));
   await processes.run('services', 'set', 'web', '--expect', '3');
   const { page } = await open('overview');
-  await page.getByText('have what they need').or(page.getByText('has what it needs')).waitFor();
+  await page.getByText('services are healthy').or(page.getByText('The only service is healthy')).waitFor();
   killed.kill('SIGKILL');
   const alertRow = page.locator('.problem', { hasText: /web\D+2\D+3/ });
   await alertRow.waitFor();
@@ -61,7 +61,7 @@ test('the UI overview leads with a service that lost an instance, and shows when
   await page.getByRole('link', { name: 'Services', exact: true }).first().click();
   await page.locator('tr.risk', { hasText: /2\D+3 UP/ }).waitFor();
   // A user who is looking for the lost instance searches for its ID.
-  await page.getByLabel(/^Find a service/).fill('lost-81');
+  await page.getByLabel(/^Search services/).fill('lost-81');
   await page.locator('.left li', { hasText: 'Its connection closed' }).waitFor();
 });
 
@@ -121,7 +121,7 @@ test(
     await page.goto(uiFixture().address());
     await page.getByText('r1 has had no leader since').waitFor();
     await page
-      .getByText('r2 and r3 do not answer. What callers told them are not included.')
+      .getByText('r2 and r3 are not responding. Calls reported to them are not included.')
       .waitFor();
     const { httpAddress } = cluster.member('r1');
     const staleResponse = await fetch(`http://${httpAddress}/api/v1/services/held`);
@@ -136,7 +136,7 @@ test(
     expect(await page.evaluate(filter)).toBe('none');
     await alertRow.click();
     const help = page.locator('.help');
-    await help.getByText('On the machine of r2 and of r3').waitFor();
+    await help.getByText('On the host of r2 and r3').waitFor();
     expect(await help.innerText()).not.toContain('members remove');
     for (const name of ['r2', 'r3']) cluster.signal(name, 'SIGCONT');
     await page.getByText('r1 has had no leader since').waitFor({ state: 'detached' });
@@ -177,7 +177,7 @@ test('the UI merges the latency histograms of all callers instead of averaging t
     await caller.close();
   }
   const { page } = await open('services/called');
-  await page.getByText('as 3 callers tell').waitFor();
+  await page.getByText('reported by 3 callers').waitFor();
   const readStat = async (name: string) =>
     page.locator('.numbers div', { hasText: name }).locator('dd').innerText();
   expect(await readStat('failed (1.1')).toBe('11');
@@ -185,6 +185,6 @@ test('the UI merges the latency histograms of all callers instead of averaging t
   const median = Number.parseFloat(await readStat('median'));
   expect(median).toBeGreaterThanOrEqual(4);
   expect(median).toBeLessThanOrEqual(4 * 2 ** 0.25);
-  expect(await readStat('99 % within')).toBe('2 s');
-  expect(await readStat('slowest')).toBe('2 s');
+  expect(await readStat('p99')).toBe('2 s');
+  expect(await readStat('max')).toBe('2 s');
 });

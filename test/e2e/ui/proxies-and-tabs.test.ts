@@ -62,7 +62,7 @@ test.each([
     const address = await startProxy('/a/b/', cluster.member('r1').httpAddress, keepsPrefix);
     // The URL must also work without the trailing slash.
     const { page, requests, browserErrors } = await open(`${address}ui`);
-    await page.getByText('has what it needs').waitFor();
+    await page.getByText('The only service is healthy').waitFor();
     for (const route of ['services', 'services/web', 'events', 'cluster']) {
       await page.goto(`${address}ui/#${route}`);
       await page.reload();
@@ -110,7 +110,7 @@ test('a shared UI link shows the same view to another user, and the back button 
   for (const id of ['x1', 'x2', 'y1']) await client.register('linked', { port: 80 }, { id });
   const { page } = await open('services');
   await page.getByRole('link', { name: 'linked' }).click();
-  await page.getByLabel('Find by name, address or tag').fill('x');
+  await page.getByLabel('Filter by name, address or tag').fill('x');
   await page.getByRole('button', { name: 'y1', exact: true }).waitFor({ state: 'detached' });
   await page.getByRole('button', { name: 'x2', exact: true }).click();
   await page.locator('tr.opened').waitFor();
@@ -130,7 +130,7 @@ test('the time zone setting changes displayed times, and copying works outside a
   await page.addInitScript('delete Navigator.prototype.clipboard');
   await page.goto(`${uiFixture().address()}#services/timed?open=a`);
   await page.reload();
-  const joined = page.locator('.facts div', { hasText: 'Joined' }).locator('time');
+  const joined = page.locator('.facts div', { hasText: 'Registered' }).locator('time');
   const joinedAt = new Date((await joined.getAttribute('datetime'))!);
   const inZone = (timeZone: string) =>
     joinedAt.toLocaleTimeString('en-GB', { timeZone, hourCycle: 'h23' });
@@ -140,7 +140,7 @@ test('the time zone setting changes displayed times, and copying works outside a
   await page.getByLabel('UTC', { exact: true }).check();
   expect(await joined.innerText()).toBe(inZone('UTC'));
   await page.keyboard.press('Escape');
-  const field = page.getByLabel('Find by name, address or tag');
+  const field = page.getByLabel('Filter by name, address or tag');
   const { instances } = await client.instances('timed');
   const { url, address } = instances[0]!;
   const copies = { 'Copy Address': `${address}:4711`, 'Copy names': 'a', 'Copy URLs': url };

@@ -23,18 +23,18 @@ async function save(page: Page, reason = ''): Promise<void> {
 test('a value can be created, edited with a diff and a reason, compared and restored in the UI', async () => {
   const { client, open } = uiFixture();
   const { page, browserErrors } = await open('values');
-  await page.getByRole('button', { name: 'New value' }).click();
+  await page.getByRole('button', { name: 'New node' }).click();
   await page.getByLabel('Path of the new node').fill('/config/limits');
   await page.keyboard.press('Enter');
-  await page.getByRole('textbox', { name: /is to hold/ }).fill('{"rps": 100}');
+  await page.getByRole('textbox', { name: /^New value of / }).fill('{"rps": 100}');
   await page.getByText('Valid JSON').waitFor();
   await save(page);
   // Wait, because the value history does not retain a value that was replaced sooner than this.
   await page.waitForTimeout(HISTORY_MIN_AGE_MS);
   await page.getByRole('button', { name: 'Edit' }).click();
-  await page.getByRole('textbox', { name: /is to hold/ }).fill('{"rps": 200');
+  await page.getByRole('textbox', { name: /^New value of / }).fill('{"rps": 200');
   await page.getByText('Valid JSON').waitFor({ state: 'detached' });
-  await page.getByRole('textbox', { name: /is to hold/ }).fill('{"rps": 200}');
+  await page.getByRole('textbox', { name: /^New value of / }).fill('{"rps": 200}');
   await save(page, 'Black Friday');
   await page.locator('.past', { hasText: 'Black Friday' }).waitFor();
   await page.getByRole('link', { name: /^Compare/ }).click();
@@ -45,7 +45,7 @@ test('a value can be created, edited with a diff and a reason, compared and rest
     .getByRole('dialog')
     .getByRole('button', { name: /^Restore version/ })
     .click();
-  await page.getByText('is as it was in version').waitFor();
+  await page.getByText('was restored as version').waitFor();
   expect(String((await client.get('/config/limits'))?.data)).toBe('{"rps": 100}');
   expect(browserErrors).toEqual([]);
 });
@@ -55,18 +55,18 @@ test("the editor warns about a concurrent change and keeps the user's unsaved te
   await client.create('/shared', 'one');
   const { page } = await open('values/shared');
   await page.getByRole('button', { name: 'Edit' }).click();
-  await page.getByRole('textbox', { name: /is to hold/ }).fill('mine');
+  await page.getByRole('textbox', { name: /^New value of / }).fill('mine');
   await client.set('/shared', 'theirs');
-  await page.getByText('while you were writing').waitFor();
-  expect(await page.getByRole('button', { name: /See the difference/ }).isDisabled()).toBe(true);
-  expect(await page.getByRole('textbox', { name: /is to hold/ }).inputValue()).toBe('mine');
+  await page.getByText('while you were editing').waitFor();
+  expect(await page.getByRole('button', { name: /Review and save/ }).isDisabled()).toBe(true);
+  expect(await page.getByRole('textbox', { name: /^New value of / }).inputValue()).toBe('mine');
   // Closing the tab does not discard the unsaved text without confirmation either.
   const dialogEvent = page.waitForEvent('dialog');
   await page.close({ runBeforeUnload: true });
   const dialog = await dialogEvent;
   expect(dialog.type()).toBe('beforeunload');
   await dialog.dismiss();
-  await page.getByRole('button', { name: /go on from version/ }).click();
+  await page.getByRole('button', { name: /Continue from version/ }).click();
   await save(page);
   expect(String((await client.get('/shared'))?.data)).toBe('mine');
 });
@@ -77,8 +77,8 @@ test('the editor preserves line endings and trailing spaces, and does not edit b
   const { page } = await open('values/windows');
   expect(await page.locator('.blanks').count()).toBe(1);
   await page.getByRole('button', { name: 'Edit' }).click();
-  expect(await page.getByRole('button', { name: /See the difference/ }).isDisabled()).toBe(true);
-  await page.getByRole('textbox', { name: /is to hold/ }).fill('a = 1  \nb = 3');
+  expect(await page.getByRole('button', { name: /Review and save/ }).isDisabled()).toBe(true);
+  await page.getByRole('textbox', { name: /^New value of / }).fill('a = 1  \nb = 3');
   await save(page);
   expect(String((await client.get('/windows'))?.data)).toBe('a = 1  \r\nb = 3');
   const line = `${'x'.repeat(1_022)} \n`;
@@ -86,10 +86,10 @@ test('the editor preserves line endings and trailing spaces, and does not edit b
   await page.goto(`${uiFixture().address()}#values/long`);
   await page.getByRole('button', { name: 'Edit' }).click();
   // The value is unchanged, so there is nothing to save.
-  expect(await page.getByRole('textbox', { name: /is to hold/ }).inputValue()).toHaveLength(
+  expect(await page.getByRole('textbox', { name: /^New value of / }).inputValue()).toHaveLength(
     2 ** 20 - 1,
   );
-  expect(await page.getByRole('button', { name: /See the difference/ }).isDisabled()).toBe(true);
+  expect(await page.getByRole('button', { name: /Review and save/ }).isDisabled()).toBe(true);
   await page.getByRole('button', { name: 'Close' }).last().click();
   await client.create('/bytes', Uint8Array.of(0xff, 0, 1));
   await page.goto(`${uiFixture().address()}#values/bytes`);
@@ -105,7 +105,7 @@ test('deleting a subtree in the UI requires typing its name and spares a sibling
   const dialog = page.getByRole('dialog');
   await dialog.getByLabel(/^Type/).fill('test');
   await dialog.getByRole('button', { name: /^Delete/ }).click();
-  await page.getByText('2 values deleted').waitFor();
+  await page.getByText('2 nodes deleted').waitFor();
   expect(await client.get('/t/test')).toBeUndefined();
   expect(await client.get('/t/test2')).toBeDefined();
 });
@@ -144,15 +144,15 @@ test('a UI export matches the CLI export and imports back byte for byte', async 
   await dialog.getByText('4 new, 0 differ, 0 are the same.').waitFor();
   expect(await dialog.innerText()).toContain('rollcall tree import moved.jsonl');
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await dialog.getByRole('button', { name: 'Import 4 values' }).click();
-  await page.getByText('4 values imported.').waitFor();
+  await dialog.getByRole('button', { name: 'Import 4 nodes' }).click();
+  await page.getByText('4 nodes imported.').waitFor();
   expect(String((await client.get('/moved/deep/limits'))?.data)).toBe('{"rps": 100}  \r\n');
   expect(Uint8Array.from((await client.get('/moved/bytes'))!.data)).toEqual(bytes);
   // No confirmation dialog appears if all values in the file already exist.
   await chooseFile(page, name, cliExport.out);
-  await page.getByText('All 4 values of moved.jsonl are there already.').waitFor();
+  await page.getByText('All 4 nodes in moved.jsonl already exist with the same values.').waitFor();
   await page.getByRole('button', { name: 'Undo' }).click();
-  await page.getByText('4 values as before the import.').waitFor();
+  await page.getByText('The import of 4 nodes was undone.').waitFor();
   expect(await client.get('/moved')).toBeUndefined();
   expect(String((await client.get('/moved2'))?.data)).toBe('stays');
 });
@@ -179,15 +179,15 @@ test('a UI import shows differing values, overwrites them only on request, and c
   await dialog.getByText('which only the CLI can import: /staged/secret').waitFor();
   await dialog.locator('.side.old', { hasText: 'old' }).waitFor();
   await dialog.locator('.side.new', { hasText: 'new' }).waitFor();
-  await dialog.getByRole('button', { name: 'Import 2 values' }).click();
+  await dialog.getByRole('button', { name: 'Import 2 nodes' }).click();
   await dialog.waitFor({ state: 'detached' });
   expect(await readValue('/staged/fresh/below')).toBe('y');
   expect(await readValue('/staged/differs')).toBe('old');
   await chooseFile(page, 'prod.jsonl', text);
-  await dialog.getByLabel('Nodes that differ').selectOption('are replaced');
+  await dialog.getByLabel('Nodes that differ').selectOption('overwrite');
   expect(await dialog.innerText()).toContain('rollcall tree import prod.jsonl --overwrite');
-  await dialog.getByRole('button', { name: 'Import 1 value' }).click();
-  await page.getByText('1 value imported.').waitFor();
+  await dialog.getByRole('button', { name: 'Import 1 node' }).click();
+  await page.getByText('1 node imported.').waitFor();
   expect(await readValue('/staged/differs')).toBe('new');
   await page.getByRole('button', { name: 'Undo' }).last().click();
   await expect.poll(() => readValue('/staged/differs')).toBe('old');
@@ -204,10 +204,10 @@ test('an import into a subtree too large for the UI to compare suggests the CLI 
   await client.create('/huge', '');
   const { page } = await open('values');
   const node = { path: '/huge', data: 'A'.repeat(UI_FILE_BYTES_MAX / 8), stat: {} };
-  await page.route(/\/values\/huge\?/, (route) =>
+  await page.route(/\/nodes\/huge\?/, (route) =>
     route.fulfill({ json: { nodes: [node], nextAfter: '/huge' } }),
   );
   await chooseFile(page, 'huge.jsonl', '{"path": "/huge"}');
-  const hintText = await page.getByText('In a terminal:').innerText();
+  const hintText = await page.getByText('Use the CLI instead:').innerText();
   expect(hintText).toContain('rollcall tree import huge.jsonl');
 });

@@ -73,7 +73,7 @@ test(
       /^files r1: .*\b1024\b/,
       /^clocks r2: .*\b(1m|59s|1m1s)\b.*behind/,
       /^versions : .*r1, r2: .*; r3: /,
-      /^members r3: its machine was not examined/,
+      /^members r3: its machine could not be diagnosed/,
     );
   },
   TIMEOUT_MS,

@@ -62,7 +62,7 @@ test('a wiped disk is replaced with one command, restoring three voters without 
   await cluster.untilReady('r2', 30_000);
 
   // The replacement must not dial its dead predecessor, which had the same address.
-  expect(cluster.member('r2').log).not.toContain('met its own id');
+  expect(cluster.member('r2').log).not.toContain('has the same member ID as this member');
 
   const after = await untilVoters(client, 3);
   expect(after.map((entry) => entry.split(' ')[0]).sort()).toEqual(['r1', 'r2', 'r3']);
@@ -78,7 +78,7 @@ test('a wiped disk is replaced with one command, restoring three voters without 
   cluster.start(stoppedMember);
   await cluster.untilReady(stoppedMember);
 
-  // Start the member on its old disk, as a supervisor might. It is told that it was removed, and
+  // Start the member on its old disk, as a supervisor might. It learns that it was removed, and
   // the membership does not change.
   await cluster.kill('r2');
   const { dataDir } = cluster.member('r2');
@@ -90,7 +90,7 @@ test('a wiped disk is replaced with one command, restoring three voters without 
   expect((await cluster.exited('r2')).code).toBe(4);
   expect(normalizeOutput(exitMessage(cluster.member('r2').log))).toMatchInlineSnapshot(`
     "error: REMOVED: r2 was removed from the cluster, or replaced by another member
-      hint: if it is to come back: empty <tmp>/r2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
+      hint: to rejoin the cluster: empty <tmp>/r2 and start the member with --join; if an operator removed it, first add its name with \`rollcall members add\`"
   `);
   expect((await listVoters(client)).sort()).toEqual([...after].sort());
   rmSync(dataDir, { recursive: true });

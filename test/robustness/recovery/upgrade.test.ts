@@ -81,7 +81,7 @@ test('H11, H12: a rolling upgrade and rollback lose no request, and rollback is 
     await upgrader.crashAndStartWith(firstFollower, NEXT_BUILD);
     await upgrader.restartWith(secondFollower, NEXT_BUILD);
     expect(await upgrader.run('status', '--wait')).toContain(
-      `cluster version ${OLD}; all know the next`,
+      `cluster version ${OLD}; all members support the next version`,
     );
 
     await upgrader.restartWith(firstFollower, CURRENT_BUILD);

@@ -106,7 +106,7 @@ describe('LevelDB table verification', () => {
     await flipBit(table, () => 5_000);
     const failure = await countRows().then(() => '', String);
     expect(redact(failure, { table, offset: /\d+/g })).toMatchInlineSnapshot(
-      `"StateDamage: <table>: the block at <offset> does not match its checksum"`,
+      `"StateDamage: <table>: the block at offset <offset> does not match its checksum"`,
     );
   });
 

@@ -213,7 +213,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
         ? [
             {
               level: 'broken',
-              word: 'SHORT',
+              word: 'TOO FEW',
               since: time - 7 * MINUTE,
               text: 'web has 9 of 12 instances UP',
               cause: 'services/web?tab=left',
@@ -223,9 +223,9 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
               level: 'risk',
               word: 'RISK',
               since: time - 7 * MINUTE,
-              text: 'r3 is not responding: the next loss stops all changes',
+              text: 'r3 is not responding: one more failure stops writes',
               cause: 'cluster',
-              causeText: 'What to do',
+              causeText: 'View cluster',
             },
           ]
         : [],
@@ -233,7 +233,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
       counts: makeCounts({ up: sum('up'), draining: sum('draining'), missing: sum('missing') }),
       calls: makeCallStats(1_204, scene.isDegraded ? 18 : 0),
       callsSilent: scene.isDegraded ? ['r3'] : [],
-      survival: 'The cluster survives the loss of 1 more member.',
+      survival: 'The cluster survives 1 member failure.',
       happenings: makeEventRows(scene),
       problemsInAll: scene.isDegraded ? 2 : 0,
       unseen: '',
@@ -259,7 +259,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
             reason: 'disconnected',
             who: '',
             isBack: false,
-            text: 'Its connection was closed, and it did not come back within 5 s.',
+            text: 'Its connection closed and it did not reconnect within its grace period of 5s.',
           }))
         : [],
       callers: ['basket', 'web-edge', 'mail'].map((caller, i) => ({
@@ -324,10 +324,10 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
         behind: 0,
         ...(scene.isDegraded && i === 2
           ? {
-              role: 'no answer',
+              role: 'no response',
               isWell: false,
               isAbsent: true,
-              trouble: 'r3 is not responding to since 11:57',
+              trouble: 'r3 is not responding to r1 since 11:57',
             }
           : {
               role: i === 0 ? 'leader' : 'follows r1',
@@ -337,8 +337,8 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
             }),
       })),
       survival: scene.isDegraded
-        ? 'The next loss stops all changes.'
-        : 'The cluster survives the loss of 1 more member.',
+        ? 'One more failure stops writes.'
+        : 'The cluster survives 1 member failure.',
       sessions: rows.slice(0, 12).map((row, i) => ({
         id: 4_012 + i,
         name: `0x${(4_012 + i).toString(16)}`,

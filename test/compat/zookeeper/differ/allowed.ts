@@ -15,13 +15,13 @@ interface AllowedDifference {
 
 export const ALLOWED_DIFFERENCES: readonly AllowedDifference[] = [
   {
-    name: 'impossible paths',
+    name: 'invalid paths',
     covers: ({ fieldPath, expected, found }, request) =>
       isInvalidPath(pathAt(fieldPath, request), request) &&
       (!isWrite(request) || (isErrorCode(expected) && isErrorCode(found))),
   },
   {
-    name: 'nonsense in a transaction',
+    name: 'invalid operations in a transaction',
     covers: ({ fieldPath, expectedEntry }, request) =>
       request.op === 'multi' &&
       /^body\.(error|result)$/.test(fieldPath) &&
@@ -29,13 +29,13 @@ export const ALLOWED_DIFFERENCES: readonly AllowedDifference[] = [
       expectedEntry.kind === MARSHALLING_ERROR,
   },
   {
-    name: 'nodes from the start',
+    name: 'built-in nodes',
     covers: ({ fieldPath }, request) =>
       pathAt(fieldPath, request)?.startsWith('/zookeeper') === true &&
       /\.(c|m|p)zxid|\.(c|m)time|\.(c|a)version/.test(fieldPath),
   },
   {
-    name: 'counts of what may not be read',
+    name: 'counts of unreadable nodes',
     covers: ({ fieldPath, expected, found }, request) =>
       request.op === 'getAllChildrenNumber' &&
       fieldPath === 'body.result' &&
@@ -44,7 +44,7 @@ export const ALLOWED_DIFFERENCES: readonly AllowedDifference[] = [
       found < expected,
   },
   {
-    name: 'existence of what may not be read',
+    name: 'existence of unreadable nodes',
     covers: ({ fieldPath, expectedEntry }, request) =>
       getOpcode(request) === OPCODES.exists &&
       fieldPath.startsWith('body.') &&
@@ -52,7 +52,7 @@ export const ALLOWED_DIFFERENCES: readonly AllowedDifference[] = [
       expectedEntry.kind === NO_AUTH,
   },
   {
-    name: 'stats of what a transaction creates',
+    name: 'create2 in a transaction',
     covers: ({ fieldPath }, request) => {
       const part = /^body\.result\.(\d+)\.(type|body)$/.exec(fieldPath)?.[1];
       return (
@@ -67,7 +67,7 @@ export const ALLOWED_DIFFERENCES: readonly AllowedDifference[] = [
     covers: ({ fieldPath }, request) => getOpcode(request) === OPCODES.ping && fieldPath === 'zxid',
   },
   {
-    name: 'watches of others',
+    name: 'watches of other clients',
     covers: ({ fieldPath, expected, found }, request) =>
       getOpcode(request) === OPCODES.checkWatches &&
       fieldPath === 'body.error' &&

@@ -70,11 +70,11 @@ export const AVOIDED_CASES: readonly AvoidedCase[] = [
     ],
   },
   {
-    name: 'watches where nothing may be read',
+    name: 'watches on unreadable nodes',
     steps: [requestStep(0, create('~/s', [ALICE]), { op: 'addWatch', path: '~/s', mode: 0 })],
   },
   {
-    name: 'permissions that mean nothing',
+    name: 'unknown permission bits',
     steps: [requestStep(0, create('~/a', [{ ...OPEN_ACL[0]!, perms: 255 }]))],
   },
 ];
