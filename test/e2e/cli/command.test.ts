@@ -72,7 +72,7 @@ describe('a wrapped command', () => {
     await waitForLine(watch, 'DRAINING');
     await waitForLine(watch, 'closed');
     const types = watch.lines.map((line) => line.split(/ +/)[1]);
-    expect(types).toEqual(['roll', 'join', 'change', 'change', 'leave']);
+    expect(types).toEqual(['list', 'join', 'change', 'change', 'leave']);
   });
 
   it('a wrapped command exits when its `rollcall register` process is killed', async () => {

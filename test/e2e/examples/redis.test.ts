@@ -42,6 +42,6 @@ test('the primary-replica example replaces a failed primary without losing a con
   ]);
   for (const failureMode of failureModes)
     expect(output).toContain(`confirmed, ${failureMode}: the new primary accepted writes after`);
-  expect(output.match(/the old one: /g)).toHaveLength(2);
+  expect(output.match(/old primary: /g)).toHaveLength(2);
   expect(output.match(/lost: 0 of \d{3,} acknowledged; late: 0/g)).toHaveLength(2);
 });
