@@ -185,20 +185,20 @@ function frequentElectionsScenario(members: TestCluster): AlertScenario {
 function slowSubscriberScenario(members: TestCluster): AlertScenario {
   const trigger = async () => {
     const client = connectClient(members);
-    const { id } = await client.register('told', { address: '127.0.0.1', port: 80 });
+    const { id } = await client.register('watched', { address: '127.0.0.1', port: 80 });
     const call = {
       path: '/rollcall.v1.Tree/Watch',
       request: 'WatchRequest',
       response: 'WatchResponse',
     } as const;
-    const watchRequest = { path: '/services/told', scope: WatchScope.WATCH_SCOPE_CHILDREN };
+    const watchRequest = { path: '/services/watched', scope: WatchScope.WATCH_SCOPE_CHILDREN };
     const stream = new RawStream(members.endpoints[0]!, call, { ...watchRequest, snapshot: true });
     await new Promise<void>((resolve) => stream.read(() => resolve()));
     stream.stop();
-    const instance = { name: 'told', id, address: '127.0.0.1', port: 80 };
+    const instance = { name: 'watched', id, address: '127.0.0.1', port: 80 };
     for (let i = 0; i < SLOW_READER_CHANGES; i++) {
       const tags = { round: String(i), pad: '.'.repeat(SLOW_READER_CHANGE_BYTES) };
-      await client.set(`/services/told/${id}`, JSON.stringify({ ...instance, tags }));
+      await client.set(`/services/watched/${id}`, JSON.stringify({ ...instance, tags }));
     }
     return () => stream.read(() => {});
   };

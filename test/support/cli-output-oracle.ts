@@ -85,10 +85,7 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
     /^broken +(r\d): (?:a small synced write takes|a test write to its disk failed:|its event loop was blocked) /,
     ({ reachableMembers }, member) => reachableMembers.includes(member!),
   ],
-  [
-    /^warning +(r\d): its machine could not be diagnosed: .*timed out after/,
-    always,
-  ],
+  [/^warning +(r\d): its machine could not be diagnosed: .*timed out after/, always],
   [/^warning +no machine could be diagnosed: .*timed out after/, always],
   [
     /^ok +on ([r\d, ]+): /,

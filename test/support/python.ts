@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 
 const PYTHON_CANDIDATES = ['/usr/bin/python3', 'python3'];
 const PROTO_DIR = fileURLToPath(new URL('../../proto', import.meta.url));
-const CLIENT_SCRIPT = fileURLToPath(new URL('./programs/roll.py', import.meta.url));
+const CLIENT_SCRIPT = fileURLToPath(new URL('./programs/grpc_client.py', import.meta.url));
 const PROTO_FILES = ['errors', 'tree', 'catalog', 'sessions', 'cluster'];
 const TIMEOUT_MS = 20_000;
 

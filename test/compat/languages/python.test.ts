@@ -32,7 +32,7 @@ test('a Python gRPC client registers, reads and subscribes, and is deregistered 
 
   const watcher = python.start(second, 'subscribe', 'web');
   await watcher.waitForLine((line) => 'snapshot' in line);
-  const registrant = python.start(first, 'hold', 'web', '8080');
+  const registrant = python.start(first, 'register', 'web', '8080');
   const registrationStatus = await registrant.waitForLine(({ status }) => status === 'REGISTERED');
   expect(registrationStatus).toEqual({
     status: 'REGISTERED',

@@ -113,7 +113,7 @@ test.for(LANGUAGES)(
   { timeout: 120_000 },
   async ([language, missing, build], context) => {
     const missingTools = missing();
-    if (missingTools !== undefined) return context.skip(`not here: ${missingTools}`);
+    if (missingTools !== undefined) return context.skip(`not installed: ${missingTools}`);
     const service = language.toLowerCase();
     const start = buildServer(build);
     const [port] = await freePorts(1);
@@ -130,7 +130,7 @@ test.for(LANGUAGES)(
 
 test('rolling deploys of three Python servers lose no request', async (context) => {
   const missingTools = describeMissingPythonTools();
-  if (missingTools !== undefined) return context.skip(`not here: ${missingTools}`);
+  if (missingTools !== undefined) return context.skip(`not installed: ${missingTools}`);
   const start = buildServer(buildPython);
   const ports = await freePorts(3);
   const servers = ports.map((port) => start('deployed', port));

@@ -124,7 +124,7 @@ test('the Java example registers and keeps its registration when its member is k
 }, 120_000);
 
 function skipMissing(context: TestContext, description: string): void {
-  context.skip(`not here: ${description}`);
+  context.skip(`not installed: ${description}`);
 }
 
 async function liveEndpoints(cluster: TestCluster): Promise<string[]> {

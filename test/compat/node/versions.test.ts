@@ -11,7 +11,7 @@ test.for([22, 24])(
   'the unit, protocol and smoke tests pass on Node.js %i',
   { timeout: 15 * MINUTE_MS },
   async (version, context) => {
-    skipIfMissing(context, hasCommand('micromamba') ? undefined : 'not here: micromamba');
+    skipIfMissing(context, hasCommand('micromamba') ? undefined : 'not installed: micromamba');
     const testDirs = ['test/unit/', 'test/protocol/', 'test/smoke/'];
     const args = ['--node', version, '--tier', 'default', ...testDirs];
     expect(await runTool('scripts/test.mjs', ...args)).toMatch(

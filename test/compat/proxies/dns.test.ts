@@ -55,7 +55,7 @@ test('proxies that use DNS discovery lose no request while servers and members c
           ({ ok }) => ok,
           () => false,
         ),
-      `${name} answers`,
+      `${name} responds`,
     );
   let phase = 'at rest';
   const traffic = proxies.map((proxy) => new TrafficGenerator(proxy, () => phase));

@@ -186,7 +186,7 @@ test.for(['nginx', 'haproxy'] as const)(
       return code === 0 && ports.slice(0, 3).every((port) => fileListsPort(proxy.file, port));
     }, 'the servers are rendered into the file');
     proxy.start();
-    await until(() => fetchText(proxy.url).catch(() => undefined), `${name} answers`);
+    await until(() => fetchText(proxy.url).catch(() => undefined), `${name} responds`);
     const rendering = processes.start('render', renderSpec, '--exec', proxy.reload);
     const load = new Load(proxy);
     const waitForBackends = async (phase: string, ...servers: readonly Server[]): Promise<void> => {

@@ -258,7 +258,7 @@ test("HAProxy keeps each user on one version until that version's weight drops t
         () => true,
         () => false,
       ),
-    'HAProxy answers',
+    'HAProxy responds',
   );
   // Start rendering only now, because the reload signal would terminate an HAProxy that is still
   // starting.

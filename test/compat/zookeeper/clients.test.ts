@@ -26,7 +26,7 @@ test(
   'all kazoo operations and recipes work against the ZooKeeper adapter',
   async (context) => {
     const hasKazoo = hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
-    skipIfMissing(context, hasKazoo ? undefined : 'not here: kazoo, of python3-kazoo');
+    skipIfMissing(context, hasKazoo ? undefined : 'not installed: kazoo, of python3-kazoo');
     await expectSteps('kazoo', [PYTHON, '-B', `${PROGRAMS}/kazoo_client.py`]);
   },
   TIMEOUT_MS,
@@ -38,7 +38,7 @@ test(
     const isAvailable = hasCommand('gcc') && existsSync('/usr/include/zookeeper/zookeeper.h');
     skipIfMissing(
       context,
-      isAvailable ? undefined : 'not here: gcc, and the headers of libzookeeper-mt-dev',
+      isAvailable ? undefined : 'not installed: gcc, and the headers of libzookeeper-mt-dev',
     );
     const dir = createWorkDir();
     onTestFinished(() => removeDir(dir));
@@ -60,7 +60,7 @@ test(
 test(
   'the common zkCli.sh commands work against the ZooKeeper adapter',
   async (context) => {
-    skipIfMissing(context, existsSync(ZKCLI) ? undefined : 'not here: zkCli.sh, of zookeeper');
+    skipIfMissing(context, existsSync(ZKCLI) ? undefined : 'not installed: zkCli.sh, of zookeeper');
     const ensemble = await startEnsemble();
     const command = `exec ${ZKCLI} -server ${connectString(ensemble)} 2>&1`;
     const shell = new Program(['bash', '-c', command], process.cwd());

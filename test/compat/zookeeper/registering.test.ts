@@ -38,7 +38,7 @@ const SERVERS: Readonly<Record<string, Server>> = {
     missing: () =>
       hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`)
         ? undefined
-        : 'not here: kazoo, of python3-kazoo',
+        : 'not installed: kazoo, of python3-kazoo',
     command: (members) => [PYTHON, '-B', `${PROGRAMS}/registering.py`, members, INSTANCE_PATH],
     deregisteredPattern: /^DELETED$/,
   },

@@ -69,7 +69,7 @@ test(
   'kazoo connects over TLS, and an x509 ACL admits only the client with the matching certificate',
   (context) => {
     const hasKazoo = hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
-    skipIfMissing(context, hasKazoo ? undefined : 'not here: kazoo, of python3-kazoo');
+    skipIfMissing(context, hasKazoo ? undefined : 'not installed: kazoo, of python3-kazoo');
     const scriptArgs = [server(), file('ca.crt'), file('web.crt'), file('web.key')];
     const { stdout, stderr } = spawnSync(PYTHON, ['-c', KAZOO_SCRIPT, ...scriptArgs], {
       encoding: 'utf8',
@@ -85,7 +85,7 @@ test(
     const missing = NETTY.filter((path) => !existsSync(path));
     skipIfMissing(
       context,
-      findMissingJavaTools() ?? (missing.length > 0 ? `not here: ${missing}` : undefined),
+      findMissingJavaTools() ?? (missing.length > 0 ? `not installed: ${missing}` : undefined),
     );
     writeFileSync(file('ca.pem'), readFileSync(file('ca.crt')));
     writeFileSync(file('web.pem'), readFileSync(file('web.key')));

@@ -18,7 +18,7 @@ import { skipIfMissing } from '../../support/skip-if-missing.js';
 
 const HOLD_IP = fileURLToPath(new URL('../../../cluster/address/hold-ip.sh', import.meta.url));
 const POLLING_CLIENT = fileURLToPath(
-  new URL('../../support/programs/asks-addresses.mjs', import.meta.url),
+  new URL('../../support/programs/probe-addresses.mjs', import.meta.url),
 );
 const LISTENING_SERVER = fileURLToPath(
   new URL('../../support/programs/listens.mjs', import.meta.url),
@@ -129,7 +129,7 @@ async function start(name: Case): Promise<FloatingIp> {
 const responseTimes = (address: string): number[] =>
   client.messages
     .filter((message) => message.address === address)
-    .map(({ askedMs }) => Number(askedMs));
+    .map(({ probedAtMs }) => Number(probedAtMs));
 
 /**
  * Injects a fault and waits until another host has the address and responds. Resolves with the
@@ -139,7 +139,7 @@ async function measureFailover(
   { address, lockProcesses }: FloatingIp,
   injectFault: (lockProcess: Program, holder: string) => void,
 ): Promise<number> {
-  await until(() => responseTimes(address).length > 0, `${address} answers`, TIMEOUT_MS);
+  await until(() => responseTimes(address).length > 0, `${address} responds`, TIMEOUT_MS);
   const before = responseTimes(address).length - 1;
   const [holder] = owners.getOwners(address) as [string];
   injectFault(lockProcesses.get(holder)!, holder);
@@ -147,7 +147,7 @@ async function measureFailover(
   await until(hasMoved, `${address} leaves ${holder}`, TIMEOUT_MS);
   const sinceMs = Date.now();
   const hasResponded = () => responseTimes(address).at(-1)! > sinceMs;
-  await until(hasResponded, `${address} answers again`, TIMEOUT_MS);
+  await until(hasResponded, `${address} responds again`, TIMEOUT_MS);
   const times = responseTimes(address).slice(before);
   return Math.max(...times.slice(1).map((time, i) => time - times[i]!));
 }

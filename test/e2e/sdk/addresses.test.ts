@@ -17,7 +17,7 @@ const REGISTER_PROGRAM = fileURLToPath(
   new URL('../../support/programs/registers.mjs', import.meta.url),
 );
 const STREAM_REGISTER_PROGRAM = fileURLToPath(
-  new URL('../../support/programs/holds.mjs', import.meta.url),
+  new URL('../../support/programs/register-stream.mjs', import.meta.url),
 );
 const MEMBERS = { r1: '10.77.0.1', r2: '10.77.0.2', r3: '10.77.0.3' };
 const NAMES = Object.entries(MEMBERS);

@@ -47,7 +47,10 @@ test('the UI overview leads with a service that lost an instance, and shows when
   await killed.until(({ lines }) => (lines.length > 0 ? true : undefined));
   await processes.run('services', 'set', 'web', '--expect', '3');
   const { page } = await open('overview');
-  await page.getByText('services are healthy').or(page.getByText('The only service is healthy')).waitFor();
+  await page
+    .getByText('services are healthy')
+    .or(page.getByText('The only service is healthy'))
+    .waitFor();
   killed.kill('SIGKILL');
   const alertRow = page.locator('.problem', { hasText: /web\D+2\D+3/ });
   await alertRow.waitFor();

@@ -1,6 +1,6 @@
 /**
  * Tests crash recovery: a member killed between any two system calls restarts from its disk, loses
- * no acknowledged write, and never falls back behind what clients were already told. This file
+ * no acknowledged write, and never falls back behind what clients have already seen. This file
  * covers a few crash points, and disk-crash-random.test.ts covers many.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';

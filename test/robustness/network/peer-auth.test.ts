@@ -24,7 +24,7 @@ async function expectJoinRejected(
   const [client, peer, http] = await freePorts(3);
   const ports = ['--client-port', `${client}`, '--peer-port', `${peer}`, '--http-port', `${http}`];
   const joinAddress = `127.0.0.1:${cluster.member('r1').peerPort}`;
-  const data = join(cluster.dir, `stranger-${peer}`);
+  const data = join(cluster.dir, `unauthenticated-${peer}`);
   const args = ['serve', '--name', 'r4', '--data-dir', data, '--join', joinAddress, ...ports];
   const joiningMember = new Process(args, { ...process.env, ...env });
   onTestFinished(async () => {

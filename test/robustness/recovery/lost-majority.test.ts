@@ -66,7 +66,7 @@ test('H16: a cluster recovers from one disk, regains three voters, and rejects a
   await cluster.kill('r3');
   rmSync(cluster.member('r3').dataDir, { recursive: true });
   cpSync(oldDataCopy, cluster.member('r3').dataDir, { recursive: true });
-  for (const _ of ['told by the others', 'knows it by itself']) {
+  for (const _ of ['notified by its peers', 'read from its own disk']) {
     cluster.start('r3');
     expect((await cluster.exited('r3')).code).toBe(4);
     const message = exitMessage(cluster.member('r3').log);

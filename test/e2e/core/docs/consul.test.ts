@@ -11,7 +11,7 @@ const DOC_URL = new URL('../../../../docs/compatibility/consul.md', import.meta.
 const COMMAND = /^\$ (curl .*)$/gm;
 
 test('the curl commands in the Consul guide register, list and deregister a service', async (context) => {
-  skipIfMissing(context, hasCommand('curl --version') ? undefined : 'not here: curl');
+  skipIfMissing(context, hasCommand('curl --version') ? undefined : 'not installed: curl');
   const consul = await ConsulHarness.start();
   onTestFinished(() => consul.stop());
   const markdown = await readFile(DOC_URL, 'utf8');

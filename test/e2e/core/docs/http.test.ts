@@ -24,7 +24,7 @@ const CURL_TIMEOUT_EXIT_CODE = 28;
 test('every curl command in the HTTP reference returns 200 with the documented kind of body', {
   timeout: 60_000,
 }, async (context) => {
-  skipIfMissing(context, hasCommand('curl --version') ? undefined : 'not here: curl');
+  skipIfMissing(context, hasCommand('curl --version') ? undefined : 'not installed: curl');
   const harness = await Harness.start({ extraListeners: [startHttpServer] });
   const home = await mkdtemp(join(tmpdir(), 'rollcall-curl-'));
   onTestFinished(async () => {

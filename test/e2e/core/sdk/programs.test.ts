@@ -54,7 +54,7 @@ test('importing the CLI program definition loads no server, SDK or gRPC code', a
 });
 
 test('a program exits after closing its client', async () => {
-  const { ended, output } = run('asks', cluster.endpoints.join());
+  const { ended, output } = run('single-request', cluster.endpoints.join());
   expect(await ended).toEqual([0, null]);
   expect(output()).toBe('/\n');
 });

@@ -113,7 +113,7 @@ final class CuratorClient {
       try (PersistentWatcher watcher = new PersistentWatcher(client, "/seen", true)) {
         watcher.getListenable().addListener((event) -> seen.add(text(event)));
         watcher.start();
-        // The watch is set a background create calls its callback. The response to a later request confirms that it is
+        // The watch is set in the background. The response to a later request confirms that it is
         // in place.
         client.checkExists().forPath("/seen");
         client.create().forPath("/seen/below");
@@ -162,10 +162,10 @@ final class CuratorClient {
           })
           .build();
       owner.start();
-      owner.create().forPath("/bobs", "his".getBytes(UTF_8));
+      owner.create().forPath("/bobs", "private".getBytes(UTF_8));
       client.sync().forPath("/");
       Steps.fails(KeeperException.NoAuthException.class, () -> client.getData().forPath("/bobs"));
-      Steps.same("his", new String(owner.getData().forPath("/bobs"), UTF_8));
+      Steps.same("private", new String(owner.getData().forPath("/bobs"), UTF_8));
       owner.close();
     });
   }

@@ -13,11 +13,11 @@ final class Returning {
     ZooKeeper client = Plain.open(args[0], 4_000);
     Plain.create(client, "/held", "", CreateMode.EPHEMERAL);
     client.getData("/here", true, null);
-    for (String told = ""; ; Thread.sleep(100)) {
+    for (String previous = ""; ; Thread.sleep(100)) {
       try {
         String value = new String(client.getData("/here", false, null), UTF_8);
-        if (!value.equals(told)) System.out.println(value);
-        told = value;
+        if (!value.equals(previous)) System.out.println(value);
+        previous = value;
       } catch (KeeperException.SessionExpiredException expired) {
         System.out.println("expired");
         client = new ZooKeeper(args[0], 4_000, (event) -> {});

@@ -1,4 +1,4 @@
-/* ZooKeeper's C client. usage: c_client MEMBERS */
+/* Compatibility tests for ZooKeeper's C client. Usage: c_client MEMBERS */
 #include <arpa/inet.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -8,18 +8,18 @@
 #include <unistd.h>
 #include <zookeeper.h>
 
-#define PATIENCE_MS 20000
+#define WAIT_TIMEOUT_MS 20000
 #define TIMEOUT_MS 10000
-/* Short enough to wait for. */
+/* A session timeout that is short enough for a test to wait for its expiry. */
 #define SHORT_MS 3000
 #define EVENTS 64
 
-/* A step ends at the first thing that is not as it should be. */
+/* Asserts equality. The first failed assertion ends the step. */
 #define SAME(expected, actual)                                                                  \
   do {                                                                                          \
     long want_ = (long)(expected), got_ = (long)(actual);                                       \
     if (want_ != got_) {                                                                        \
-      snprintf(problem, sizeof problem, "line %d: expected %ld, got %ld", __LINE__, want_, got_); \
+      snprintf(failure, sizeof failure, "line %d: expected %ld, got %ld", __LINE__, want_, got_); \
       return;                                                                                   \
     }                                                                                           \
   } while (0)
@@ -32,7 +32,7 @@ typedef struct {
 
 static const char *members;
 static zhandle_t *client;
-static char problem[256];
+static char failure[256];
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 static void pause_ms(int ms) {
@@ -41,16 +41,16 @@ static void pause_ms(int ms) {
 }
 
 static void step(const char *name, void (*body)(void)) {
-  problem[0] = 0;
+  failure[0] = 0;
   body();
-  if (problem[0]) printf("FAILED %s: %s\n", name, problem);
+  if (failure[0]) printf("FAILED %s: %s\n", name, failure);
   else printf("ok %s\n", name);
 }
 
-static void ask(const char *what) {
-  char answer[16];
+static void request_fault(const char *what) {
+  char response[16];
   printf("ask %s\n", what);
-  if (!fgets(answer, sizeof answer, stdin)) exit(1);
+  if (!fgets(response, sizeof response, stdin)) exit(1);
 }
 
 static void watcher(zhandle_t *from, int type, int state, const char *path, void *context) {
@@ -62,9 +62,9 @@ static void watcher(zhandle_t *from, int type, int state, const char *path, void
   pthread_mutex_unlock(&lock);
 }
 
-/* Of the next event, or of nothing. */
+/* Waits for the next event and returns its description, or "nothing" on timeout. */
 static const char *next_event(events_t *events) {
-  for (int waited = 0; waited < PATIENCE_MS; waited += 10) {
+  for (int waited = 0; waited < WAIT_TIMEOUT_MS; waited += 10) {
     pthread_mutex_lock(&lock);
     int is_there = events->read < events->written;
     pthread_mutex_unlock(&lock);
@@ -75,7 +75,7 @@ static const char *next_event(events_t *events) {
 }
 
 static int reaches(zhandle_t *handle, int state) {
-  for (int waited = 0; waited < PATIENCE_MS; waited += 10) {
+  for (int waited = 0; waited < WAIT_TIMEOUT_MS; waited += 10) {
     if (zoo_state(handle) == state) return 1;
     pause_ms(10);
   }
@@ -96,7 +96,7 @@ static void done(int code, const char *value, const void *data) {
   *(volatile int *)data = code == ZOK ? 1 : code;
 }
 
-/* What others did before is seen by what this client asks from here on. */
+/* Syncs with the leader, so that later reads see the earlier writes of other clients. */
 static void sync_with_others(void) {
   volatile int is_done = 0;
   zoo_async(client, "/", done, (const void *)&is_done);
@@ -222,14 +222,17 @@ static void containers_and_ttl(void) {
   SAME_TEXT("deleted /short", next_event(&events));
 }
 
-/* Checks that session, watches and lock survive a fault. A second client writes while this one may be reconnecting. */
+/*
+ * Checks that the session, ephemerals and watches survive a fault. A second client writes, because
+ * this one may be reconnecting.
+ */
 static void survives(const char *path, const char *fault) {
   static events_t events;
   struct Stat stat;
   int64_t id = zoo_client_id(client)->client_id;
   SAME(ZOK, create(client, path, ZOO_EPHEMERAL, NULL, 0));
   SAME(ZOK, zoo_wexists(client, path, watcher, &events, &stat));
-  ask(fault);
+  request_fault(fault);
   zhandle_t *other = open_client(TIMEOUT_MS, NULL);
   SAME(ZOK, zoo_set(other, path, "x", 1, -1));
   zookeeper_close(other);
@@ -257,7 +260,7 @@ static void expiry(void) {
   struct Stat stat;
   zhandle_t *frozen = open_client(SHORT_MS, NULL);
   SAME(ZOK, create(frozen, "/frozen", ZOO_EPHEMERAL, NULL, 0));
-  ask("freeze /frozen");
+  request_fault("freeze /frozen");
   SAME(1, reaches(frozen, ZOO_EXPIRED_SESSION_STATE));
   SAME(1, is_unrecoverable(frozen) != 0);
   zookeeper_close(frozen);
@@ -271,13 +274,13 @@ int main(int count, char **arguments) {
   zoo_set_debug_level(0);
   client = open_client(TIMEOUT_MS, NULL);
   step("basic operations: a node is created, read, changed and deleted", operations);
-  step("ephemerals and sequences: numbers grow, ephemerals go", ephemerals_and_sequences);
-  step("watches: each watch fires exactly once, and can be taken back", watches);
+  step("ephemerals and sequences: sequence numbers increase, and ephemerals are deleted on close", ephemerals_and_sequences);
+  step("watches: each watch fires exactly once, and can be removed", watches);
   step("transactions: a transaction applies all operations or none", transactions);
   step("access lists: only the creator's credentials can read a node with CREATOR_ALL_ACL", access_lists);
-  step("containers and ttl: a node goes when its time is over", containers_and_ttl);
+  step("containers and ttl: a node is deleted when its TTL expires", containers_and_ttl);
   step("a member stopped: the session, ephemerals and watches continue on another member", member_stopped);
-  ask("start all");
+  request_fault("start all");
   step("the leader killed: the session, ephemerals and watches survive a leader change", leader_killed);
   step("expiry: a client that pauses past its timeout is notified that its session expired", expiry);
   zookeeper_close(client);

@@ -123,11 +123,11 @@ def access_lists():
     @step("a digest ACL allows its user and denies other clients")
     def _():
         acl = [make_digest_acl("carl", "secret", all=True)]
-        one.create("/carls", b"his", acl=acl)
+        one.create("/carls", b"private", acl=acl)
         fails(NoAuthError, one.get, "/carls")
         owner = connect(auth_data=[("digest", "carl:secret")])
         owner.sync("/")
-        same(b"his", owner.get("/carls")[0])
+        same(b"private", owner.get("/carls")[0])
         same(acl, owner.get_acls("/carls")[0])
         same(1, owner.set_acls("/carls", [make_digest_acl("carl", "other", read=True)]).aversion)
         owner.stop()
@@ -254,20 +254,20 @@ def caches():
 
     @step("DataWatch and ChildrenWatch fire on every change")
     def _():
-        one.ensure_path("/told")
+        one.ensure_path("/recipe-watches")
         seen = queue.Queue()
-        one.DataWatch("/told", lambda data, stat: seen.put(data))
+        one.DataWatch("/recipe-watches", lambda data, stat: seen.put(data))
         same(b"", next_of(seen))
         for data in [b"1", b"2"]:
-            two.set("/told", data)
+            two.set("/recipe-watches", data)
             same(data, next_of(seen))
-        one.ChildrenWatch("/told", lambda names: seen.put(sorted(names)))
+        one.ChildrenWatch("/recipe-watches", lambda names: seen.put(sorted(names)))
         same([], next_of(seen))
-        two.create("/told/a")
+        two.create("/recipe-watches/a")
         same(["a"], next_of(seen))
-        two.create("/told/b")
+        two.create("/recipe-watches/b")
         same(["a", "b"], next_of(seen))
-        two.delete("/told/a")
+        two.delete("/recipe-watches/a")
         same(["b"], next_of(seen))
 
     @step("a TreeCache converges to the contents of the tree")

@@ -39,12 +39,12 @@ def ask(port, word):
 
 
 class Member:
-    def __init__(self, name, folder, ports, founders):
+    def __init__(self, name, folder, ports, initial_members):
         client, peer, http, self.port = ports
         self.address = "127.0.0.1:%d" % self.port
         self.process = None
         self.command = ["node", MAIN, "serve", "--name", name, "--data-dir", os.path.join(folder, name),
-                        "--initial-members", founders, "--client-port", str(client), "--peer-port", str(peer),
+                        "--initial-members", initial_members, "--client-port", str(client), "--peer-port", str(peer),
                         "--http-port", str(http), "--log-level", "warn", "--exit-with-parent",
                         "--zookeeper", "--zookeeper-port", str(self.port)]
 
@@ -73,8 +73,8 @@ class Cluster(list):
         self.folder = tempfile.mkdtemp(prefix="rollcall-kazoo-")
         ports = free_ports(12)
         names = ["r1", "r2", "r3"]
-        founders = ",".join("%s=127.0.0.1:%d" % (name, ports[i * 4 + 1]) for i, name in enumerate(names))
-        super().__init__(Member(name, self.folder, ports[i * 4:i * 4 + 4], founders) for i, name in enumerate(names))
+        initial_members = ",".join("%s=127.0.0.1:%d" % (name, ports[i * 4 + 1]) for i, name in enumerate(names))
+        super().__init__(Member(name, self.folder, ports[i * 4:i * 4 + 4], initial_members) for i, name in enumerate(names))
 
     def start(self):
         for member in self:

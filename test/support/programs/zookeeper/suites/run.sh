@@ -23,7 +23,7 @@ fi
 cp "$here/pom.xml" .
 mvn -q -B dependency:copy-dependencies -DoutputDirectory=jars
 mkdir classes
-javac -nowarn -cp 'jars/*' -d classes "$here/Door.java" "$here/org/apache/zookeeper/test/JMXEnv.java"
-python/bin/python "$here/conftest.py" java -Ddoor=MEMBER -Dzookeeper.serverCnxnFactory=Door -Dbuild.test.dir="$folder" \
+javac -nowarn -cp 'jars/*' -d classes "$here/ProxyCnxnFactory.java" "$here/org/apache/zookeeper/test/JMXEnv.java"
+python/bin/python "$here/conftest.py" java -Drollcall.member=MEMBER -Dzookeeper.serverCnxnFactory=ProxyCnxnFactory -Dbuild.test.dir="$folder" \
   -Dzookeeper.extendedTypesEnabled=true -Dzookeeper.4lw.commands.whitelist='*' -cp 'classes:jars/*' \
   org.junit.platform.console.ConsoleLauncher --details=tree $(sed 's/^/--select-class=org.apache.zookeeper./' "$here/java-tests.txt")

@@ -29,8 +29,8 @@ function isReachable(address) {
 
 async function probeForever(address) {
   for (;;) {
-    const askedMs = Date.now();
-    if (await isReachable(address)) printJson({ address, askedMs });
+    const probedAtMs = Date.now();
+    if (await isReachable(address)) printJson({ address, probedAtMs });
     await sleep(PROBE_INTERVAL_MS);
   }
 }

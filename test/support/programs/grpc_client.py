@@ -1,6 +1,6 @@
 """Test client that uses only grpcio, without an SDK, to register, read and subscribe.
 
-usage: roll.py GENERATED HOST:PORT hold SERVICE PORT | read SERVICE | subscribe SERVICE | tree PATH
+usage: grpc_client.py GENERATED HOST:PORT register SERVICE PORT | read SERVICE | subscribe SERVICE | tree PATH
 Prints one JSON object per line.
 """
 
@@ -13,35 +13,35 @@ sys.path.insert(0, sys.argv[1])
 from rollcall.v1 import catalog_pb2, catalog_pb2_grpc, tree_pb2, tree_pb2_grpc  # noqa: E402
 
 
-def show(**fields):
+def print_json(**fields):
     print(json.dumps(fields), flush=True)
 
 
-def hold(channel, service, port):
+def register(channel, service, port):
     request = catalog_pb2.RegisterStreamRequest(
         service=service, port=int(port), tags={"language": "python"}, session_timeout_ms=60000
     )
-    for answer in catalog_pb2_grpc.CatalogStub(channel).RegisterStream(request):
-        state = catalog_pb2.RegistrationStatus.Name(answer.status)
-        show(status=state, id=answer.instance.id, url=answer.instance.url)
+    for response in catalog_pb2_grpc.CatalogStub(channel).RegisterStream(request):
+        state = catalog_pb2.RegistrationStatus.Name(response.status)
+        print_json(status=state, id=response.instance.id, url=response.instance.url)
 
 
 def read(channel, service):
     request = catalog_pb2.InstancesRequest(service=service)
-    answer = catalog_pb2_grpc.CatalogStub(channel).Instances(request, timeout=10)
-    show(ids=[instance.id for instance in answer.instances], revision=answer.revision)
+    response = catalog_pb2_grpc.CatalogStub(channel).Instances(request, timeout=10)
+    print_json(ids=[instance.id for instance in response.instances], revision=response.revision)
 
 
 def subscribe(channel, service):
     request = catalog_pb2.SubscribeRequest(service=service)
-    for answer in catalog_pb2_grpc.CatalogStub(channel).Subscribe(request):
-        kind = answer.WhichOneof("kind")
+    for response in catalog_pb2_grpc.CatalogStub(channel).Subscribe(request):
+        kind = response.WhichOneof("kind")
         if kind == "snapshot":
-            show(snapshot=[instance.id for instance in answer.snapshot.instances])
+            print_json(snapshot=[instance.id for instance in response.snapshot.instances])
         if kind == "changes":
-            for change in answer.changes.changes:
+            for change in response.changes.changes:
                 name = catalog_pb2.ChangeType.Name(change.type)
-                show(change=name, id=change.instance.id, reason=change.reason)
+                print_json(change=name, id=change.instance.id, reason=change.reason)
 
 
 def tree(channel, path):
@@ -54,7 +54,7 @@ def tree(channel, path):
         code = "none"
     except grpc.RpcError as error:
         code = error.code().name
-    show(
+    print_json(
         revision=created.revision,
         data=node.data.decode(),
         paths=[found.path for found in listed.nodes],
@@ -63,9 +63,9 @@ def tree(channel, path):
 
 
 def main():
-    _, _, target, act, *arguments = sys.argv
+    _, _, target, command, *arguments = sys.argv
     with grpc.insecure_channel(target) as channel:
-        {"hold": hold, "read": read, "subscribe": subscribe, "tree": tree}[act](channel, *arguments)
+        {"register": register, "read": read, "subscribe": subscribe, "tree": tree}[command](channel, *arguments)
 
 
 main()

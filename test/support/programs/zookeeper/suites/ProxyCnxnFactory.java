@@ -19,10 +19,10 @@ import org.apache.zookeeper.server.ZooKeeperServer;
 
 /**
  * A ServerCnxnFactory for ZooKeeper's own test suite that proxies every connection to a Rollcall
- * member, at the HOST:PORT in the system property "door". It proxies for as long as the test's
+ * member, at the HOST:PORT in the system property "rollcall.member". It proxies for as long as the test's
  * server would run. A server with a new data directory starts with an empty tree.
  */
-public class Door extends ServerCnxnFactory {
+public class ProxyCnxnFactory extends ServerCnxnFactory {
     private static final int SESSION_MS = 30_000;
     /**
      * The digest users of ZooKeeper's tests. Cleanup needs them, because they leave nodes that only
@@ -49,7 +49,7 @@ public class Door extends ServerCnxnFactory {
     }
 
     private static void removeAll() throws InterruptedException {
-        try (ZooKeeper client = new ZooKeeper(System.getProperty("door"), SESSION_MS, event -> { })) {
+        try (ZooKeeper client = new ZooKeeper(System.getProperty("rollcall.member"), SESSION_MS, event -> { })) {
             for (String user : USERS) client.addAuthInfo("digest", user.getBytes(UTF_8));
             for (String name : client.getChildren("/", false)) {
                 if (!name.equals("zookeeper")) remove(client, "/" + name);
@@ -83,8 +83,8 @@ public class Door extends ServerCnxnFactory {
     }
 
     private void join(Socket client) throws IOException {
-        String[] door = System.getProperty("door").split(":");
-        Socket member = new Socket(door[0], Integer.parseInt(door[1]));
+        String[] hostAndPort = System.getProperty("rollcall.member").split(":");
+        Socket member = new Socket(hostAndPort[0], Integer.parseInt(hostAndPort[1]));
         for (Socket one : new Socket[] {client, member}) {
             one.setTcpNoDelay(true);
             sockets.add(one);
