@@ -151,7 +151,7 @@ describe('the README demo', () => {
   test('the demo prints the title, UI address and join events that the README shows', async () => {
     const title = DEMO.split('\n').find((line) => line.startsWith('Rollcall demo'));
     expect(demo.lines).toContain(title);
-    expect(demo.lines.some((line) => /^page {3}http:\S+\/ui\/$/.test(line))).toBe(true);
+    expect(demo.lines.some((line) => /^ui {5}http:\S+\/ui\/$/.test(line))).toBe(true);
     for (const id of ['red', 'green', 'blue']) {
       const joined = new RegExp(
         `^[\\d:]{8} join   web/${id}\\s+127\\.0\\.0\\.1:\\d+\\s+rev \\d+(  caller notified in \\d+ ms)?$`,
