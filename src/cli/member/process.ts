@@ -1,6 +1,6 @@
 /**
- * Process tuning for a member, for speed and memory use. For measurements, see "Where the memory
- * goes" in docs/reference/performance.md.
+ * Process tuning for a member, for speed and memory use. For measurements, see "Reduce memory
+ * use" in docs/reference/performance.md.
  */
 import { writeFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
