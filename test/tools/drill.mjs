@@ -12,7 +12,7 @@ import { listFiles, root } from '../../scripts/staleness.mjs';
 const TEST_DIRS = ['test/e2e', 'test/compat', 'test/robustness'];
 const TEST_SUFFIX = /\.test\.ts$/;
 /** Matches test files that report measurements. Other tests have no full-length mode. */
-const REPORTS_MEASUREMENT = /\bfigure\(/;
+const REPORTS_MEASUREMENT = /\brecordMeasurement\(/;
 
 /** Maps the name of each drill, such as `sdk/canary`, to its file. */
 function findDrills() {
