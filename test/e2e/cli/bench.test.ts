@@ -80,7 +80,7 @@ test('`bench load` finds the highest sustainable request rate and names the bott
   expect(code).toBe(0);
   const summary = out.trimEnd().split('\n').slice(-2);
   expect(normalizeOutput(summary[0], { rate: /\d+/g })).toMatchInlineSnapshot(
-    `"highest  <rate> requests per second"`,
+    `"highest  <rate> req/s"`,
   );
   // The bottleneck depends on the machine, so check only the label.
   expect(/^(\S+) +\S/.exec(summary[1]!)?.[1]).toMatchInlineSnapshot(`"limit"`);

@@ -53,7 +53,7 @@ function isAlive(pid: number): boolean {
 describe('a wrapped command', () => {
   it('a wrapped command goes through STARTING, UP, DRAINING and deregistration, and `register` returns its exit code', async () => {
     const watch = processes.start('watch', 'app');
-    await waitForLine(watch, 'roll');
+    await waitForLine(watch, 'list');
     const registrar = processes.start(
       'register',
       'app',
