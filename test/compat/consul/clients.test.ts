@@ -175,7 +175,7 @@ test('no request through Traefik fails while servers leave and members are kille
   skipIfMissing(context, typeof programs.traefik === 'string' ? programs.traefik : undefined);
   const { responseCounts, failures } = scenarioResult.traffic!;
   recordMeasurement(
-    'answered through Traefik',
+    'requests served through Traefik',
     [...responseCounts].map((entry) => entry.join(' ')).join(', '),
   );
   expect(failures).toEqual([]);

@@ -163,7 +163,7 @@ test('rolling deploys of three Python servers lose no request', async (context) 
     }
   isStopped = true;
   await Promise.all(callers);
-  recordMeasurement('requests answered during rolling deploys of Python servers', successCount);
+  recordMeasurement('requests served during rolling deploys of Python servers', successCount);
   expect(errors).toEqual([]);
   expect(successCount).toBeGreaterThan(100);
 }, 180_000);

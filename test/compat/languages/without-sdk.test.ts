@@ -27,7 +27,7 @@ const localUrl = (port: number) => `http://127.0.0.1:${port}`;
 
 beforeAll(compileGoLibraries, COMPILE_TIMEOUT_MS);
 
-function folder(): string {
+function createWorkDir(): string {
   const dir = createWorkDir();
   onTestFinished(() => removeDir(dir));
   return dir;
@@ -64,7 +64,7 @@ async function expectSurvivesLeaderKill(
 test('the Python examples register, keep a current instance list through a leader failure, and use the tree', async (context) => {
   const missingTools = describeMissingPythonTools();
   if (missingTools !== undefined) return skipMissing(context, missingTools);
-  const { command, cwd } = buildPython(BLOCKS, folder());
+  const { command, cwd } = buildPython(BLOCKS, createWorkDir());
   const python = command[0]!;
   const cluster = await TestCluster.start();
   const [first, second, third] = cluster.endpoints as [string, string, string];
@@ -84,7 +84,7 @@ test('the Python examples register, keep a current instance list through a leade
 
   const [liveEndpoint] = await liveEndpoints(cluster);
   const tree = run([python, '-u', 'tree.py', liveEndpoint!], cwd);
-  expect({ code: await tree.ended, said: tree.stderr }).toEqual({ code: 0, said: '' });
+  expect({ code: await tree.ended, stderr: tree.stderr }).toEqual({ code: 0, stderr: '' });
   expect(tree.lines.map((line) => line.replace(/^\d+/, 'N'))).toEqual([
     'created /jobs/job-0000000000 resize',
     'rejected BAD_VERSION FAILED_PRECONDITION',
@@ -99,7 +99,7 @@ test('the Python examples register, keep a current instance list through a leade
 test('the Go example registers and watches the service through a leader failure', async (context) => {
   const missingTools = describeMissingGoTools();
   if (missingTools !== undefined) return skipMissing(context, `Go with gRPC: ${missingTools}`);
-  const { command, cwd } = buildGo(BLOCKS, folder());
+  const { command, cwd } = buildGo(BLOCKS, createWorkDir());
 
   // Start the cluster only after the build, so that the members do not compete with the compiler
   // for CPU.
@@ -114,7 +114,7 @@ test('the Go example registers and watches the service through a leader failure'
 test('the Java example registers and keeps its registration when its member is killed', async (context) => {
   const missingTools = describeMissingJavaTools();
   if (missingTools !== undefined) return skipMissing(context, `Java with gRPC: ${missingTools}`);
-  const { command, cwd } = buildJava(BLOCKS, folder());
+  const { command, cwd } = buildJava(BLOCKS, createWorkDir());
   const cluster = await TestCluster.start();
   const registrant = run([...command, 'web', '8803', ...cluster.endpoints], cwd);
   await registrant.until(/^registered UP http:\/\/127\.0\.0\.1:8803$/);

@@ -150,15 +150,15 @@ test('fetch with the dispatcher and a separately installed undici reaches servic
     import { createServer } from 'node:http';
     import { connect } from 'rollcall-client';
     import { createDispatcher } from 'rollcall-client/http';
-    const roll = connect();
+    const client = connect();
     const server = createServer((_, response) => response.end('hello'));
-    const me = await roll.register('by-fetch', server.listen(0));
-    const dispatcher = createDispatcher(roll);
+    const me = await client.register('by-fetch', server.listen(0));
+    const dispatcher = createDispatcher(client);
     for (const url of ['http://by-fetch.rollcall/', \`http://127.0.0.1:\${server.address().port}/\`])
       console.log(await (await fetch(url, { dispatcher })).text());
     await dispatcher.close();
     await me.close();
-    await roll.close();
+    await client.close();
     server.close();`;
   expect(await runToCompletion(clientOnlyProject, program)).toBe('hello\nhello');
 });
@@ -181,9 +181,9 @@ test('isRollcallError of each package recognizes errors thrown by the other pack
     import * as client from 'rollcall-client';
     import * as whole from 'rollcall';
     for (const [one, other] of [[client, whole], [whole, client]]) {
-      const roll = one.connect();
-      await roll.set('/nothing', 'x').catch((error) => console.log(other.isRollcallError(error, 'NO_NODE')));
-      await roll.close();
+      const client = one.connect();
+      await client.set('/nothing', 'x').catch((error) => console.log(other.isRollcallError(error, 'NO_NODE')));
+      await client.close();
     }`;
   expect(await runToCompletion(fullProject, program)).toBe('true\ntrue');
 });

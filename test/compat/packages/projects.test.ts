@@ -68,22 +68,22 @@ const codecs = { requestSerialize: same, requestDeserialize: same, responseSeria
 const say = { path: '/test.Greeter/Say', requestStream: false, responseStream: false, ...codecs };
 
 async function main(): Promise<void> {
-  const roll = connect();
+  const client = connect();
   const server = new grpc.Server();
-  const answer = (_: unknown, done: grpc.sendUnaryData<Buffer>) => done(null, Buffer.from('hello by gRPC'));
-  server.addService({ say }, { say: answer });
-  const served = await serve(roll, 'greeter', server);
+  const handleSay = (_: unknown, done: grpc.sendUnaryData<Buffer>) => done(null, Buffer.from('hello by gRPC'));
+  server.addService({ say }, { say: handleSay });
+  const served = await serve(client, 'greeter', server);
   await served.registered;
-  installResolver(roll, { health: true });
-  const client = new grpc.Client('rollcall:///greeter', grpc.credentials.createInsecure());
-  const said = await new Promise((resolve, reject) => {
+  installResolver(client, { health: true });
+  const greeter = new grpc.Client('rollcall:///greeter', grpc.credentials.createInsecure());
+  const response = await new Promise((resolve, reject) => {
     const done = (error: unknown, value?: Buffer) => (error ? reject(error) : resolve(value));
-    client.makeUnaryRequest(say.path, same, same, Buffer.from('?'), done);
+    greeter.makeUnaryRequest(say.path, same, same, Buffer.from('?'), done);
   });
-  console.log(String(said));
-  client.close();
+  console.log(String(response));
+  greeter.close();
   await served.stop();
-  await roll.close();
+  await client.close();
 }
 
 void main();
@@ -94,13 +94,13 @@ const { createServer } = require('node:http');
 const { connect } = require('rollcall');
 
 async function main() {
-  const roll = connect();
+  const client = connect();
   const server = createServer((_, response) => response.end('hello'));
-  const me = await roll.register('plain', server.listen(0));
-  const plain = await roll.discover('plain').ready();
+  const me = await client.register('plain', server.listen(0));
+  const plain = await client.discover('plain').ready();
   console.log(await plain.run(async ({ url }) => (await fetch(url)).text()));
   await me.close();
-  await roll.close();
+  await client.close();
   server.close();
 }
 
@@ -175,7 +175,7 @@ test('a NestJS application is registered while it serves', async () => {
   await shell('tsc -p . --outDir nest');
   // The application serves until it receives SIGTERM, and then deregisters and exits on its own.
   const line =
-    'node nest/nest.js > said & until grep -q . said; do sleep 0.1; done; kill $!; wait $!; cat said';
+    'node nest/nest.js > output & until grep -q . output; do sleep 0.1; done; kill $!; wait $!; cat output';
   expect(await shell(line)).toBe('1');
 });
 

@@ -75,7 +75,7 @@ test('proxies that use DNS discovery lose no request while servers and members c
   await Promise.all(traffic.map((item) => item.end()));
   for (const [i, { responseCounts, failures }] of traffic.entries()) {
     recordMeasurement(
-      `${proxies[i]!.name}: answered`,
+      `${proxies[i]!.name}: requests served`,
       [...responseCounts].map((item) => item.join(' ')).join(', '),
     );
     expect(failures).toEqual([]);

@@ -196,7 +196,7 @@ test.for(['nginx', 'haproxy'] as const)(
         .join();
       await until(
         () => load.servers === expectedPorts,
-        `${phase}: ${expectedPorts} answer`,
+        `${phase}: ${expectedPorts} respond`,
         30_000,
       );
     };
@@ -238,7 +238,7 @@ test.for(['nginx', 'haproxy'] as const)(
     const e = await start(ports[1]);
     await waitForBackends('back', a, d, e);
 
-    recordMeasurement(`requests answered behind ${name}`, load.successCount);
+    recordMeasurement(`requests served behind ${name}`, load.successCount);
     expect(load.failures, rendering.err).toEqual([]);
     expect(load.successCount).toBeGreaterThan(100);
   },

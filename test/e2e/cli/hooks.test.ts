@@ -193,7 +193,7 @@ describe('a webhook', () => {
         response.end();
       });
     });
-    processes.start('watch', 'hook', '--webhook', `http://127.0.0.1:${port}/roll`);
+    processes.start('watch', 'hook', '--webhook', `http://127.0.0.1:${port}/events`);
     await expect.poll(() => accepted.length, POLL_OPTIONS).toBe(1);
     const [first] = await registerThree('hook');
     await first!.close();

@@ -335,7 +335,7 @@ describe('address of the wrapped program', () => {
   it('`register` uses the address given with --address', async (context) => {
     skipIfMissing(context, describeMissingLoopbackRange());
     const command = ['--address', '127.0.0.2', '--', 'node', '-e', serverScriptOn('127.0.0.2')];
-    processes.start('register', 'said', ...command);
-    await expect.poll(() => getInstanceState('said'), POLL_OPTIONS).toBe('UP');
+    processes.start('register', 'advertised', ...command);
+    await expect.poll(() => getInstanceState('advertised'), POLL_OPTIONS).toBe('UP');
   });
 });

@@ -112,7 +112,7 @@ async function runAdminCommands(): Promise<string> {
     await run('access', 'mode', 'enforce');
     await run('access', 'list', '-o', 'json');
     await run('tree', 'create', '/config', 'x');
-    await run('backup', 'save', tempPath('roll.backup'));
+    await run('backup', 'save', tempPath('cluster.backup'));
     await run('events', 'audit', '-o', 'json');
     await run('context', 'list');
   });
@@ -188,7 +188,8 @@ test('G10: no secret appears in logs, command output, metrics, backups or data d
       await (await fetch(`http://${httpAddress}/metrics`)).text(),
     );
   for (const name of ['r1', 'r2']) await cluster.stop(name);
-  for (const path of ['log', 'backups', 'roll.backup', 'late.backup']) recordFiles(tempPath(path));
+  for (const path of ['log', 'backups', 'cluster.backup', 'late.backup'])
+    recordFiles(tempPath(path));
   for (const { dataDir } of cluster.members) recordFiles(dataDir);
   // Sanity check of the search: a non-secret string is found in the state and in the log.
   expect(findLeaks('token root', outputs).length).toBeGreaterThan(3);

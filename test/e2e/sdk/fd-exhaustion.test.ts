@@ -42,15 +42,15 @@ test.each(['run', 'reported', 'dispatcher', 'agent', 'grpc'])(
   'a caller that runs out of file descriptors reports that and ejects no server: %s',
   async (callStyle) => {
     const output = await run('without-descriptors', world.cluster.endpoints.join(), callStyle);
-    const { without, after, turned } = output as Record<'without' | 'after', string[]> & {
-      readonly turned: number;
+    const { without, after, tripped } = output as Record<'without' | 'after', string[]> & {
+      readonly tripped: number;
     };
     const withoutHint = without.filter((message) => !message.includes('ulimit -n'));
     const failedAfterRecovery = after.filter((message) => !/^([a-e]|names)$/.test(message));
-    expect({ silent: withoutHint, unanswered: failedAfterRecovery, turned }).toEqual({
-      silent: [],
-      unanswered: [],
-      turned: 0,
+    expect({ withoutHint, failedAfterRecovery, tripped }).toEqual({
+      withoutHint: [],
+      failedAfterRecovery: [],
+      tripped: 0,
     });
   },
 );
@@ -61,11 +61,11 @@ test.each(['http', 'tcp', 'grpc'])(
     const port = type === 'grpc' ? grpcServers[0]!.port : world.discovery.instances[0]!.port;
     const hostPort = { host: '127.0.0.1', port, service: '' };
     const target = { type, ...(type === 'http' ? { url: `http://127.0.0.1:${port}/` } : hostPort) };
-    const { states, said } = (await run(
+    const { states, messages } = (await run(
       'checks-without-descriptors',
       JSON.stringify(target),
-    )) as Record<'states' | 'said', string[]>;
+    )) as Record<'states' | 'messages', string[]>;
     expect(states).toEqual(['UP']);
-    expect(said).toEqual([expect.stringMatching(/^UP: /), mentioning('ulimit -n')]);
+    expect(messages).toEqual([expect.stringMatching(/^UP: /), mentioning('ulimit -n')]);
   },
 );

@@ -64,7 +64,7 @@ test('after sign-in the UI shows the requested view and only the actions that th
         'rollcall-session-key': localStorage.getItem('rollcall.session-key:/ui/'),
       },
       body: '{"action":"drain","reason":"test"}',
-    }).then((answer) => answer.status)`,
+    }).then((response) => response.status)`,
   );
   expect(drainStatus).toBe(403);
   expect(requests.some((url) => url.includes(callerToken))).toBe(false);

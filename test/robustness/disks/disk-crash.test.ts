@@ -29,7 +29,7 @@ beforeAll(async () => {
 afterAll(() => closeCluster?.());
 
 /** How long to wait for a crash point. Each of the points below is reached eventually. */
-const patienceMs = 60_000;
+const CRASH_TIMEOUT_MS = 60_000;
 
 type CrashCase = readonly [
   id: string,
@@ -51,7 +51,9 @@ test.for(CRASH_CASES)(
   async ([id, role, calls, nth], context) => {
     skipIfMissing(context, straceSkipReason);
     const fixture = await startRigOn(cluster, { parent: `/${id}-${role}-${nth}`, bytes: 200 });
-    expect(await crashWhileRunning(fixture, role, { calls, nth, waitMs: patienceMs })).toBe(true);
+    expect(await crashWhileRunning(fixture, role, { calls, nth, waitMs: CRASH_TIMEOUT_MS })).toBe(
+      true,
+    );
     await expectNoWritesLost(fixture);
   },
 );
@@ -65,7 +67,7 @@ test.for([
   async ([calls, nth], context) => {
     skipIfMissing(context, straceSkipReason);
     const fixture = await startRigOn(cluster, { parent: `/start-${calls}-${nth}`, bytes: 200 });
-    expect(await crashDuringStartup(fixture, { calls, nth, waitMs: patienceMs })).toBe(true);
+    expect(await crashDuringStartup(fixture, { calls, nth, waitMs: CRASH_TIMEOUT_MS })).toBe(true);
     await expectNoWritesLost(fixture);
   },
 );

@@ -146,7 +146,10 @@ test('C19: when a majority has the same log record corrupted, the cluster halts 
   const isTwoOfThree = ({ quarantined, voters }: Record<string, unknown>) =>
     (quarantined as unknown[]).length === 2 && voters === 3;
   for (const name of ['r1', 'r2', 'r3'])
-    await until(() => records(name, 'quarantine.halted').some(isTwoOfThree), `${name} says it`);
+    await until(
+      () => records(name, 'quarantine.halted').some(isTwoOfThree),
+      `${name} logs that it has halted`,
+    );
   // The logged reason names the segment and the offset.
   for (const name of ['r1', 'r2'])
     expect(records(name, 'quarantine.started')[0]?.reason).toMatch(/\b1\b.*\b\d+/);

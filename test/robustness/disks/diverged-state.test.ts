@@ -47,7 +47,7 @@ test('C11: a member whose row and digest were changed together is detected, fenc
   );
 
   const count = load.count;
-  await until(() => load.count > count + 50, 'writes go on');
+  await until(() => load.count > count + 50, 'writes continue');
   await load.stop();
   expect(load.failures).toEqual([]);
   expect(cluster.member(member.name).pid).toBe(pid);

@@ -66,7 +66,7 @@ test('recover and backup restore work in place when the data directory is a moun
   await cluster.untilReady('r2', 40_000);
   expect(String(Buffer.from((await client.get('/kept'))!.data))).toBe('value');
 
-  const file = join(cluster.dir, 'roll.backup');
+  const file = join(cluster.dir, 'cluster.backup');
   await promisify(execFile)(process.execPath, [
     MAIN,
     'backup',

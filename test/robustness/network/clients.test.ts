@@ -65,7 +65,7 @@ test('E13 session opens and sequential creates take effect exactly once when the
   const sessions: Set<number> = new Set();
   for (let i = 0; i < 10; i++) {
     const responseLinks = fixture.names.map((name) => [name, 'client'] as const);
-    const heal = fixture.applyLinkRule(responseLinks, { isHeld: true }, 'answers held back');
+    const heal = fixture.applyLinkRule(responseLinks, { isHeld: true }, 'responses delayed');
     const opened = client.session({ timeoutMs: 20_000 });
     const created = client.create('/line/n-', `${i}`, { sequential: true, timeoutMs: 15_000 });
     // Wait until the requests have been applied, while their responses are still held back.

@@ -101,7 +101,7 @@ test("B8 clients fail over and keep their sessions when the leader's connections
     );
     const heal = fixture.isolate(leader);
     const before = run.operations;
-    await until(() => run.operations > before + 150, 'calls go on elsewhere', 10_000);
+    await until(() => run.operations > before + 150, 'calls continue on another member', 10_000);
     healClientLinks();
     heal();
   });

@@ -119,7 +119,10 @@ test.each([
     const parent = `/${fault.replace(' ', '-')}`;
     const fixture = await startRigOn(cluster, { parent, client: connectClient([clientAddress]) });
     cluster.signal(name, 'SIGURG');
-    await until(() => cluster.member(name).log.includes('afflicted'), 'it says so');
+    await until(
+      () => cluster.member(name).log.includes('afflicted'),
+      'the member logs the injected error',
+    );
     await waitForWrites(fixture.load, 50);
     await fixture.load.stop();
     expect(await fixture.load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });

@@ -58,7 +58,7 @@ test('H16: a cluster recovers from one disk, regains three voters, and rejects a
     'three voters',
   );
   expect(String(Buffer.from((await client.get('/kept'))!.data))).toBe('value');
-  await until(() => view.state === 'LIVE' && server.state === 'REGISTERED', 'callers go on');
+  await until(() => view.state === 'LIVE' && server.state === 'REGISTERED', 'clients recover');
   expect(view.instances.map(({ id }) => id)).toEqual(['one']);
   await until(() => resyncFlags.length === 2, 'the watch resyncs');
   expect(resyncFlags).toEqual([false, true]);

@@ -169,7 +169,7 @@ async function measureChange(
   await action();
   const durationMs = performance.now() - startMs;
   const count = load.count;
-  await until(() => load.count > count + 20, 'writes go on');
+  await until(() => load.count > count + 20, 'writes continue');
   await sleep(REST_MS);
   const gapMs = load.longestGapMs(startMs, performance.now());
   eventLoopDelay.disable();

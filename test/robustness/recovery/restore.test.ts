@@ -19,7 +19,7 @@ test('a new member joins the restored cluster once the last member of the old cl
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
   processes.endpoints = endpoints;
-  const file = `${dir}/roll.backup`;
+  const file = `${dir}/cluster.backup`;
   expect(await processes.run('backup', 'save', file)).toMatchObject({ code: 0 });
   await Promise.all([cluster.kill('r1'), cluster.kill('r2')]);
   const { dataDir } = cluster.member('r1');
@@ -59,7 +59,7 @@ test('H14: connected clients keep working through two restores, and members of t
   await until(() => load.count > 50 && resyncFlags.length === 1, 'it is written to');
 
   const acknowledged = load.count;
-  const file = `${dir}/roll.backup`;
+  const file = `${dir}/cluster.backup`;
   const saved = await processes.run('backup', 'save', file);
   expect(saved).toMatchObject({
     code: 0,
@@ -90,7 +90,7 @@ test('H14: connected clients keep working through two restores, and members of t
     cluster.start('r1');
     await cluster.untilReady('r1');
     await until(() => resyncFlags.length === 2 + i, 'the watch resyncs');
-    await until(() => view.state === 'LIVE' && server.state === 'REGISTERED', 'callers go on');
+    await until(() => view.state === 'LIVE' && server.state === 'REGISTERED', 'clients recover');
     const { revision } = await client.create(`/after-${i}`, '');
     expect(revision).toBeGreaterThan(lastRevision);
     lastRevision = revision;

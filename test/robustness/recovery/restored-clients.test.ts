@@ -144,7 +144,7 @@ test('H14: across two restores of one backup, no revision, zxid or fencing token
   };
 
   await waitForProgress('before the backup');
-  const file = `${dir}/roll.backup`;
+  const file = `${dir}/cluster.backup`;
   expect(await processes.run('backup', 'save', file)).toMatchObject({ code: 0 });
   // Make the backup outdated: it contains an instance that has since left, and lacks one that has
   // since joined.

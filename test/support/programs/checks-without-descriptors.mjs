@@ -37,5 +37,5 @@ for (const descriptor of descriptors) closeSync(descriptor);
 await sleep(100);
 stop.abort();
 await checking;
-process.stdout.write(JSON.stringify({ states, said: messages }));
+process.stdout.write(JSON.stringify({ states, messages }));
 process.exit();

@@ -85,7 +85,7 @@ for (const descriptor of openDescriptors) closeSync(descriptor);
 const after = [];
 for (let i = 0; i < 20; i++) after.push(await call());
 const trippedInstances = web.describe().instances.filter(({ breaker }) => breaker !== 'CLOSED');
-process.stdout.write(JSON.stringify({ without, after, turned: trippedInstances.length }));
+process.stdout.write(JSON.stringify({ without, after, tripped: trippedInstances.length }));
 agent.destroy();
 await client.close();
 process.exit();
