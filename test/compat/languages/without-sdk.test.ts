@@ -27,7 +27,7 @@ const localUrl = (port: number) => `http://127.0.0.1:${port}`;
 
 beforeAll(compileGoLibraries, COMPILE_TIMEOUT_MS);
 
-function createWorkDir(): string {
+function createTestDir(): string {
   const dir = createWorkDir();
   onTestFinished(() => removeDir(dir));
   return dir;
@@ -64,7 +64,7 @@ async function expectSurvivesLeaderKill(
 test('the Python examples register, keep a current instance list through a leader failure, and use the tree', async (context) => {
   const missingTools = describeMissingPythonTools();
   if (missingTools !== undefined) return skipMissing(context, missingTools);
-  const { command, cwd } = buildPython(BLOCKS, createWorkDir());
+  const { command, cwd } = buildPython(BLOCKS, createTestDir());
   const python = command[0]!;
   const cluster = await TestCluster.start();
   const [first, second, third] = cluster.endpoints as [string, string, string];
@@ -99,7 +99,7 @@ test('the Python examples register, keep a current instance list through a leade
 test('the Go example registers and watches the service through a leader failure', async (context) => {
   const missingTools = describeMissingGoTools();
   if (missingTools !== undefined) return skipMissing(context, `Go with gRPC: ${missingTools}`);
-  const { command, cwd } = buildGo(BLOCKS, createWorkDir());
+  const { command, cwd } = buildGo(BLOCKS, createTestDir());
 
   // Start the cluster only after the build, so that the members do not compete with the compiler
   // for CPU.
@@ -114,7 +114,7 @@ test('the Go example registers and watches the service through a leader failure'
 test('the Java example registers and keeps its registration when its member is killed', async (context) => {
   const missingTools = describeMissingJavaTools();
   if (missingTools !== undefined) return skipMissing(context, `Java with gRPC: ${missingTools}`);
-  const { command, cwd } = buildJava(BLOCKS, createWorkDir());
+  const { command, cwd } = buildJava(BLOCKS, createTestDir());
   const cluster = await TestCluster.start();
   const registrant = run([...command, 'web', '8803', ...cluster.endpoints], cwd);
   await registrant.until(/^registered UP http:\/\/127\.0\.0\.1:8803$/);
