@@ -193,7 +193,7 @@ describe('rollcall why', () => {
     const args = ['sessions', 'revoke', session, '--reason', 'runaway'];
     const [dryRunOutput, impactLine] = await runForLines(...args, '--dry-run');
     expect(normalizeOutput(dryRunOutput, { label: /\(.*\)/g })).toMatchInlineSnapshot(
-      `"session <session> <label> would be revoked: 1 node goes, including 1 instance"`,
+      `"session <session> <label> would be revoked: 1 node deleted, including 1 instance"`,
     );
     expect(impactLine).toMatch(/^web: \D*\d\D+\d\b.*UP\D+\d+/);
     const [resultLine] = await runForLines(...args);
