@@ -28,18 +28,18 @@ const SUBSCRIBERS = fileURLToPath(new URL('./generators/subscribers.mjs', import
 
 /** The leader's stages. Each ends at the first matching mark after the previous stage. */
 const LEADER = [
-  ['request received', /^asked$/],
-  ['entry sent to the followers', /^decided$/],
+  ['request received', /^submitted$/],
+  ['entry sent to the followers', /^settled$/],
   ['entry durable on a majority', /appendResponse/],
-  ['commit sent to the followers', /^decided$/],
+  ['commit sent to the followers', /^settled$/],
   ['entry applied', /^applied$/],
-  ['subscribers notified', /^told$/],
+  ['subscribers notified', /^notified$/],
 ];
 const FOLLOWER = [
   ['entry received', /append(,|$)/],
   ['entry durable', /^durable$/],
   ['entry applied', /^applied$/],
-  ['subscribers notified', /^told$/],
+  ['subscribers notified', /^notified$/],
 ];
 
 if (!buildIsCurrent()) await build();

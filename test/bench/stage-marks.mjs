@@ -13,6 +13,8 @@ const marks = [];
 
 function instrument(prototype, method, getStage, isAfter = true) {
   const original = prototype[method];
+  if (original === undefined)
+    throw new Error(`${prototype.constructor.name} has no method ${method} to instrument`);
   prototype[method] = function (...args) {
     if (!isAfter) marks.push([monotonicMs(), getStage(...args)]);
     const result = original.apply(this, args);
@@ -25,12 +27,12 @@ const monotonicMs = () => Number(process.hrtime.bigint()) / 1e6;
 const messageType = (peerMessage) =>
   peerMessage.type === 'raft' ? peerMessage.message.type : peerMessage.type;
 
-instrument(ClientConnection.prototype, 'submit', () => 'asked', false);
+instrument(ClientConnection.prototype, 'submit', () => 'submitted', false);
 instrument(Core.prototype, 'receive', (_, messages) => messages.map(messageType).join(), false);
 instrument(Raft.prototype, 'persisted', () => 'durable', false);
-instrument(Core.prototype, 'settle', () => 'decided');
+instrument(Core.prototype, 'settle', () => 'settled');
 instrument(Core.prototype, 'apply', (effects) => (effects === undefined ? 'idle' : 'applied'));
-instrument(Core.prototype, 'answer', () => 'told');
+instrument(Core.prototype, 'respondToClients', () => 'notified');
 
 process.on('exit', () => {
   const file = join(process.env.STAGE_MARKS, `${process.pid}.json`);
