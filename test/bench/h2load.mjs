@@ -22,7 +22,7 @@ function toGrpcFrame(message) {
  * Runs h2load and returns `{ perSecond, meanMs, worstMs, replyBytes, generatorCpu }`. Throws if any
  * request failed.
  */
-export async function h2load({ folder: dir, address, call, connections, depth, count }) {
+export async function h2load({ dir, address, call, connections, depth, count }) {
   const file = join(dir, 'frame.bin');
   writeFileSync(file, toGrpcFrame(call.message));
   const cpuBefore = endedChildrenCpuSeconds();

@@ -52,7 +52,7 @@ async function runChanges(dir) {
   const { change, subscription, close } = await system.prepareFanout();
   const message = Buffer.from(subscription.message).toString('base64');
   const openRequest = { addresses: system.endpoints, count: COUNT };
-  await subscribers.ask({
+  await subscribers.request({
     step: 'open',
     ...openRequest,
     subscription: { ...subscription, message },
@@ -60,8 +60,8 @@ async function runChanges(dir) {
   const changes = [];
   for (let i = 0; i < CHANGES; i++) {
     await sleep(Number(values.rest));
-    await subscribers.ask({ step: 'expect', marker: `change-${i}-` });
-    const delivered = subscribers.ask({ step: 'collect' });
+    await subscribers.request({ step: 'expect', marker: `change-${i}-` });
+    const delivered = subscribers.request({ step: 'collect' });
     const fromMs = monotonicMs();
     const [{ arrivals }] = await Promise.all([delivered, change(`change-${i}-`)]);
     changes.push({ fromMs, arrivals: arrivals.map((atMs) => atMs - fromMs).sort((a, b) => a - b) });

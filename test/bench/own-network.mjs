@@ -11,9 +11,9 @@
  */
 const SCRIPT = `
 set -e
-place=$(( $$ % 16384 * 4 ))
-outer=198.18.$(( place / 256 )).$(( place % 256 + 1 ))
-inner=198.18.$(( place / 256 )).$(( place % 256 + 2 ))
+offset=$(( $$ % 16384 * 4 ))
+outer=198.18.$(( offset / 256 )).$(( offset % 256 + 1 ))
+inner=198.18.$(( offset / 256 )).$(( offset % 256 + 2 ))
 ip link add eth0 type veth peer name bench$$ netns $PPID
 nsenter --target $PPID --net sh -ec "
   echo 1 > /proc/sys/net/ipv4/conf/bench$$/route_localnet

@@ -87,7 +87,7 @@ async function totals(shape) {
 
 async function stages(shape) {
   const dir = makeTempDir();
-  const profile = { folder: dir, prefix: shape };
+  const profile = { dir, prefix: shape };
   const { rounds, span, names } = await runUnderLoad(
     shape,
     { profile, seconds: SECONDS },

@@ -59,10 +59,10 @@ async function runSystem({ name, workload, cases, round, options, progress, prin
 }
 
 /** Prints the leader's CPU profile for each case, limited to the measured interval. */
-function printProfiles(samples, { folder, prefix }, print) {
+function printProfiles(samples, { dir, prefix }, print) {
   for (const { workload, case: label, span, costs } of samples) {
     const leader = costs.find(({ isLeader }) => isLeader)?.name;
-    const file = join(folder, `${prefix}-${leader}.cpuprofile`);
+    const file = join(dir, `${prefix}-${leader}.cpuprofile`);
     if (leader === undefined || !existsSync(file)) continue;
     print(`\n${workload}, ${label}: ${leader}\n${describeProfile(readProfile(file), span)}`);
   }
@@ -81,7 +81,7 @@ function selectCases({ name, workload, options }) {
 /** Returns where to write CPU profiles. Only Node.js systems write them. */
 function profileFor({ name, workload, round, options }) {
   if (options.profile === undefined || PEERS.includes(name)) return undefined;
-  return { folder: options.profile, prefix: `${workload.name}-${name}-${round + 1}` };
+  return { dir: options.profile, prefix: `${workload.name}-${name}-${round + 1}` };
 }
 
 function sampleHead({ benchCase, workload, name, round }) {

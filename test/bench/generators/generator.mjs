@@ -19,7 +19,7 @@ export function startGenerator(file, { profile, namespaces } = {}) {
   });
   return {
     pid: child.pid,
-    ask: (request) => sendRequest(child, request),
+    request: (request) => sendRequest(child, request),
     end: () => (profile === undefined ? end(child) : disconnectGracefully(child)),
   };
 }
@@ -38,7 +38,7 @@ function sendRequest(child, request) {
 
 function profileFlags(profile) {
   if (profile === undefined) return [];
-  const { folder: dir, prefix } = profile;
+  const { dir, prefix } = profile;
   const file = `${prefix}-server.cpuprofile`;
   return ['--cpu-prof', '--cpu-prof-dir', dir, '--cpu-prof-name', file];
 }

@@ -105,12 +105,12 @@ const KINDS = {
     const message = encodeSet('small', 100);
     runConcurrently(900, (i) => call(connectionFor(i), Tree.Set, message));
   },
-  'refused writes': () => {
+  'rejected writes': () => {
     const connectionFor = sharedConnections();
     const [small, large] = [100, MEGABYTE].map((bytes) => encodeSet('small', bytes, 2 ** 30));
     runConcurrently(300, (i) => call(connectionFor(i), Tree.Set, i < 12 ? large : small));
   },
-  'unread answers': () => {
+  'unread responses': () => {
     const message = encodeGrpcFrame('GetRequest', { path: `${parent}/full` });
     const connect = async (i) => {
       const connection = dial(i);

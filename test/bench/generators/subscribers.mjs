@@ -20,9 +20,9 @@ const KINDS = {
     share: 10,
     open: raw(openChannel, (target, path, bytes) => target.subscribe(path, bytes)),
   },
-  converse: {
+  bidiStream: {
     share: 10,
-    open: raw(openChannel, (target, path, bytes) => writeRequest(target.converse(path), bytes)),
+    open: raw(openChannel, (target, path, bytes) => writeRequest(target.bidiStream(path), bytes)),
   },
   events: { share: 1, open: raw(openSocket, (target, _, bytes) => writeRequest(target, bytes)) },
   sdk: { share: 1, open: openSdk },

@@ -1,6 +1,7 @@
 /*
- * One writes at the first member, and the moment it is answered another reads at one of the others: does that member
- * know already what was acknowledged? Prints a line when all are connected, and one with how many of READS missed it.
+ * Measures stale reads. One client writes at the first member, and as soon as the write is
+ * acknowledged another client reads at a different member. Prints one line when all clients are
+ * connected, and one with how many of the READS missed the write.
  */
 #include "zookeeper.h"
 
@@ -10,32 +11,32 @@ enum { VALUE_BYTES = 100, TIMEOUT_MS = 30000, REST_US = 1000 };
 
 static int32_t change;
 
-/* The value begins with its number. */
+/* Each value starts with its sequence number. */
 static void write_next(struct connection *writer) {
   uint8_t bytes[256], value[VALUE_BYTES] = {0};
   write_int(value, ++change);
-  if (int_at(ask(writer, set_frame(bytes, NODE, value, VALUE_BYTES)) + ERROR_AT) != 0) fail("a write failed");
+  if (int_at(round_trip(writer, set_frame(bytes, NODE, value, VALUE_BYTES)) + ERROR_AT) != 0) fail("a write failed");
 }
 
 static bool holds_it(struct connection *reader) {
   uint8_t bytes[128];
-  const uint8_t *reply = ask(reader, get_frame(bytes, false));
+  const uint8_t *reply = round_trip(reader, get_frame(bytes, false));
   if (int_at(reply + ERROR_AT) != 0) return false;
   return int_at(reply + BODY_AT + 4) == change;
 }
 
-int main(int count, char **words) {
+int main(int count, char **args) {
   if (count != 4) fail(USAGE);
-  int ports[MEMBERS_MAX], reads = atoi(words[3]), members = read_ports(words[2], ports), missed = 0;
+  int ports[MEMBERS_MAX], reads = atoi(args[3]), members = read_ports(args[2], ports), missed = 0;
   if (members < 1 || reads < 1) fail(USAGE);
 
   begin_process();
   double opening_ms = now_ms();
-  struct connection *writer = open_sessions(1, words[1], TIMEOUT_MS);
-  struct connection *readers = open_sessions(members, words[2], TIMEOUT_MS);
+  struct connection *writer = open_sessions(1, args[1], TIMEOUT_MS);
+  struct connection *readers = open_sessions(members, args[2], TIMEOUT_MS);
   uint8_t value[VALUE_BYTES] = {0};
   make_nodes(writer, value, VALUE_BYTES);
-  say("{\"openedMs\":%.1f}", now_ms() - opening_ms);
+  print_line("{\"openedMs\":%.1f}", now_ms() - opening_ms);
 
   double start_ms = now_ms(), start_cpu_ms = cpu_ms();
   for (int i = 0; i < reads; i++) {
@@ -43,7 +44,7 @@ int main(int count, char **words) {
     write_next(writer);
     if (!holds_it(&readers[i % members])) missed++;
   }
-  say("{\"missed\":%d,\"generatorCpu\":%.3f}", missed, (cpu_ms() - start_cpu_ms) / (now_ms() - start_ms));
+  print_line("{\"missed\":%d,\"generatorCpu\":%.3f}", missed, (cpu_ms() - start_cpu_ms) / (now_ms() - start_ms));
   close_sessions(readers, members);
   close_sessions(writer, 1);
   return 0;

@@ -1,8 +1,8 @@
 /*
- * SESSIONS that do nothing but live, each on a connection of its own, with a ping every third of TIMEOUT_MS. Whoever
- * loses its member goes to another one within a second, as ZooKeeper's own clients do. Prints a line when all are
- * open, and when its standard input ends one that says how many had to move, how long the last of them was without a
- * member, how many still are, and how many were lost.
+ * Keeps SESSIONS idle sessions open, each on its own connection, with a ping every third of
+ * TIMEOUT_MS. A session that loses its member reconnects to another one within a second, as
+ * ZooKeeper's clients do. Prints one line when all are open. When stdin closes, prints how many
+ * sessions moved, the longest disconnection, how many are still disconnected, and how many expired.
  */
 #include <fcntl.h>
 #include <poll.h>
@@ -12,14 +12,14 @@
 
 enum { LOOK_EVERY_MS = 20, RETURN_WITHIN_MS = 1000 };
 
-enum standing { HELD, AWAY, DIALLING, GREETING, LOST };
+enum state { CONNECTED, DISCONNECTED, DIALLING, HANDSHAKING, LOST };
 
 struct idler {
-  enum standing standing;
-  /* To ping, or to try another member. */
+  enum state state;
+  /* The time of the next ping or connection attempt. */
   double due_ms;
   double left_ms;
-  /* Its place among the members. */
+  /* The index of the session's member. */
   int member;
 };
 
@@ -31,15 +31,15 @@ static double longest_away_ms;
 
 static double ping_interval_ms(void) { return timeout_ms / 3.0; }
 
-/* Opening may take longer than a session lasts unheard. */
-static void ping_who_is_due(void) {
+/* Also called while opening, which can take longer than the session timeout. */
+static void send_due_pings(void) {
   uint8_t bytes[16];
   struct frame frame = begin_frame(bytes, PING_XID, PING);
   end_frame(&frame);
   double now = now_ms();
   for (int i = 0; i < opened; i++) {
-    if (idlers[i].standing != HELD || idlers[i].due_ms > now) continue;
-    /* Who is gone shows when it is read. */
+    if (idlers[i].state != CONNECTED || idlers[i].due_ms > now) continue;
+    /* The result is ignored: the next read detects a closed connection. */
     send(all[i].fd, bytes, frame.length, MSG_NOSIGNAL);
     idlers[i].due_ms = now + ping_interval_ms();
   }
@@ -47,8 +47,8 @@ static void ping_who_is_due(void) {
 
 static void open_all(int count, const char *names) {
   members = read_ports(names, ports);
-  all = take_memory(count, sizeof *all);
-  idlers = take_memory(count, sizeof *idlers);
+  all = allocate(count, sizeof *all);
+  idlers = allocate(count, sizeof *idlers);
   while (opened < count) {
     int end = opened + OPENED_AT_ONCE < count ? opened + OPENED_AT_ONCE : count;
     open_group(all, opened, end, names, timeout_ms);
@@ -56,7 +56,7 @@ static void open_all(int count, const char *names) {
       idlers[opened].due_ms = now_ms() + ping_interval_ms();
       idlers[opened].member = opened % members;
     }
-    ping_who_is_due();
+    send_due_pings();
   }
 }
 
@@ -65,22 +65,22 @@ static void leave(int i) {
   close(all[i].fd);
   all[i].fd = -1;
   all[i].from = all[i].to = 0;
-  if (idler->standing == HELD) {
+  if (idler->state == CONNECTED) {
     moved++;
     idler->left_ms = now_ms();
   }
-  idler->standing = AWAY;
+  idler->state = DISCONNECTED;
   idler->due_ms = now_ms() + random() % RETURN_WITHIN_MS;
 }
 
-static void return_who_is_due(void) {
+static void start_due_reconnects(void) {
   double now = now_ms();
   for (int i = 0; i < opened; i++) {
     struct idler *idler = &idlers[i];
-    if (idler->standing != AWAY || idler->due_ms > now) continue;
+    if (idler->state != DISCONNECTED || idler->due_ms > now) continue;
     idler->member = (idler->member + 1) % members;
     dial(&all[i], ports[idler->member], SOCK_NONBLOCK);
-    idler->standing = DIALLING;
+    idler->state = DIALLING;
     watch(watched, &all[i], EPOLL_CTL_ADD, EPOLLOUT);
   }
 }
@@ -91,22 +91,22 @@ static void dialled(int i) {
   getsockopt(all[i].fd, SOL_SOCKET, SO_ERROR, &error, &size);
   if (error != 0) return leave(i);
   fcntl(all[i].fd, F_SETFL, 0);
-  greet(&all[i], timeout_ms);
-  idlers[i].standing = GREETING;
+  send_connect(&all[i], timeout_ms);
+  idlers[i].state = HANDSHAKING;
   watch(watched, &all[i], EPOLL_CTL_MOD, EPOLLIN);
 }
 
-static void greeted(int i, const uint8_t *answer) {
+static void on_connect_response(int i, const uint8_t *response) {
   struct idler *idler = &idlers[i];
-  if (!take_session(&all[i], answer)) {
+  if (!store_session(&all[i], response)) {
     close(all[i].fd);
     all[i].fd = -1;
-    idler->standing = LOST;
+    idler->state = LOST;
     lost++;
     return;
   }
   double now = now_ms();
-  idler->standing = HELD;
+  idler->state = CONNECTED;
   idler->due_ms = now + ping_interval_ms();
   back++;
   if (now - idler->left_ms > longest_away_ms) longest_away_ms = now - idler->left_ms;
@@ -114,13 +114,13 @@ static void greeted(int i, const uint8_t *answer) {
 
 static void read_from(int i) {
   struct connection *connection = &all[i];
-  const uint8_t *answer;
+  const uint8_t *response;
   int length;
-  if (idlers[i].standing == DIALLING) return dialled(i);
+  if (idlers[i].state == DIALLING) return dialled(i);
   if (!receive(connection)) return leave(i);
-  if (idlers[i].standing == GREETING && (answer = next_frame(connection, &length)) != NULL) greeted(i, answer);
-  /* Answers to pings say nothing more. */
-  if (idlers[i].standing == HELD) connection->from = connection->to;
+  if (idlers[i].state == HANDSHAKING && (response = next_frame(connection, &length)) != NULL) on_connect_response(i, response);
+  /* Ping responses are discarded. */
+  if (idlers[i].state == CONNECTED) connection->from = connection->to;
 }
 
 static bool is_wanted(void) {
@@ -134,24 +134,24 @@ static void hold(void) {
   while (is_wanted()) {
     int count = epoll_wait(watched, events, EVENTS_AT_ONCE, LOOK_EVERY_MS);
     for (int i = 0; i < count; i++) read_from((struct connection *)events[i].data.ptr - all);
-    return_who_is_due();
-    ping_who_is_due();
+    start_due_reconnects();
+    send_due_pings();
   }
 }
 
-int main(int count, char **words) {
+int main(int count, char **args) {
   if (count != 4) fail(USAGE);
-  int sessions = atoi(words[2]);
-  timeout_ms = atoi(words[3]);
+  int sessions = atoi(args[2]);
+  timeout_ms = atoi(args[3]);
   if (sessions < 1 || timeout_ms < 1) fail(USAGE);
 
   begin_process();
   double opening_ms = now_ms();
-  open_all(sessions, words[1]);
-  say("{\"openedMs\":%.1f}", now_ms() - opening_ms);
+  open_all(sessions, args[1]);
+  print_line("{\"openedMs\":%.1f}", now_ms() - opening_ms);
   double start_ms = now_ms(), start_cpu_ms = cpu_ms();
   hold();
-  say("{\"moved\":%d,\"away\":%d,\"lost\":%d,\"longestAwayMs\":%.1f,\"generatorCpu\":%.3f}", moved,
+  print_line("{\"moved\":%d,\"away\":%d,\"lost\":%d,\"longestAwayMs\":%.1f,\"generatorCpu\":%.3f}", moved,
       moved - back - lost, lost, longest_away_ms, (cpu_ms() - start_cpu_ms) / (now_ms() - start_ms));
   close_sessions(all, opened);
   return 0;

@@ -1,20 +1,20 @@
 /*
- * Load over ZooKeeper's protocol: CONNECTIONS sessions that each keep DEPTH requests under way.
- * Prints a line when all are connected, and one with the figures. Every answer is checked; what was written is
- * counted at the node itself.
+ * Load generator for the ZooKeeper protocol: CONNECTIONS sessions that each keep DEPTH requests in
+ * flight. Prints one line when all are connected, and one with the results. Every response is
+ * checked, and the number of writes is verified against the node's stat.
  */
 #include "zookeeper.h"
 
 #define USAGE "zookeeper-load PORT,… set|get|create CONNECTIONS DEPTH BYTES COUNT|SECONDSs"
 
-/* Latencies in microseconds: exact below 128, from there 64 steps for every doubling, which is 1.6 %. */
+/* Latency histogram in microseconds: exact below 128, then 64 buckets per doubling (1.6 %). */
 enum { STEPS = 64, BUCKETS = 32 * STEPS, TIMEOUT_MS = 30000 };
 
 static int64_t buckets[BUCKETS];
 static int operation, depth, value_length;
 static struct connection *all;
-static double *asked_at;
-/* The next requests of a connection, as they go out together, and the value in each. */
+static double *sent_at;
+/* The batch of requests that a connection sends next, and the value that each carries. */
 static uint8_t *requests, *value;
 static int request_length;
 static int64_t left, done, errors, own_writes;
@@ -43,45 +43,45 @@ static struct frame request_frame(uint8_t *bytes) {
 }
 
 static void prepare_requests(void) {
-  requests = take_memory(depth, value_length + 256);
+  requests = allocate(depth, value_length + 256);
   request_length = request_frame(requests).length;
   for (int i = 1; i < depth; i++) memcpy(requests + i * request_length, requests, request_length);
 }
 
-/* As many as are missing, in one write. */
+/* Refills the connection's pipeline with a single write. */
 static void fill_up(struct connection *connection, double now) {
-  double *times = asked_at + (connection - all) * depth;
+  double *times = sent_at + (connection - all) * depth;
   int count = 0;
-  while (connection->asked - connection->answered < depth && left > 0 && now < end_ms) {
-    times[connection->asked % depth] = now;
-    number_frame(requests + count++ * request_length, ++connection->asked);
+  while (connection->sent_count - connection->response_count < depth && left > 0 && now < end_ms) {
+    times[connection->sent_count % depth] = now;
+    number_frame(requests + count++ * request_length, ++connection->sent_count);
     left--;
   }
   if (count > 0) send_all(connection, requests, (size_t)count * request_length);
 }
 
-static void take_answers(struct connection *connection, double now) {
-  const double *times = asked_at + (connection - all) * depth;
+static void read_responses(struct connection *connection, double now) {
+  const double *times = sent_at + (connection - all) * depth;
   const uint8_t *reply;
   int length;
   if (!receive(connection)) fail("a member closed a connection");
   while ((reply = next_frame(connection, &length)) != NULL) {
-    note_latency(now - times[connection->answered % depth]);
-    if (int_at(reply) != ++connection->answered) fail("an answer out of turn");
+    note_latency(now - times[connection->response_count % depth]);
+    if (int_at(reply) != ++connection->response_count) fail("a response arrived out of order");
     done++;
     if (int_at(reply + ERROR_AT) != 0) errors++;
-    else if (operation == GET && int_at(reply + BODY_AT) != value_length) fail("an answer without the value");
+    else if (operation == GET && int_at(reply + BODY_AT) != value_length) fail("a response lacks the value");
   }
 }
 
 /*
- * What the members say was done: versions of the node, or children of its parent. Asked by a write, whose answer has
- * everything before it in it; ZooKeeper's leader promises that of no read.
+ * Returns the number of applied changes: the node's version, or its parent's child count. It uses a
+ * write, whose response reflects all earlier writes. ZooKeeper does not guarantee that for reads.
  */
 static int32_t count_effects(void) {
-  uint8_t *bytes = take_memory(1, value_length + 256);
+  uint8_t *bytes = allocate(1, value_length + 256);
   struct frame frame = set_frame(bytes, operation == CREATE ? PARENT : NODE, value, value_length);
-  int32_t found = int_at(ask(&all[0], frame) + (operation == CREATE ? CHILDREN_AT : VERSION_AT));
+  int32_t found = int_at(round_trip(&all[0], frame) + (operation == CREATE ? CHILDREN_AT : VERSION_AT));
   free(bytes);
   return operation == SET ? found - ++own_writes : found;
 }
@@ -95,22 +95,22 @@ static void run(int connections) {
     if (count == 0) fail("timed out after %d ms", TIMEOUT_MS);
     for (int i = 0; i < count; i++) {
       struct connection *connection = events[i].data.ptr;
-      take_answers(connection, now_ms());
+      read_responses(connection, now_ms());
       fill_up(connection, now_ms());
     }
     open = left > 0 && now_ms() < end_ms;
-    for (int i = 0; i < connections && open == 0; i++) open = all[i].asked - all[i].answered;
+    for (int i = 0; i < connections && open == 0; i++) open = all[i].sent_count - all[i].response_count;
   }
 }
 
 static void report(double took_ms, double cpu) {
-  say("{\"perSecond\":%.1f,\"done\":%ld,\"errors\":%ld,\"p50Ms\":%.3f,\"p90Ms\":%.3f,\"p99Ms\":%.3f,\"p99.9Ms\":%.3f,"
+  print_line("{\"perSecond\":%.1f,\"done\":%ld,\"errors\":%ld,\"p50Ms\":%.3f,\"p90Ms\":%.3f,\"p99Ms\":%.3f,\"p99.9Ms\":%.3f,"
       "\"maxMs\":%.3f,\"generatorCpu\":%.3f}",
       done / took_ms * 1e3, (long)done, (long)errors, quantile_ms(0.5), quantile_ms(0.9), quantile_ms(0.99),
       quantile_ms(0.999), worst_ms, cpu / took_ms);
 }
 
-/* How much, as in `100000`, or how long, as in `5s`. */
+/* Parses a request count such as `100000`, or a duration such as `5s`. */
 static void run_for(int connections, const char *amount) {
   bool is_timed = strchr(amount, 's') != NULL;
   double start_ms = now_ms(), start_cpu = cpu_ms();
@@ -121,20 +121,20 @@ static void run_for(int connections, const char *amount) {
 }
 
 static void prepare(int connections) {
-  value = take_memory(1, value_length + 1);
+  value = allocate(1, value_length + 1);
   memset(value, 'x', value_length);
   prepare_requests();
   make_nodes(&all[0], value, value_length);
-  asked_at = take_memory((size_t)connections * depth, sizeof *asked_at);
+  sent_at = allocate((size_t)connections * depth, sizeof *sent_at);
 }
 
-int main(int count, char **words) {
+int main(int count, char **args) {
   if (count != 7) fail(USAGE);
-  const char *ports = words[1], *what = words[2], *amount = words[6];
-  int connections = atoi(words[3]);
+  const char *ports = args[1], *what = args[2], *amount = args[6];
+  int connections = atoi(args[3]);
   operation = strcmp(what, "set") == 0 ? SET : strcmp(what, "get") == 0 ? GET : strcmp(what, "create") == 0 ? CREATE : 0;
-  depth = atoi(words[4]);
-  value_length = atoi(words[5]);
+  depth = atoi(args[4]);
+  value_length = atoi(args[5]);
   bool fits = value_length >= 0 && value_length <= IN_BYTES / 2;
   if (operation == 0 || connections < 1 || depth < 1 || !fits || atof(amount) <= 0) fail(USAGE);
 
@@ -143,10 +143,10 @@ int main(int count, char **words) {
   all = open_sessions(connections, ports, TIMEOUT_MS);
   prepare(connections);
   int32_t before = count_effects();
-  say("{\"openedMs\":%.1f}", now_ms() - opening_ms);
+  print_line("{\"openedMs\":%.1f}", now_ms() - opening_ms);
   run_for(connections, amount);
   int32_t effects = count_effects() - before;
-  if (operation != GET && effects != done - errors) fail("%ld answers made %d changes", (long)(done - errors), effects);
+  if (operation != GET && effects != done - errors) fail("%ld acknowledged writes made %d changes", (long)(done - errors), effects);
   close_sessions(all, connections);
   return 0;
 }

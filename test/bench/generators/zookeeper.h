@@ -1,7 +1,7 @@
 /*
- * What the generators in C share: the clock, ZooKeeper's frames, and connections with a session each. Sockets block:
- * they are read when epoll says so, and what is written is smaller than what a socket takes. All memory is taken
- * before anything is measured.
+ * Shared code of the C load generators: the clock, ZooKeeper frames, and connections with one
+ * session each. Sockets are blocking: they are read only when epoll reports data, and every write
+ * fits into the socket buffer. All memory is allocated before the measurement starts.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -23,9 +23,9 @@ enum { CREATE = 1, GET = 4, SET = 5, PING = 11, CLOSE = -11 };
 enum { EVENT_XID = -1, PING_XID = -2 };
 enum { NODE_EXISTS = -110 };
 enum { EPHEMERAL_SEQUENTIAL = 3, ALL_PERMISSIONS = 31, ANY_VERSION = -1 };
-/* A reply: xid, zxid, error, and what was asked for; to a write that is what is known of the node. */
+/* Offsets in a response: xid, zxid, error, then the body. The body of a write is the stat. */
 enum { ERROR_AT = 12, BODY_AT = 16, VERSION_AT = 48, CHILDREN_AT = 72 };
-/* The answer to a greeting. */
+/* Offsets in the connect response. */
 enum { SESSION_AT = 8, PASSWORD_AT = 20 };
 enum { SESSION_BYTES = 8, PASSWORD_BYTES = 16 };
 enum { MEMBERS_MAX = 16, IN_BYTES = 64 * 1024, OPENED_AT_ONCE = 30, EVENTS_AT_ONCE = 256 };
@@ -40,10 +40,10 @@ struct frame {
 
 struct connection {
   int fd;
-  /* As the members send and take them; none at first. */
+  /* In wire format. All zeros until the session is established. */
   uint8_t session[SESSION_BYTES], password[PASSWORD_BYTES];
-  /* Requests are numbered from 1 and answered in turn. */
-  int32_t asked, answered;
+  /* Requests are numbered from 1, and responses arrive in the same order. */
+  int32_t sent_count, response_count;
   int from, to;
   uint8_t in[IN_BYTES];
 };
@@ -57,8 +57,8 @@ static inline void fail(const char *format, ...) {
   exit(1);
 }
 
-/* A line for who started it, at once. */
-static inline void say(const char *format, ...) {
+/* Prints a line for the parent process and flushes it. */
+static inline void print_line(const char *format, ...) {
   va_list values;
   va_start(values, format);
   vprintf(format, values);
@@ -73,14 +73,14 @@ static inline double now_ms(void) {
   return time.tv_sec * 1e3 + time.tv_nsec / 1e6;
 }
 
-/* Of this process, in milliseconds. */
+/* Returns the CPU time of this process in milliseconds. */
 static inline double cpu_ms(void) {
   struct timespec time;
   clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time);
   return time.tv_sec * 1e3 + time.tv_nsec / 1e6;
 }
 
-/* Ends with who started it, and may open as many connections as anybody here may. */
+/* Makes the process exit with its parent, and raises its open file limit to the maximum. */
 static inline void begin_process(void) {
   struct rlimit files;
   prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -89,7 +89,7 @@ static inline void begin_process(void) {
   setrlimit(RLIMIT_NOFILE, &files);
 }
 
-static inline void *take_memory(size_t count, size_t size) {
+static inline void *allocate(size_t count, size_t size) {
   void *memory = calloc(count, size);
   if (memory == NULL) fail("no memory for %zu times %zu bytes", count, size);
   return memory;
@@ -123,7 +123,7 @@ static inline void put_text(struct frame *frame, const char *text) { put_bytes(f
 
 static inline void put_flag(struct frame *frame, bool flag) { frame->bytes[frame->length++] = flag; }
 
-/* Room for the length, which `end_frame` writes, then the number and the kind of the request. */
+/* Reserves the length field, which `end_frame` fills in, then writes the xid and the opcode. */
 static inline struct frame begin_frame(uint8_t *bytes, int32_t xid, int32_t operation) {
   struct frame frame = {.bytes = bytes, .length = 4};
   put_int(&frame, xid);
@@ -170,13 +170,13 @@ static inline struct frame get_frame(uint8_t *bytes, bool watch) {
 static inline void send_all(struct connection *connection, const uint8_t *bytes, size_t length) {
   while (length > 0) {
     ssize_t sent = send(connection->fd, bytes, length, MSG_NOSIGNAL);
-    if (sent < 0) fail("a member hung up: %s", strerror(errno));
+    if (sent < 0) fail("a member closed the connection: %s", strerror(errno));
     bytes += sent;
     length -= sent;
   }
 }
 
-/* Waits for more bytes; false when the other side has closed. */
+/* Waits for more bytes. Returns false if the peer has closed the connection. */
 static inline bool receive(struct connection *connection) {
   memmove(connection->in, connection->in + connection->from, connection->to - connection->from);
   connection->to -= connection->from;
@@ -186,7 +186,7 @@ static inline bool receive(struct connection *connection) {
   return got > 0;
 }
 
-/* The next frame that has arrived in full, without its length; it stays until more is received. */
+/* Returns the next complete frame without its length prefix. It is valid until the next read. */
 static inline const uint8_t *next_frame(struct connection *connection, int *length) {
   const uint8_t *start = connection->in + connection->from;
   int held = connection->to - connection->from;
@@ -205,17 +205,17 @@ static inline const uint8_t *wait_for_frame(struct connection *connection, int *
   return frame;
 }
 
-/* One request and its answer. */
-static inline const uint8_t *ask(struct connection *connection, struct frame request) {
+/* Sends one request and waits for its response. */
+static inline const uint8_t *round_trip(struct connection *connection, struct frame request) {
   int length;
-  number_frame(request.bytes, ++connection->asked);
+  number_frame(request.bytes, ++connection->sent_count);
   send_all(connection, request.bytes, request.length);
   const uint8_t *reply = wait_for_frame(connection, &length);
-  if (int_at(reply) != ++connection->answered) fail("an answer out of turn");
+  if (int_at(reply) != ++connection->response_count) fail("a response arrived out of order");
   return reply;
 }
 
-/* Begins to connect; `flags` may say not to wait. */
+/* Connects to the port. Pass SOCK_NONBLOCK in `flags` to return without waiting. */
 static inline void dial(struct connection *connection, int port, int flags) {
   struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
@@ -225,11 +225,11 @@ static inline void dial(struct connection *connection, int port, int flags) {
   if (result != 0 && flags == 0) fail("no connection to port %d: %s", port, strerror(errno));
 }
 
-/* Begins its session, or goes on with it. */
-static inline void greet(struct connection *connection, int timeout_ms) {
+/* Sends the connect request, which opens or resumes the session. */
+static inline void send_connect(struct connection *connection, int timeout_ms) {
   int on = 1;
   setsockopt(connection->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-  /* Protocol 0, no zxid seen, the timeout, the session, its password, not for reading only. */
+  /* Fields: protocol version 0, last zxid 0, timeout, session, password, read-only false. */
   uint8_t bytes[64] = {0};
   struct frame frame = {.bytes = bytes, .length = 4 + 4 + 8};
   put_int(&frame, timeout_ms);
@@ -238,15 +238,15 @@ static inline void greet(struct connection *connection, int timeout_ms) {
   put_bytes(&frame, connection->password, PASSWORD_BYTES);
   put_flag(&frame, false);
   end_frame(&frame);
-  /* Who is gone shows when it is read. */
+  /* The result is ignored: the next read detects a closed connection. */
   send(connection->fd, bytes, frame.length, MSG_NOSIGNAL);
 }
 
-/* False when the session was refused or is no more. */
-static inline bool take_session(struct connection *connection, const uint8_t *answer) {
-  memcpy(connection->session, answer + SESSION_AT, SESSION_BYTES);
-  memcpy(connection->password, answer + PASSWORD_AT, PASSWORD_BYTES);
-  return int_at(answer + 4) > 0;
+/* Stores the session from a connect response. Returns false if it was rejected or has expired. */
+static inline bool store_session(struct connection *connection, const uint8_t *response) {
+  memcpy(connection->session, response + SESSION_AT, SESSION_BYTES);
+  memcpy(connection->password, response + PASSWORD_AT, PASSWORD_BYTES);
+  return int_at(response + 4) > 0;
 }
 
 static inline int read_ports(const char *ports, int *numbers) {
@@ -258,32 +258,32 @@ static inline int read_ports(const char *ports, int *numbers) {
   return members;
 }
 
-/* Some more of `all`, spread evenly over the members. */
+/* Opens the sessions in a range of `all`, spread evenly over the members. */
 static inline void open_group(struct connection *all, int from, int to, const char *ports, int timeout_ms) {
   int numbers[MEMBERS_MAX], length, members = read_ports(ports, numbers);
   for (int i = from; i < to; i++) {
     dial(&all[i], numbers[i % members], 0);
-    greet(&all[i], timeout_ms);
+    send_connect(&all[i], timeout_ms);
   }
   for (int i = from; i < to; i++)
-    if (!take_session(&all[i], wait_for_frame(&all[i], &length))) fail("a session was refused");
+    if (!store_session(&all[i], wait_for_frame(&all[i], &length))) fail("a session was rejected");
 }
 
 static inline struct connection *open_sessions(int count, const char *ports, int timeout_ms) {
-  struct connection *all = take_memory(count, sizeof *all);
+  struct connection *all = allocate(count, sizeof *all);
   for (int i = 0; i < count; i += OPENED_AT_ONCE)
     open_group(all, i, i + OPENED_AT_ONCE < count ? i + OPENED_AT_ONCE : count, ports, timeout_ms);
   return all;
 }
 
-/* With their ephemeral nodes, so that nothing expires while something else is measured; who is lost is gone already. */
+/* Closes the live sessions, so that their ephemeral nodes do not expire during a later run. */
 static inline void close_sessions(struct connection *all, int count) {
   uint8_t bytes[16];
   struct frame frame = begin_frame(bytes, 0, CLOSE);
   end_frame(&frame);
   for (int i = 0; i < count; i++) {
     if (all[i].fd < 0) continue;
-    number_frame(bytes, ++all[i].asked);
+    number_frame(bytes, ++all[i].sent_count);
     send_all(&all[i], bytes, frame.length);
   }
   for (int i = 0; i < count; i++)
@@ -301,14 +301,14 @@ static inline int watch_all(struct connection *all, int count) {
   return poll;
 }
 
-/* The node that everybody works on, with this value, and its parent; they may be there already. */
+/* Creates the shared node with this value, and its parent, unless they exist. */
 static inline void make_nodes(struct connection *connection, const uint8_t *value, int length) {
-  uint8_t *bytes = take_memory(1, length + 256);
+  uint8_t *bytes = allocate(1, length + 256);
   const char *paths[] = {PARENT, NODE};
   for (int i = 0; i < 2; i++) {
-    int error = int_at(ask(connection, create_frame(bytes, paths[i], value, length, 0)) + ERROR_AT);
+    int error = int_at(round_trip(connection, create_frame(bytes, paths[i], value, length, 0)) + ERROR_AT);
     if (error != 0 && error != NODE_EXISTS) fail("%s cannot be created: error %d", paths[i], error);
   }
-  ask(connection, set_frame(bytes, NODE, value, length));
+  round_trip(connection, set_frame(bytes, NODE, value, length));
   free(bytes);
 }

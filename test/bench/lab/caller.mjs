@@ -11,9 +11,9 @@ export class Caller {
   /** Starts a load process, and resolves when it is ready to send requests. */
   static async open(config) {
     const child = new Child('./load.mjs');
-    child.tell({ type: 'open', config });
+    child.send({ type: 'open', config });
     try {
-      await child.hear('ready');
+      await child.receive('ready');
     } catch (error) {
       await child.end();
       throw error;
@@ -22,13 +22,13 @@ export class Caller {
   }
 
   go(startMs) {
-    this.#child.tell({ type: 'go', startMs });
+    this.#child.send({ type: 'go', startMs });
   }
 
   /** Stops the load, and resolves with all recorded results once the last request has finished. */
   async stop() {
-    const done = this.#child.hear('done');
-    this.#child.tell({ type: 'stop' });
+    const done = this.#child.receive('done');
+    this.#child.send({ type: 'stop' });
     const results = await done;
     await this.#child.ended;
     return results;

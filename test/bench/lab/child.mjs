@@ -29,7 +29,7 @@ export class Child {
     return this.#process.exitCode !== null || this.#process.signalCode !== null;
   }
 
-  tell(message) {
+  send(message) {
     if (this.#process.connected) this.#process.send(message, () => {});
   }
 
@@ -38,7 +38,7 @@ export class Child {
   }
 
   /** Resolves with the next message of this type. */
-  async hear(type) {
+  async receive(type) {
     const abortController = new AbortController();
     const earlyExit = this.ended.then(() => {
       throw new Error(`${this.program} ended early: ${this.#process.errorText}`);

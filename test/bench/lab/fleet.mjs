@@ -1,5 +1,5 @@
 /**
- * Controls the lab's servers by index (`place`): sets their behavior, and kills, pauses and
+ * Controls the lab's servers by index (`slot`): sets their behavior, and kills, pauses and
  * restarts them. Each server keeps its ports across restarts.
  */
 import { Child } from './child.mjs';
@@ -16,21 +16,21 @@ export class Fleet {
 
   static async start(count, endpoints) {
     const ports = await freePorts(count * 2);
-    const servers = Array.from({ length: count }, (_, place) => {
-      return { place, port: ports[place * 2], grpcPort: ports[place * 2 + 1], child: undefined };
+    const servers = Array.from({ length: count }, (_, slot) => {
+      return { slot, port: ports[slot * 2], grpcPort: ports[slot * 2 + 1], child: undefined };
     });
     const fleet = new Fleet(servers, endpoints);
     await fleet.heal();
     return fleet;
   }
 
-  get places() {
-    return this.#servers.map(({ place, port, grpcPort }) => ({ place, port, grpcPort }));
+  get slots() {
+    return this.#servers.map(({ slot, port, grpcPort }) => ({ slot, port, grpcPort }));
   }
 
   /** Indexes of the running servers. */
-  get living() {
-    return this.#servers.filter(({ child }) => child !== undefined).map(({ place }) => place);
+  get running() {
+    return this.#servers.filter(({ child }) => child !== undefined).map(({ slot }) => slot);
   }
 
   /** Starts a server, and resolves when it is registered. */
@@ -38,18 +38,18 @@ export class Fleet {
     const server = this.#servers[serverIndex];
     const { port, grpcPort } = server;
     const serverConfig = {
-      place: serverIndex,
+      slot: serverIndex,
       port,
       grpcPort,
       endpoints: this.#endpoints,
       behaviour,
     };
     server.child = new Child('./server.mjs', [JSON.stringify(serverConfig)]);
-    await server.child.hear('ready');
+    await server.child.receive('ready');
   }
 
   behave(serverIndex, behaviour) {
-    this.#servers[serverIndex].child.tell(behaviour);
+    this.#servers[serverIndex].child.send(behaviour);
   }
 
   signal(serverIndex, signal) {
@@ -67,12 +67,12 @@ export class Fleet {
 
   /** Restarts all stopped servers and resets all others to healthy behavior. */
   async heal() {
-    for (const { place, child } of this.#servers) if (child !== undefined) this.behave(place, {});
+    for (const { slot, child } of this.#servers) if (child !== undefined) this.behave(slot, {});
     const stopped = this.#servers.filter(({ child }) => child === undefined);
-    await Promise.all(stopped.map(({ place }) => this.start(place)));
+    await Promise.all(stopped.map(({ slot }) => this.start(slot)));
   }
 
   async close() {
-    await Promise.all(this.#servers.map(({ place }) => this.end(place, 'SIGKILL')));
+    await Promise.all(this.#servers.map(({ slot }) => this.end(slot, 'SIGKILL')));
   }
 }

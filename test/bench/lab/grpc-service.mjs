@@ -10,5 +10,5 @@ const textCodec = {
 };
 
 export const LAB = {
-  ask: { path: '/lab.Lab/Ask', requestStream: false, responseStream: false, ...textCodec },
+  request: { path: '/lab.Lab/Request', requestStream: false, responseStream: false, ...textCodec },
 };

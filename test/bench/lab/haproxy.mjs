@@ -30,10 +30,10 @@ export class Haproxy {
     this.port = port;
   }
 
-  static async start(places) {
+  static async start(slots) {
     const [dir, [port]] = [makeTempDir(), await freePorts(1)];
     const hop = new Haproxy(dir, port);
-    writeFileSync(hop.#file('cfg'), renderConfig({ port, places, socket: hop.#file('sock') }));
+    writeFileSync(hop.#file('cfg'), renderConfig({ port, slots, socket: hop.#file('sock') }));
     await hop.begin();
     return hop;
   }
@@ -63,7 +63,7 @@ export class Haproxy {
   attemptsSince(startMs) {
     const attempts = this.#attempts.filter(({ atMs }) => atMs >= startMs);
     const atMs = Float64Array.from(attempts, ({ atMs }) => atMs - startMs);
-    return { atMs, place: Int8Array.from(attempts, ({ place }) => place) };
+    return { atMs, slot: Int8Array.from(attempts, ({ slot }) => slot) };
   }
 
   #file(extension) {
@@ -83,14 +83,14 @@ export class Haproxy {
 
   #count(name, total) {
     const previousTotal = this.#requestTotals.get(name) ?? 0;
-    const attempt = { atMs: nowMs(), place: Number(name.slice(1)) };
+    const attempt = { atMs: nowMs(), slot: Number(name.slice(1)) };
     for (let i = previousTotal; i < total; i++) this.#attempts.push(attempt);
     this.#requestTotals.set(name, total);
   }
 }
 
-function renderConfig({ port, places, socket }) {
-  const servers = places.map(({ place, port }) => `  server s${place} 127.0.0.1:${port} check`);
+function renderConfig({ port, slots, socket }) {
+  const servers = slots.map(({ slot, port }) => `  server s${slot} 127.0.0.1:${port} check`);
   return `global
   stats socket ${socket} level user
 defaults

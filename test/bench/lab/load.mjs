@@ -25,10 +25,10 @@ const records = new Records();
 const sinceStart = () => nowMs() - startMs;
 const notes = [];
 const contender = await open(config, {
-  attempt: (place) => records.attempt(sinceStart(), place),
+  attempt: (slot) => records.attempt(sinceStart(), slot),
   attemptFromNow: () => {
     const atMs = sinceStart();
-    return (place) => records.attempt(atMs, place);
+    return (slot) => records.attempt(atMs, slot);
   },
   note: (text) => notes.push({ atMs: sinceStart(), text }),
 });
@@ -38,7 +38,7 @@ async function sendRequest(n, dueMs) {
   const lagMs = sinceStart() - dueMs;
   const row = { atMs: dueMs, lagMs };
   try {
-    row.place = await contender.ask(n);
+    row.slot = await contender.request(n);
   } catch (error) {
     row.error = error ?? new Error('no reason');
   }

@@ -16,7 +16,7 @@ const RECOVERED_SHARE = 0.5;
 /** Scheduling lag above which the latencies measure the load process rather than the servers. */
 const LAG_MS_MAX = 10;
 
-export function measure({ seen, marks, places }, { scenario, contender, seconds }) {
+export function measure({ seen, marks, slots }, { scenario, contender, seconds }) {
   const requests = concatColumns(seen.map(({ requests }) => requests));
   const attempts = concatColumns(seen.map(({ attempts }) => attempts));
   const window = getFaultWindow(scenario, seconds);
@@ -29,7 +29,7 @@ export function measure({ seen, marks, places }, { scenario, contender, seconds 
   });
   const during = latencies(requests, fault);
   const lag = percentiles(requests.lagMs);
-  const healthyServers = places.filter((place) => place !== scenario.sick);
+  const healthyServers = slots.filter((slot) => slot !== scenario.faultySlot);
   return {
     scenario: scenario.name,
     contender,
@@ -39,7 +39,7 @@ export function measure({ seen, marks, places }, { scenario, contender, seconds 
     p99Times: during.p99 / before.p99,
     spread: loadImbalance(attempts, fault, healthyServers),
     attemptsEach: attempts.atMs.length / requests.atMs.length,
-    ...reactionTimes({ attempts, marks, scenario, seconds, places }),
+    ...reactionTimes({ attempts, marks, scenario, seconds, slots }),
     lagP99: lag.p99,
     isCallerBusy: lag.p99 > LAG_MS_MAX,
     reasons: sumByName(seen.flatMap(({ reasons }) => Object.entries(reasons ?? {}))),
@@ -88,9 +88,9 @@ function percentiles(valuesMs) {
  * Returns the attempts of the busiest server divided by the mean. A value of 1 means perfectly even
  * load.
  */
-function loadImbalance({ atMs, place }, { fromMs, toMs }, places) {
-  const counts = new Map(places.map((serverIndex) => [serverIndex, 0]));
-  for (const [i, serverIndex] of place.entries()) {
+function loadImbalance({ atMs, slot }, { fromMs, toMs }, slots) {
+  const counts = new Map(slots.map((serverIndex) => [serverIndex, 0]));
+  for (const [i, serverIndex] of slot.entries()) {
     const isInWindow = atMs[i] >= fromMs && atMs[i] < toMs && counts.has(serverIndex);
     if (isInWindow) counts.set(serverIndex, counts.get(serverIndex) + 1);
   }
@@ -103,31 +103,31 @@ function loadImbalance({ atMs, place }, { fromMs, toMs }, places) {
  * Returns how long traffic took to leave the affected server and to return to it. A time is
  * Infinity if it did not happen within the run, and undefined if the scenario affects no server.
  */
-function reactionTimes({ attempts, marks, scenario, seconds, places }) {
-  const { sick, newcomer } = scenario;
-  const place = newcomer ? places.length : sick;
-  if (place === undefined) return {};
+function reactionTimes({ attempts, marks, scenario, seconds, slots }) {
+  const { faultySlot, addsServer } = scenario;
+  const slot = addsServer ? slots.length : faultySlot;
+  if (slot === undefined) return {};
   const counts = new Array(Math.ceil((seconds * 1000) / BUCKET_MS)).fill(0);
   const all = [...counts];
-  for (const [i, serverIndex] of attempts.place.entries()) {
+  for (const [i, serverIndex] of attempts.slot.entries()) {
     const bucket = Math.floor(attempts.atMs[i] / BUCKET_MS);
     if (bucket >= counts.length) continue;
     all[bucket]++;
-    if (serverIndex === place) counts[bucket]++;
+    if (serverIndex === slot) counts[bucket]++;
   }
-  const servers = places.length + (newcomer ? 1 : 0);
+  const servers = slots.length + (addsServer ? 1 : 0);
   const find = (fromMs, matches) =>
-    timeUntilShare({ counts, all, servers, fromMs, isFit: matches });
+    timeUntilShare({ counts, all, servers, fromMs, matches });
   const returnMs = find(marks.ended, (share) => share >= RECOVERED_SHARE);
-  if (newcomer) return { returnMs };
-  return { leaveMs: find(marks.began, (share) => share < AVOIDED_SHARE), returnMs };
+  if (addsServer) return { returnMs };
+  return { leaveMs: find(marks.started, (share) => share < AVOIDED_SHARE), returnMs };
 }
 
 /**
  * Returns the time from `fromMs` until the first window in which the server's load, relative to its
  * fair share, satisfies `matches`.
  */
-function timeUntilShare({ counts, all, servers, fromMs, isFit: matches }) {
+function timeUntilShare({ counts, all, servers, fromMs, matches }) {
   const sum = (values, from) => values.slice(from, from + BUCKETS).reduce((a, b) => a + b, 0);
   for (let i = Math.ceil(fromMs / BUCKET_MS); i + BUCKETS <= counts.length; i++) {
     const total = sum(all, i);

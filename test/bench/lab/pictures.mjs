@@ -40,7 +40,7 @@ const MARKER_LABELS = {
 function draw(result, seconds) {
   const { scenario: name, contender } = result;
   const scenario = SCENARIOS.find((candidate) => candidate.name === name);
-  const chosen = scenario.newcomer ? lastServerIndex(result) : scenario.sick;
+  const chosen = scenario.addsServer ? lastServerIndex(result) : scenario.faultySlot;
   const chartOptions = { seconds, marks: toMarkers(result) };
   const label = `${contender}: ${scenario.about}`;
   const legend = 'red: the affected server; gray: the others';
@@ -59,18 +59,18 @@ function draw(result, seconds) {
   ]);
 }
 
-const lastServerIndex = ({ timeline }) => Math.max(...timeline.servers.map(({ place }) => place));
+const lastServerIndex = ({ timeline }) => Math.max(...timeline.servers.map(({ slot }) => slot));
 
 function toSeries({ timeline }, { chosen, value }) {
   return timeline.servers.map((server) => {
-    return { values: server[value], isChosen: server.place === chosen };
+    return { values: server[value], isChosen: server.slot === chosen };
   });
 }
 
 function toMarkers({ scenario, marks }) {
-  const [began, ended] = MARKER_LABELS[scenario];
+  const [started, ended] = MARKER_LABELS[scenario];
   const markers = [
-    { second: marks.began / 1000, name: began },
+    { second: marks.started / 1000, name: started },
     { second: marks.ended / 1000, name: ended },
   ];
   return markers.filter(({ second }) => Number.isFinite(second));

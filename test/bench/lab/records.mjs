@@ -34,20 +34,20 @@ export class Records {
     atMs: new Column(Float64Array),
     latencyMs: new Column(Float64Array),
     lagMs: new Column(Float64Array),
-    place: new Column(Int8Array),
+    slot: new Column(Int8Array),
     isOk: new Column(Uint8Array),
   };
-  #attempt = { atMs: new Column(Float64Array), place: new Column(Int8Array) };
+  #attempt = { atMs: new Column(Float64Array), slot: new Column(Int8Array) };
   #reasons = new Map();
 
   /** Records a finished request. `error` is undefined if it succeeded. */
-  request({ atMs, latencyMs, lagMs, place = NO_SERVER, error }) {
+  request({ atMs, latencyMs, lagMs, slot = NO_SERVER, error }) {
     if (atMs < 0) return;
     const request = this.#request;
     request.atMs.push(atMs);
     request.latencyMs.push(latencyMs);
     request.lagMs.push(lagMs);
-    request.place.push(place);
+    request.slot.push(slot);
     request.isOk.push(error === undefined ? 1 : 0);
     if (error !== undefined) this.#countFailure(error);
   }
@@ -55,7 +55,7 @@ export class Records {
   attempt(atMs, serverIndex) {
     if (atMs < 0) return;
     this.#attempt.atMs.push(atMs);
-    this.#attempt.place.push(serverIndex);
+    this.#attempt.slot.push(serverIndex);
   }
 
   get all() {

@@ -55,9 +55,9 @@ function planRuns({ scenarios, policies }, say) {
     say('haproxy IS NOT INSTALLED AND IS SKIPPED (Debian: apt-get install haproxy)');
   const usable = policies.filter((name) => name !== HOP || isHaproxyAvailable);
   const appliesTo =
-    ({ onlyRoll, onlyHop }) =>
+    ({ onlyDiscovery, onlyHop }) =>
     (name) => {
-      if (onlyRoll) return DISCOVERY_CONTENDERS.includes(name);
+      if (onlyDiscovery) return DISCOVERY_CONTENDERS.includes(name);
       return !onlyHop || name === HOP;
     };
   const plan = scenarios.map((scenario) => {
@@ -70,13 +70,13 @@ async function openWorld({ servers }) {
   const dir = makeTempDir();
   const cluster = await Cluster.start();
   const fleet = await Fleet.start(servers, cluster.endpoints);
-  return { folder: dir, cluster, fleet };
+  return { dir, cluster, fleet };
 }
 
-async function closeWorld({ folder, cluster, fleet }) {
+async function closeWorld({ dir, cluster, fleet }) {
   await fleet.close();
   await cluster.close();
-  removeTempDir(folder);
+  removeTempDir(dir);
 }
 
 async function runAll(world, { scenario, contenders, options, say }) {

@@ -27,7 +27,7 @@ export const WARM_SHARE = 0.1;
 export async function runOnce(world, { scenario, contender, rate, seconds }) {
   const { fleet } = world;
   await scenario.prepare?.({ fleet });
-  const fixed = fleet.places.filter(({ place }) => fleet.living.includes(place));
+  const fixed = fleet.slots.filter(({ slot }) => fleet.running.includes(slot));
   const hop = contender === HOP ? await Haproxy.start(fixed) : undefined;
   const run = new Run({ ...world, hop, seconds }, scenario);
   try {
@@ -40,18 +40,18 @@ export async function runOnce(world, { scenario, contender, rate, seconds }) {
   }
 }
 
-function buildLoadConfig({ cluster, fleet, folder }, { scenario, seconds, hop, fixed, ...rest }) {
+function buildLoadConfig({ cluster, fleet, dir }, { scenario, seconds, hop, fixed, ...rest }) {
   const { contender, rate } = rest;
   return {
     contender,
     rate,
     fixed,
-    places: fleet.places,
-    living: fleet.living.length,
+    slots: fleet.slots,
+    running: fleet.running.length,
     endpoints: cluster.endpoints,
     hopPort: hop?.port,
     balancing: scenario.balancingFor?.(seconds),
-    cacheDir: scenario.onlyRoll ? join(folder, `rolls-${contender}`) : undefined,
+    cacheDir: scenario.onlyDiscovery ? join(dir, `cache-${contender}`) : undefined,
   };
 }
 
@@ -84,7 +84,7 @@ class Run {
     return {
       seen: this.#records,
       marks: this.#marks,
-      places: config.fixed.map(({ place }) => place),
+      slots: config.fixed.map(({ slot }) => slot),
     };
   }
 
@@ -97,10 +97,10 @@ class Run {
     for (const { at, mark, act } of this.#scenario.acts) {
       await this.#sleepUntilFraction(at);
       // Mark a fault when its action starts, and the recovery when its action has completed.
-      if (mark === 'began') this.#mark(mark);
+      if (mark === 'started') this.#mark(mark);
       await act(world);
       if (mark === 'ended') this.#mark(mark);
-      if (mark === 'began' && this.#scenario.newcomer) this.#mark('ended');
+      if (mark === 'started' && this.#scenario.addsServer) this.#mark('ended');
     }
   }
 

@@ -1,7 +1,7 @@
 /**
  * Lab scenarios: faults of the servers, the cluster or the proxy while load is running. A scenario
  * names the affected server, an optional preparation, and actions that run at given fractions of
- * the run. The mark `began` is the start of the fault, and `ended` is when the scenario has undone
+ * the run. The mark `started` is the start of the fault, and `ended` is when the scenario has undone
  * it.
  */
 const FAULTY_SERVER = 0;
@@ -10,15 +10,15 @@ const [FAULT_START, MIDDLE, FAULT_END] = [0.3, 0.5, 0.65];
 const faultScenario = (name, about, { begin, end }) => ({
   name,
   about,
-  sick: FAULTY_SERVER,
+  faultySlot: FAULTY_SERVER,
   acts: [
-    { at: FAULT_START, mark: 'began', act: ({ fleet }) => begin(fleet) },
+    { at: FAULT_START, mark: 'started', act: ({ fleet }) => begin(fleet) },
     { at: FAULT_END, mark: 'ended', act: ({ fleet }) => end(fleet) },
   ],
 });
 
 const restoreHealth = (fleet) => fleet.behave(FAULTY_SERVER, {});
-const lastServerIndex = (fleet) => fleet.places.length - 1;
+const lastServerIndex = (fleet) => fleet.slots.length - 1;
 /** Fraction of the run that a newly started server takes to warm up. */
 const FADE_SHARE = 0.1;
 
@@ -26,12 +26,12 @@ const joinScenario = (name, about, balancingFor) => ({
   name,
   about,
   balancingFor,
-  newcomer: true,
+  addsServer: true,
   prepare: ({ fleet }) => fleet.end(lastServerIndex(fleet), 'SIGTERM'),
   acts: [
     {
       at: FAULT_START,
-      mark: 'began',
+      mark: 'started',
       act: ({ fleet, seconds }) =>
         fleet.start(lastServerIndex(fleet), { factor: 10, fadeMs: seconds * FADE_SHARE * 1000 }),
     },
@@ -39,9 +39,9 @@ const joinScenario = (name, about, balancingFor) => ({
 });
 
 async function restartEach({ fleet }) {
-  for (const { place } of fleet.places) {
-    await fleet.end(place, 'SIGTERM');
-    await fleet.start(place);
+  for (const { slot } of fleet.slots) {
+    await fleet.end(slot, 'SIGTERM');
+    await fleet.start(slot);
   }
 }
 
@@ -80,7 +80,7 @@ export const SCENARIOS = [
     name: 'cluster-down',
     about:
       'every member of the cluster is killed; the caller is restarted meanwhile; the members come back',
-    onlyRoll: true,
+    onlyDiscovery: true,
     acts: [
       { at: FAULT_START, act: ({ cluster }) => cluster.killAll() },
       { at: MIDDLE, act: ({ restartCaller }) => restartCaller() },

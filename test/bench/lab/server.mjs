@@ -1,6 +1,6 @@
 /**
  * One lab server: registers an HTTP and a gRPC service, which both behave as set by the last IPC
- * message. Its argument is JSON with its index (`place`), ports, cluster endpoints and initial
+ * message. Its argument is JSON with its index (`slot`), ports, cluster endpoints and initial
  * behavior.
  */
 import { createServer } from 'node:http';
@@ -11,7 +11,7 @@ import { Behaviour } from './behaviour.mjs';
 import { LAB } from './grpc-service.mjs';
 
 const {
-  place,
+  slot,
   port,
   grpcPort,
   endpoints,
@@ -19,13 +19,13 @@ const {
 } = JSON.parse(process.argv[2]);
 const behaviour = new Behaviour();
 behaviour.become(initialBehaviour);
-const text = String(place);
+const text = String(slot);
 
 function handleHttp(_, response) {
   const next = behaviour.next();
   if (next === undefined) return;
   const { isError, workMs } = next;
-  const end = () => response.writeHead(isError ? 500 : 200, { 'x-place': text }).end(text);
+  const end = () => response.writeHead(isError ? 500 : 200, { 'x-slot': text }).end(text);
   setTimeout(end, workMs);
 }
 
@@ -37,10 +37,10 @@ function handleGrpc(_, done) {
 }
 
 const grpc = new Server();
-grpc.addService(LAB, { ask: handleGrpc });
+grpc.addService(LAB, { request: handleGrpc });
 const http = createServer({ keepAliveTimeout: 60_000 }, handleHttp);
 const client = connect(endpoints);
-const serveOptions = { host: '127.0.0.1', id: `s${place}`, takeover: true, deadlineMs: 3_000 };
+const serveOptions = { host: '127.0.0.1', id: `s${slot}`, takeover: true, deadlineMs: 3_000 };
 
 process.on('message', (overrides) => behaviour.become(overrides));
 process.once('disconnect', () => process.exit(1));

@@ -5,23 +5,23 @@ const POINTS = 60;
 
 export function buildTimeline({ requests, attempts, seconds }) {
   const bucketMs = (seconds * 1000) / POINTS;
-  const places = [...new Set(attempts.place)].filter((place) => place >= 0).sort((a, b) => a - b);
-  const rows = (table, keep) => bucketRows(table, { places, bucketMs, keep });
+  const slots = [...new Set(attempts.slot)].filter((slot) => slot >= 0).sort((a, b) => a - b);
+  const rows = (table, keep) => bucketRows(table, { slots, bucketMs, keep });
   const sent = rows(attempts, () => true);
   const succeeded = rows(requests, (i) => requests.isOk[i] === 1);
-  const server = (place) => ({
-    place,
-    perSecond: sent.get(place).map((rows) => (rows.length * 1000) / bucketMs),
-    latencyMs: succeeded.get(place).map((rows) => median(rows.map((i) => requests.latencyMs[i]))),
+  const server = (slot) => ({
+    slot,
+    perSecond: sent.get(slot).map((rows) => (rows.length * 1000) / bucketMs),
+    latencyMs: succeeded.get(slot).map((rows) => median(rows.map((i) => requests.latencyMs[i]))),
   });
-  return { bucketMs, servers: places.map(server) };
+  return { bucketMs, servers: slots.map(server) };
 }
 
 /** Returns, for each server index, the row numbers that fall into each time bucket. */
-function bucketRows({ atMs, place }, { places, bucketMs, keep }) {
+function bucketRows({ atMs, slot }, { slots, bucketMs, keep }) {
   const empty = () => Array.from({ length: POINTS }, () => []);
-  const cells = new Map(places.map((serverIndex) => [serverIndex, empty()]));
-  for (const [i, serverIndex] of place.entries()) {
+  const cells = new Map(slots.map((serverIndex) => [serverIndex, empty()]));
+  for (const [i, serverIndex] of slot.entries()) {
     const bucket = Math.floor(atMs[i] / bucketMs);
     if (bucket < POINTS && keep(i)) cells.get(serverIndex)?.[bucket]?.push(i);
   }

@@ -26,7 +26,7 @@ export function openChannel(address) {
     /** Opens a server-streaming call. */
     subscribe: (path, message) => client.makeServerStreamRequest(path, identity, identity, message),
     /** Opens a bidirectional stream. */
-    converse: (path) => client.makeBidiStreamRequest(path, identity, identity),
+    bidiStream: (path) => client.makeBidiStreamRequest(path, identity, identity),
     close: () => client.close(),
   };
 }

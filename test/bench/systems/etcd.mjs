@@ -64,7 +64,7 @@ export function etcdVersion() {
   }
 }
 
-export async function startEtcd({ folder: dir, reached: mapPeerPorts }) {
+export async function startEtcd({ dir, reached: mapPeerPorts }) {
   const system = new Etcd(dir, await planMembers(dir, mapPeerPorts));
   return startOrCleanUp(system);
 }
@@ -239,7 +239,7 @@ class Etcd {
     const message = encode('WatchRequest', { createRequest: { key: WATCHED } });
     return {
       change,
-      subscription: { kind: 'converse', path: WATCH, message },
+      subscription: { kind: 'bidiStream', path: WATCH, message },
       library: { kind: 'etcd3', key: String(WATCHED) },
       close: () => {},
     };

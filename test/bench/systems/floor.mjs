@@ -8,9 +8,9 @@ import { VALUE } from '../settings.mjs';
 
 const SERVER = fileURLToPath(new URL('../generators/floor-server.mjs', import.meta.url));
 
-export async function startFloor({ folder: dir, profile }) {
+export async function startFloor({ dir, profile }) {
   const server = startGenerator(SERVER, { profile });
-  const { port } = await server.ask({});
+  const { port } = await server.request({});
   const member = { name: 'server', address: `127.0.0.1:${port}`, pid: server.pid };
   return {
     name: 'grpc-js',

@@ -37,7 +37,7 @@ export function startSystem(name, { dir, profile, marks, apart }) {
   if (apart !== undefined && !SUPPORTS_LATENCY.includes(name))
     throw new Error(`--apart is not supported for ${name}`);
   return STARTERS[name]({
-    folder: makeTempDir(dir),
+    dir: makeTempDir(dir),
     profile,
     marks,
     reached: createPortMapper(apart),
@@ -52,6 +52,6 @@ function createPortMapper(delayMs) {
   if (delayMs === undefined) return async (ports) => ports;
   return async (ports) => {
     delayProxies ??= startGenerator(DELAY_PROXY_PROGRAM);
-    return (await delayProxies.ask({ step: 'open', ports, delayMs })).ports;
+    return (await delayProxies.request({ step: 'open', ports, delayMs })).ports;
   };
 }

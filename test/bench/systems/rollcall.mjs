@@ -33,9 +33,9 @@ const STANDALONE_START_MS_MAX = 120_000;
  * Starts the cluster. With `profile` (a directory and a file prefix), members write CPU profiles on
  * exit. With `marks` (a directory), they write the end time of each processing stage there.
  */
-export async function startRollcall({ folder, profile, marks, reached: mapPeerPorts }) {
-  const plans = await planMembers(folder, mapPeerPorts);
-  const system = new Rollcall({ folder, plans, profile, marks });
+export async function startRollcall({ dir, profile, marks, reached: mapPeerPorts }) {
+  const plans = await planMembers(dir, mapPeerPorts);
+  const system = new Rollcall({ dir, plans, profile, marks });
   return startOrCleanUp(system);
 }
 
@@ -46,18 +46,18 @@ async function planMembers(dir, mapPeerPorts) {
   const initialMembers = names
     .map((name, i) => `${name}=127.0.0.1:${advertisedPorts[i]}`)
     .join(',');
-  const way = ['--initial-members', initialMembers];
-  return names.map((name, i) => planMember({ folder: dir, name, ports: ports.slice(i * 4), way }));
+  const clusterFlags = ['--initial-members', initialMembers];
+  return names.map((name, i) => planMember({ dir, name, ports: ports.slice(i * 4), clusterFlags }));
 }
 
 /**
- * Builds a member's configuration. `way` holds the flags with which it bootstraps or joins the
+ * Builds a member's configuration. `clusterFlags` holds the flags with which it bootstraps or joins the
  * cluster.
  */
-function planMember({ folder, name, ports: [client, peer, http, zooKeeperPort], way }) {
+function planMember({ dir, name, ports: [client, peer, http, zooKeeperPort], clusterFlags }) {
   const flags = {
     '--name': name,
-    '--data-dir': join(folder, name),
+    '--data-dir': join(dir, name),
     '--client-port': client,
     '--peer-port': peer,
     '--http-port': http,
@@ -67,7 +67,7 @@ function planMember({ folder, name, ports: [client, peer, http, zooKeeperPort], 
   const switches = ['--zookeeper', '--exit-with-parent'];
   const args = [...Object.entries(flags).flat().map(String), ...switches];
   const [address, peerAddress, health] = [client, peer, http].map((port) => `127.0.0.1:${port}`);
-  return { name, args, way, address, peerAddress, http: health, zooKeeperPort };
+  return { name, args, clusterFlags, address, peerAddress, http: health, zooKeeperPort };
 }
 
 class Rollcall {
@@ -82,8 +82,8 @@ class Rollcall {
   #members;
   #client;
 
-  constructor({ folder, plans, profile, marks }) {
-    this.#dir = folder;
+  constructor({ dir, plans, profile, marks }) {
+    this.#dir = dir;
     this.#profile = profile;
     this.#marks = marks;
     this.#members = plans.map((plan) => ({ ...plan, child: undefined }));
@@ -144,7 +144,7 @@ class Rollcall {
   /** Adds a member, and resolves when it is a voter. */
   async add(name) {
     const ports = await freePorts(4);
-    const member = { ...planMember({ folder: this.#dir, name, ports }), child: undefined };
+    const member = { ...planMember({ dir: this.#dir, name, ports }), child: undefined };
     this.#members.push(member);
     await this.#join(member);
     await until(() => this.#tryPromote(member), `${name} votes`);
@@ -167,7 +167,7 @@ class Rollcall {
 
   async #join(member) {
     const others = this.#members.filter((candidate) => candidate !== member);
-    member.way = ['--join', others.map(({ peerAddress }) => peerAddress).join(',')];
+    member.clusterFlags = ['--join', others.map(({ peerAddress }) => peerAddress).join(',')];
     await startWithCrashDuringJoin(member, (candidate) => this.#start(candidate));
     await this.#untilReady(member);
   }
@@ -194,8 +194,8 @@ class Rollcall {
   /** Starts a separate single-member cluster, with its data directory at `dir/name`. */
   async startAlone(name, dir) {
     const ports = await freePorts(4);
-    const way = ['--initial-members', `${name}=127.0.0.1:${ports[1]}`];
-    const member = { ...planMember({ folder: dir, name, ports, way }), child: undefined };
+    const clusterFlags = ['--initial-members', `${name}=127.0.0.1:${ports[1]}`];
+    const member = { ...planMember({ dir, name, ports, clusterFlags }), child: undefined };
     this.#start(member);
     return { child: member.child, serving: this.#untilReady(member, STANDALONE_START_MS_MAX) };
   }
@@ -267,7 +267,7 @@ class Rollcall {
     const needsUnbundled = this.#profile !== undefined || this.#marks !== undefined;
     const main = needsUnbundled ? UNBUNDLED_MAIN : MAIN;
     const flags = ['--inspect-port=0', ...this.#profileFlags(member), ...this.#marksFlags];
-    const args = [...flags, main, 'serve', ...member.args, ...member.way];
+    const args = [...flags, main, 'serve', ...member.args, ...member.clusterFlags];
     const env = { ...MEMBER_ENVIRONMENT, ...process.env, STAGE_MARKS: this.#marks };
     // Use a separate process group, so that Ctrl-C reaches only the benchmark, which then stops the
     // members.
@@ -280,9 +280,9 @@ class Rollcall {
 
   #profileFlags({ name }) {
     if (this.#profile === undefined) return [];
-    const { folder, prefix } = this.#profile;
+    const { dir, prefix } = this.#profile;
     const file = `${prefix}-${name}.cpuprofile`;
-    return ['--cpu-prof', '--cpu-prof-dir', folder, '--cpu-prof-name', file];
+    return ['--cpu-prof', '--cpu-prof-dir', dir, '--cpu-prof-name', file];
   }
 
   #untilReady({ name, http, child }, timeoutMs) {

@@ -35,7 +35,7 @@ export function zooKeeperVersion() {
   return version;
 }
 
-export async function startZooKeeper({ folder: dir }) {
+export async function startZooKeeper({ dir }) {
   const system = new ZooKeeper(dir, await planMembers(dir));
   return startOrCleanUp(system);
 }
@@ -48,7 +48,7 @@ async function planMembers(dir) {
   );
   return ids.map((id, i) => {
     const port = ports[i * 3];
-    const config = writeConfig({ folder: join(dir, `z${id}`), id, port, peers });
+    const config = writeConfig({ dir: join(dir, `z${id}`), id, port, peers });
     return { name: `z${id}`, zooKeeperPort: port, config };
   });
 }
@@ -56,7 +56,7 @@ async function planMembers(dir) {
 /**
  * Writes a member's configuration, with the timing values from ZooKeeper's sample configuration.
  */
-function writeConfig({ folder: dir, id, port, peers }) {
+function writeConfig({ dir, id, port, peers }) {
   mkdirSync(dir);
   writeFileSync(join(dir, 'myid'), String(id));
   const lines = [

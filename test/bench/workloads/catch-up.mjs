@@ -37,9 +37,9 @@ async function run({ system, settings, metered, caseId, absence }) {
   const writer = startGenerator(WRITER);
   try {
     const endpoints = [leader.address];
-    await writer.ask({ step: 'open', endpoints, id: `catch-up-${caseId}`, bytes: BYTES });
+    await writer.request({ step: 'open', endpoints, id: `catch-up-${caseId}`, bytes: BYTES });
     // The writer runs until its process is stopped, and its results are not used.
-    writer.ask({ window: WINDOW, seconds: WRITE_SECONDS }).catch(() => {});
+    writer.request({ window: WINDOW, seconds: WRITE_SECONDS }).catch(() => {});
     await sleep(settings.warmUpSeconds * 1_000);
     const { appliedIndex } = await getStatus(system, victim);
     system.signal(victim, 'SIGKILL');

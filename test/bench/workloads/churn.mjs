@@ -22,10 +22,10 @@ async function run({ system, settings, metered }) {
   const caller = connect(system.endpoints);
   const view = caller.discover('bench-churn');
   try {
-    await generator.ask({ step: 'open', endpoints: system.endpoints, count: CLIENTS });
-    await generator.ask({ seconds: settings.warmUpSeconds });
+    await generator.request({ step: 'open', endpoints: system.endpoints, count: CLIENTS });
+    await generator.request({ seconds: settings.warmUpSeconds });
     return await metered(async () => {
-      const result = await generator.ask({ seconds: settings.seconds });
+      const result = await generator.request({ seconds: settings.seconds });
       const { perSecond: value, generatorCpu, ...details } = result;
       return { value, generatorCpu, details };
     });

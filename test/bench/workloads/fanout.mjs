@@ -26,11 +26,11 @@ const EVENT_STREAMS = 1000;
 
 /** The ways to subscribe, and the systems that support each. */
 const SUBSCRIBER_KINDS = [
-  { way: 'subscription', who: 'subscribers', systems: ['rollcall', 'etcd'] },
-  { way: 'library', who: 'callbacks of a library', systems: ['rollcall', 'etcd'] },
+  { api: 'subscription', noun: 'subscribers', systems: ['rollcall', 'etcd'] },
+  { api: 'library', noun: 'callbacks of a library', systems: ['rollcall', 'etcd'] },
   {
-    way: 'zookeeper',
-    who: "watchers over ZooKeeper's protocol",
+    api: 'zookeeper',
+    noun: "watchers over ZooKeeper's protocol",
     systems: ['rollcall', 'zookeeper'],
   },
 ];
@@ -41,13 +41,13 @@ export const fanout = {
   isCold: true,
   systems: ['rollcall', 'etcd', 'zookeeper'],
   cases: ({ watchers }) => [
-    ...SUBSCRIBER_KINDS.flatMap(({ way, who, systems }) =>
+    ...SUBSCRIBER_KINDS.flatMap(({ api, noun, systems }) =>
       watchers.map((count) => ({
         ...IN_MS,
-        label: `${count} ${who}, delivered to all`,
+        label: `${count} ${noun}, delivered to all`,
         systems,
-        goal: way === 'subscription' ? GOALS.get(count)?.goal : undefined,
-        run: (context) => run({ ...context, count, measure, way }),
+        goal: api === 'subscription' ? GOALS.get(count)?.goal : undefined,
+        run: (context) => run({ ...context, count, measure, api }),
       })),
     ),
     ...watchers
@@ -57,32 +57,32 @@ export const fanout = {
         label: `${count} event streams over HTTP, delivered to all`,
         systems: ['rollcall'],
         goal: `≤ 1.5 × ${count} subscribers`,
-        run: (context) => run({ ...context, count, measure, way: 'events' }),
+        run: (context) => run({ ...context, count, measure, api: 'events' }),
       })),
-    ...SUBSCRIBER_KINDS.map(({ way, who, systems }) => ({
+    ...SUBSCRIBER_KINDS.map(({ api, noun, systems }) => ({
       ...IN_MS,
-      label: `${watchers[0]} ${who}, the first change after an idle minute`,
+      label: `${watchers[0]} ${noun}, the first change after an idle minute`,
       systems,
-      run: (context) => run({ ...context, count: watchers[0], measure: measureAfterMinute, way }),
+      run: (context) => run({ ...context, count: watchers[0], measure: measureAfterMinute, api }),
     })),
-    ...SUBSCRIBER_KINDS.map(({ way, who }) => ({
+    ...SUBSCRIBER_KINDS.map(({ api, noun }) => ({
       ...IN_MS,
-      label: `${watchers[0]} ${who}, the first change after an idle hour of the members`,
+      label: `${watchers[0]} ${noun}, the first change after an idle hour of the members`,
       systems: canAge ? ['rollcall'] : [],
       goal: '≤ 1.5 × the hundredth',
-      run: (context) => run({ ...context, count: watchers[0], measure: measureAfterHours, way }),
+      run: (context) => run({ ...context, count: watchers[0], measure: measureAfterHours, api }),
     })),
   ],
 };
 
-async function run({ system, settings, metered, count, measure, way }) {
+async function run({ system, settings, metered, count, measure, api }) {
   const processes = Math.max(PROCESSES_MIN, Math.ceil(count / SUBSCRIBERS_PER_PROCESS));
   const generators = Array.from({ length: processes }, () => startGenerator(SUBSCRIBERS));
-  const all = (request) => Promise.all(generators.map((generator, i) => generator.ask(request(i))));
-  const fixture = await (way === 'zookeeper'
+  const all = (request) => Promise.all(generators.map((generator, i) => generator.request(request(i))));
+  const fixture = await (api === 'zookeeper'
     ? prepareZooKeeperFanout(system)
     : system.prepareFanout());
-  const { addresses = system.endpoints, ...subscriptionFields } = fixture[way];
+  const { addresses = system.endpoints, ...subscriptionFields } = fixture[api];
   const subscription = {
     ...subscriptionFields,
     message: toBase64(subscriptionFields.message ?? ''),

@@ -29,7 +29,7 @@ async function run({ system, metered, followed }) {
   const { endpoints } = system;
   try {
     return await metered(async () => {
-      const { before, after, readyMs } = await generator.ask({ endpoints, services });
+      const { before, after, readyMs } = await generator.request({ endpoints, services });
       const heapMb = after.heapMb - before.heapMb;
       return { value: after.residentMb - before.residentMb, details: { heapMb, readyMs } };
     });

@@ -18,8 +18,8 @@ const KINDS = [
   'everything',
   'large values',
   'small writes',
-  'refused writes',
-  'unread answers',
+  'rejected writes',
+  'unread responses',
   'connections',
   'watches',
   'sessions',
@@ -68,17 +68,17 @@ async function run({ system, settings, metered, kind, caseId }) {
   const { endpoints } = system;
   const { seconds, warmUpSeconds } = settings;
   const lightClients = startGenerator(MODEST);
-  const measureLatency = () => lightClients.ask({ seconds });
+  const measureLatency = () => lightClients.request({ seconds });
   try {
     const parent = `${PARENT}/modest/${caseId}`;
     await system.client.create(parent, '');
-    await lightClients.ask({
+    await lightClients.request({
       step: 'open',
       endpoints,
       tokens: tokensBySystem.get(system).others,
       parent,
     });
-    await lightClients.ask({ seconds: warmUpSeconds });
+    await lightClients.request({ seconds: warmUpSeconds });
     const alone = await measureLatency();
     const baseline = await withSecondCluster(settings, (secondCluster) =>
       duringAttack(secondCluster, kind, measureLatency),
@@ -86,7 +86,7 @@ async function run({ system, settings, metered, kind, caseId }) {
     const underAttack = await duringAttack(system, kind, () => metered(measureLatency));
     const { p50Ms, p99Ms, longestMs, failed, count } = underAttack;
     const notes = failed > 0 ? [`${failed} of ${count} requests of the other clients failed`] : [];
-    const baselineDetails = { besideP50Ms: baseline.p50Ms, besideP99Ms: baseline.p99Ms };
+    const baselineDetails = { baselineP50Ms: baseline.p50Ms, baselineP99Ms: baseline.p99Ms };
     const details = {
       p50Ms,
       p99Ms,
@@ -107,8 +107,8 @@ async function duringAttack(system, kind, work) {
   try {
     const { endpoints } = system;
     const token = tokensBySystem.get(system).greedy;
-    await attacker.ask({ step: 'open', endpoints, token, parent: PARENT });
-    await attacker.ask({ step: 'begin', kind });
+    await attacker.request({ step: 'open', endpoints, token, parent: PARENT });
+    await attacker.request({ step: 'begin', kind });
     await sleep(SETTLE_MS);
     return await work();
   } finally {

@@ -12,7 +12,7 @@ import { greedy } from './greedy.mjs';
 import { memory, restart } from './memory.mjs';
 import { pick } from './pick.mjs';
 import { replace } from './replace.mjs';
-import { roll } from './roll.mjs';
+import { catalog } from './catalog.mjs';
 import { sdkClients } from './sdk-clients.mjs';
 import { sdkIdle } from './sdk-idle.mjs';
 import { sdkSet } from './sdk-set.mjs';
@@ -38,7 +38,7 @@ export const WORKLOADS = [
   sdkIdle,
   churn,
   greedy,
-  roll,
+  catalog,
   failover,
   replace,
   catchUp,

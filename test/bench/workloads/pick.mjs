@@ -30,7 +30,7 @@ async function run({ system, settings, metered, instances, accounted }) {
   const request = { endpoints: system.endpoints, service, instances, accounted };
   try {
     return await metered(async () => {
-      const { nanoseconds } = await generator.ask({ ...request, picks: settings.picks });
+      const { nanoseconds } = await generator.request({ ...request, picks: settings.picks });
       return { value: nanoseconds, details: {} };
     });
   } finally {

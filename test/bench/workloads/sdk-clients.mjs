@@ -28,7 +28,7 @@ export const sdkClients = {
 async function run({ system, settings, metered }) {
   const generators = Array.from({ length: PROCESSES }, () => startGenerator(CLIENTS_SCRIPT));
   const broadcast = (request) =>
-    Promise.all(generators.map((generator, i) => generator.ask(request(i))));
+    Promise.all(generators.map((generator, i) => generator.request(request(i))));
   const { name, endpoints } = system;
   try {
     await broadcast((i) => ({

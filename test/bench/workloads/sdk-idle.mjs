@@ -54,10 +54,10 @@ async function measureFailover({ system, settings, metered }) {
       system.signal(victim, 'SIGKILL');
       const responses = await pendingFailover;
       const value = Math.max(...responses.map(({ tookMs }) => tookMs));
-      return { value, details: {}, answers: responses };
+      return { value, details: {}, responses };
     });
     await system.restart(victim);
-    const { answers: responses, ...rest } = result;
+    const { responses, ...rest } = result;
     const notes = [`${sumField(responses, 'moved')} sessions had to reconnect`];
     if (sumField(responses, 'away') > 0)
       notes.push(`${sumField(responses, 'away')} never reconnected`);
@@ -74,7 +74,7 @@ async function withIdleSessions({ system, settings }, use) {
   const generators = Array.from({ length: count }, () =>
     startGenerator(IDLE_SESSIONS_SCRIPT, { namespaces }),
   );
-  const broadcast = (request) => Promise.all(generators.map((generator) => generator.ask(request)));
+  const broadcast = (request) => Promise.all(generators.map((generator) => generator.request(request)));
   try {
     const sessions = Math.ceil(settings.sessions / count);
     const { endpoints } = system;

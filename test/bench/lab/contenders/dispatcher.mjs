@@ -8,11 +8,11 @@ import { ATTEMPT_MS, ATTEMPTS_MAX } from './names.mjs';
 import { openView } from './view.mjs';
 
 export async function openDispatcher(config, reporter) {
-  countAttempts(config.places, reporter.attempt);
-  const discovery = await openView(config, { told: reporter });
+  countAttempts(config.slots, reporter.attempt);
+  const discovery = await openView(config, { reporter });
   const options = { maxAttempts: ATTEMPTS_MAX, attemptTimeoutMs: ATTEMPT_MS };
   const dispatcher = createDispatcher(discovery, options);
   return {
-    ask: async () => readServerIndex(await request('http://lab.rollcall/', { dispatcher })),
+    request: async () => readServerIndex(await request('http://lab.rollcall/', { dispatcher })),
   };
 }

@@ -21,7 +21,7 @@ const METHOD = {
   },
 };
 
-export async function openRollcallGrpc({ endpoints, cacheDir, places: servers }, reporter) {
+export async function openRollcallGrpc({ endpoints, cacheDir, slots: servers }, reporter) {
   installResolver(connect(endpoints, { cacheDir }));
   const trackAttempt = createAttemptTracker(servers, reporter);
   return openClient('rollcall:///lab-grpc', { methodConfig: [METHOD] }, trackAttempt);
@@ -43,13 +43,13 @@ async function openClient(target, serviceConfig, trackAttempt) {
   });
   const ready = (done) => caller.waitForReady(Date.now() + 10_000, done);
   await new Promise((resolve, reject) => ready((e) => (e === undefined ? resolve() : reject(e))));
-  return { ask: () => sendCall(caller, trackAttempt) };
+  return { request: () => sendCall(caller, trackAttempt) };
 }
 
 function sendCall(caller, trackAttempt) {
   return new Promise((resolve, reject) => {
     const recordAttempt = trackAttempt();
-    const call = caller.ask('?', { deadline: Date.now() + TIMEOUT_MS }, (error, serverIndex) => {
+    const call = caller.request('?', { deadline: Date.now() + TIMEOUT_MS }, (error, serverIndex) => {
       recordAttempt(call);
       if (error === null) resolve(Number(serverIndex));
       else reject(error);
@@ -62,7 +62,7 @@ function sendCall(caller, trackAttempt) {
  * that of the last attempt.
  */
 function createAttemptTracker(servers, { attemptFromNow }) {
-  const byPort = new Map(servers.map(({ place, grpcPort }) => [String(grpcPort), place]));
+  const byPort = new Map(servers.map(({ slot, grpcPort }) => [String(grpcPort), slot]));
   return () => {
     const count = attemptFromNow();
     return (call) => {

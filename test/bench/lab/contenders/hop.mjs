@@ -8,5 +8,5 @@ import { TIMEOUT_MS } from './names.mjs';
 
 export async function openHop({ hopPort }) {
   const pool = new Pool(`http://127.0.0.1:${hopPort}`, { headersTimeout: TIMEOUT_MS });
-  return { ask: async () => readServerIndex(await pool.request({ path: '/', method: 'GET' })) };
+  return { request: async () => readServerIndex(await pool.request({ path: '/', method: 'GET' })) };
 }

@@ -4,7 +4,7 @@
  */
 import { subscribe } from 'node:diagnostics_channel';
 
-const byPort = (servers) => new Map(servers.map(({ place, port }) => [port, place]));
+const byPort = (servers) => new Map(servers.map(({ slot, port }) => [port, slot]));
 
 /** Calls `attempt` with the server index of each request that an undici client creates. */
 export function countAttempts(servers, attempt) {
@@ -30,6 +30,6 @@ export function countSent(servers, attempt) {
 /** Returns the index of the server that responded. Throws unless the status is 200. */
 export async function readServerIndex({ statusCode, headers, body }) {
   await body.dump();
-  if (statusCode === 200) return Number(headers['x-place']);
+  if (statusCode === 200) return Number(headers['x-slot']);
   throw new Error(`the server responded with status ${statusCode}`);
 }

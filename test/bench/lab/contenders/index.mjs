@@ -19,7 +19,7 @@ const OPENERS = {
 };
 
 /**
- * Opens a contender. Resolves with `ask(n)`, which sends a request and resolves with the index of
+ * Opens a contender. Resolves with `request(n)`, which sends a request and resolves with the index of
  * the server that responded. `reporter.attempt(index)` counts an attempt on a server,
  * `reporter.attemptFromNow()(index)` counts one whose server is only known later, and
  * `reporter.note(text)` records any other event.

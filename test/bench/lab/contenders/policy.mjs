@@ -11,8 +11,8 @@ import { openView } from './view.mjs';
 const KEYS = 1000;
 
 export async function openPolicy(config, reporter) {
-  countAttempts(config.places, reporter.attempt);
-  const discovery = await openView(config, { balancer: config.contender, told: reporter });
+  countAttempts(config.slots, reporter.attempt);
+  const discovery = await openView(config, { balancer: config.contender, reporter });
   const pools = new Map();
   discovery.subscribe(({ instances }) => closeStalePools(pools, instances));
   const call = async (instance, { signal }) => {
@@ -20,7 +20,7 @@ export async function openPolicy(config, reporter) {
     return readServerIndex(await pool.request({ path: '/', method: 'GET', signal }));
   };
   const options = { idempotent: true, timeoutMs: TIMEOUT_MS, attemptTimeoutMs: ATTEMPT_MS };
-  return { ask: (n) => discovery.run(call, { ...options, key: `key-${n % KEYS}` }) };
+  return { request: (n) => discovery.run(call, { ...options, key: `key-${n % KEYS}` }) };
 }
 
 function poolFor(pools, { url }) {

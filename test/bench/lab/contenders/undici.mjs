@@ -42,5 +42,5 @@ export async function openRoundRobin({ fixed }, reporter) {
 function toContender(pool, origin) {
   const retrying = pool.compose(interceptors.retry(RETRY));
   const request = { origin, path: '/', method: 'GET' };
-  return { ask: async () => readServerIndex(await retrying.request(request)) };
+  return { request: async () => readServerIndex(await retrying.request(request)) };
 }

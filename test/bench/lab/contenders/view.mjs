@@ -4,8 +4,8 @@
  */
 import { connect } from '../../../../dist/client/index.js';
 
-export async function openView({ endpoints, cacheDir, balancing, living }, options) {
-  const { balancer, told: reporter } = options;
+export async function openView({ endpoints, cacheDir, balancing, running }, options) {
+  const { balancer, reporter } = options;
   const client = connect(endpoints, { cacheDir });
   const discovery = client.discover('lab', { balancer, balancing });
   let state;
@@ -14,6 +14,6 @@ export async function openView({ endpoints, cacheDir, balancing, living }, optio
     state = set.state;
   });
   discovery.watchHealth(({ type, id, reason }) => reporter.note(`${type} ${id ?? ''}: ${reason}`));
-  await discovery.ready({ min: living });
+  await discovery.ready({ min: running });
   return discovery;
 }

@@ -17,8 +17,8 @@ const SUBSCRIBERS_PER_CLIENT = 10;
 const SETTLE_MS = 3_000;
 const PAUSE_MS = 50;
 
-export const roll = {
-  name: 'roll',
+export const catalog = {
+  name: 'catalog',
   systems: ['rollcall'],
   cases: ({ services, subscribers }) => [
     {
@@ -60,7 +60,7 @@ async function withCatalog({ system, services, metered }, measure) {
       clients: SESSIONS,
       services: serviceNames(services),
     };
-    const registered = await registrars.ask(request);
+    const registered = await registrars.request(request);
     return await metered(async () => ({
       details: {},
       generatorCpu: registered.generatorCpu,
@@ -79,7 +79,7 @@ async function measureMemory({ system }) {
 
 async function measureJoinLatency({ system, settings, subscribers }) {
   const generators = Array.from({ length: PROCESSES }, () => startGenerator(DISCOVERERS));
-  const broadcast = (request) => Promise.all(generators.map((generator) => generator.ask(request)));
+  const broadcast = (request) => Promise.all(generators.map((generator) => generator.request(request)));
   const clients = Math.ceil(subscribers / PROCESSES / SUBSCRIBERS_PER_CLIENT);
   const { address } = await system.leader();
   const client = connect(address, { learnMembers: false });
