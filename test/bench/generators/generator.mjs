@@ -19,7 +19,7 @@ export function startGenerator(file, { profile, namespaces } = {}) {
   });
   return {
     pid: child.pid,
-    request: (request) => sendRequest(child, request),
+    request: (message) => sendRequest(child, message),
     end: () => (profile === undefined ? end(child) : disconnectGracefully(child)),
   };
 }

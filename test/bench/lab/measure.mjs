@@ -116,8 +116,7 @@ function reactionTimes({ attempts, marks, scenario, seconds, slots }) {
     if (serverIndex === slot) counts[bucket]++;
   }
   const servers = slots.length + (addsServer ? 1 : 0);
-  const find = (fromMs, matches) =>
-    timeUntilShare({ counts, all, servers, fromMs, matches });
+  const find = (fromMs, matches) => timeUntilShare({ counts, all, servers, fromMs, matches });
   const returnMs = find(marks.ended, (share) => share >= RECOVERED_SHARE);
   if (addsServer) return { returnMs };
   return { leaveMs: find(marks.started, (share) => share < AVOIDED_SHARE), returnMs };

@@ -79,7 +79,8 @@ async function measureMemory({ system }) {
 
 async function measureJoinLatency({ system, settings, subscribers }) {
   const generators = Array.from({ length: PROCESSES }, () => startGenerator(DISCOVERERS));
-  const broadcast = (request) => Promise.all(generators.map((generator) => generator.request(request)));
+  const broadcast = (request) =>
+    Promise.all(generators.map((generator) => generator.request(request)));
   const clients = Math.ceil(subscribers / PROCESSES / SUBSCRIBERS_PER_CLIENT);
   const { address } = await system.leader();
   const client = connect(address, { learnMembers: false });

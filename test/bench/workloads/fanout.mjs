@@ -78,7 +78,8 @@ export const fanout = {
 async function run({ system, settings, metered, count, measure, api }) {
   const processes = Math.max(PROCESSES_MIN, Math.ceil(count / SUBSCRIBERS_PER_PROCESS));
   const generators = Array.from({ length: processes }, () => startGenerator(SUBSCRIBERS));
-  const all = (request) => Promise.all(generators.map((generator, i) => generator.request(request(i))));
+  const all = (request) =>
+    Promise.all(generators.map((generator, i) => generator.request(request(i))));
   const fixture = await (api === 'zookeeper'
     ? prepareZooKeeperFanout(system)
     : system.prepareFanout());

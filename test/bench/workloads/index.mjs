@@ -3,6 +3,7 @@
  * cases reports one metric, its spread, and the resource usage of each process.
  */
 import { backup } from './backup.mjs';
+import { catalog } from './catalog.mjs';
 import { catchUp } from './catch-up.mjs';
 import { churn } from './churn.mjs';
 import { failover } from './failover.mjs';
@@ -12,7 +13,6 @@ import { greedy } from './greedy.mjs';
 import { memory, restart } from './memory.mjs';
 import { pick } from './pick.mjs';
 import { replace } from './replace.mjs';
-import { catalog } from './catalog.mjs';
 import { sdkClients } from './sdk-clients.mjs';
 import { sdkIdle } from './sdk-idle.mjs';
 import { sdkSet } from './sdk-set.mjs';

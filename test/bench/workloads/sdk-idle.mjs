@@ -74,7 +74,8 @@ async function withIdleSessions({ system, settings }, use) {
   const generators = Array.from({ length: count }, () =>
     startGenerator(IDLE_SESSIONS_SCRIPT, { namespaces }),
   );
-  const broadcast = (request) => Promise.all(generators.map((generator) => generator.request(request)));
+  const broadcast = (request) =>
+    Promise.all(generators.map((generator) => generator.request(request)));
   try {
     const sessions = Math.ceil(settings.sessions / count);
     const { endpoints } = system;

@@ -39,7 +39,8 @@ async function run({ system, settings, metered, shape: scenario, caseId }) {
   const { address } = scenario.atFollower ? follower : leader;
   const writers = Array.from({ length: scenario.clients }, () => startGenerator(WRITER_SCRIPT));
   const { bytes = BYTES, reads = 0, window } = scenario;
-  const broadcast = (request) => Promise.all(writers.map((writer, i) => writer.request(request(i))));
+  const broadcast = (request) =>
+    Promise.all(writers.map((writer, i) => writer.request(request(i))));
   try {
     await broadcast((i) => ({ step: 'open', endpoints: [address], id: `${caseId}-${i}`, bytes }));
     const load = (seconds) => broadcast(() => ({ window, seconds, readsPerWrite: reads }));

@@ -56,8 +56,7 @@ function buildCases(kind, verify) {
 async function run({ system, settings, metered, shape, kind, checked: verify }) {
   const { address } = await system.leader();
   const dir = makeTempDir(settings.dir);
-  const load = (count) =>
-    h2load({ dir, address, call: system.unary[kind], ...shape, count });
+  const load = (count) => h2load({ dir, address, call: system.unary[kind], ...shape, count });
   try {
     const count = requestCountFor(settings.seconds, await warmUp(load, settings), shape);
     const result = await verify({ system, kind, address, count }, () => metered(() => load(count)));

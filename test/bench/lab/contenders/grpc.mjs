@@ -49,11 +49,15 @@ async function openClient(target, serviceConfig, trackAttempt) {
 function sendCall(caller, trackAttempt) {
   return new Promise((resolve, reject) => {
     const recordAttempt = trackAttempt();
-    const call = caller.request('?', { deadline: Date.now() + TIMEOUT_MS }, (error, serverIndex) => {
-      recordAttempt(call);
-      if (error === null) resolve(Number(serverIndex));
-      else reject(error);
-    });
+    const call = caller.request(
+      '?',
+      { deadline: Date.now() + TIMEOUT_MS },
+      (error, serverIndex) => {
+        recordAttempt(call);
+        if (error === null) resolve(Number(serverIndex));
+        else reject(error);
+      },
+    );
   });
 }
 
