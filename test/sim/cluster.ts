@@ -149,7 +149,7 @@ export class Cluster implements SimCluster {
       if (sim.isOut) continue;
       survivors.delete(sim.id);
       if (!this.roster.isQuorum(survivors)) return;
-      this.world.count('left dead for ever');
+      this.world.count('killed permanently');
       sim.stop('power');
       sim.isOut = true;
     }

@@ -71,7 +71,7 @@ export class Links implements NetworkPolicy {
   closeDetectionMs(killed: MemberId, observer: MemberId): number | undefined {
     const { config, random } = this.#link(killed, observer);
     if (!random.chance(config.silentDeath)) return this.#delayMs(killed, observer);
-    this.#world.count('death unseen');
+    this.#world.count('crash undetected');
     return undefined;
   }
 

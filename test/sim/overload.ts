@@ -52,7 +52,7 @@ export class OverloadScenario {
   /** Starts the scenario. Returns a function that stops it and checks the writers. */
   start(): () => void {
     const { world, members, problem } = this.#cluster;
-    world.count('everybody stands still by turns');
+    world.count('rolling pauses');
     const killedMember = this.#random.pick(members);
     killedMember.stop('kill');
     const stops = members.map((member) => this.#everySecond(() => member.pause(PAUSE_MS)));

@@ -30,8 +30,8 @@ export class Trace implements StepCheck {
 /** Adds the recorded client history to the trace hash, at the end of the run. */
 export function traceHistory(world: World, history: Omit<History, 'truth'>): void {
   for (const { client, startMs, endMs = 0, result, clientOrder } of history.operations) {
-    const told = result?.type === 'failure' ? result.code : (result?.revision ?? 0);
-    world.note(`${client} ${startMs} ${endMs} ${result?.type} ${told} ${clientOrder}`);
+    const outcome = result?.type === 'failure' ? result.code : (result?.revision ?? 0);
+    world.note(`${client} ${startMs} ${endMs} ${result?.type} ${outcome} ${clientOrder}`);
   }
   for (const { client, path, items, end } of history.watches) {
     world.note(`${client} ${path} ${end}`);

@@ -16,6 +16,6 @@ export async function requestUpgrade(
   const follower = cluster.members.find((sim) => sim !== cluster.leader)!;
   const request = { action: 'upgrade', isAuto, isDryRun, by: AUDIT_INFO } as const;
   follower.changeMembers(request, (response) => responses.push(response));
-  await cluster.until('the leader has answered', () => responses.length > 0);
+  await cluster.until('the leader has responded', () => responses.length > 0);
   return responses[0]!;
 }

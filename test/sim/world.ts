@@ -64,7 +64,8 @@ export class World implements Clock {
 
   /**
    * Returns an independent random stream for one purpose, unaffected by draws from other streams.
-   * The same name returns the same sequence from its start.
+   * The same name returns the same sequence from its start. The name seeds the stream, so renaming
+   * it changes what every seed generates, including those in `seeds.txt`.
    */
   stream(name: string): SeededRandom {
     return new SeededRandom(hashText(name, this.seed));

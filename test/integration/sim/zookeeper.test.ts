@@ -24,7 +24,7 @@ test('simulated ZooKeeper clients are served despite all injected faults', async
   for (const seed of seedsWithZooKeeperClients()) {
     const { problems, counts } = await runSeed({ seed, ...RUN });
     expect(problems, `npm run simulate -- --seed ${seed}`).toEqual([]);
-    expect(counts.get('zookeeper answers')).toBeGreaterThan(RESPONSES_MIN);
+    expect(counts.get('zookeeper responses')).toBeGreaterThan(RESPONSES_MIN);
     if (++runs === SEED_COUNT) return;
   }
 });

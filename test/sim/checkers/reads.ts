@@ -14,7 +14,7 @@ import { getOperationRevision, getReplay, type Replay } from './model/replay.js'
 import { RevisionWindows } from './revision-windows.js';
 
 const RULE = 'I20 read';
-const REJECTION_RULE = 'I20 refusal';
+const REJECTION_RULE = 'I20 rejection';
 
 export const reads: Checker = (history) => {
   const checker = new ReadChecker(history);

@@ -13,7 +13,7 @@ import type { Checker, History, SessionRecord, Violation } from './history.js';
 import { getReplay, type Replay, type SessionEnd } from './model/replay.js';
 
 const EARLY_END_RULE = 'I11 session end';
-const FALSE_NOTIFICATION_RULE = 'S10 told';
+const FALSE_NOTIFICATION_RULE = 'S10 notified';
 /**
  * Maximum relative drift of a clock from the history's reference time, given that any two clocks
  * differ by at most 5 %.

@@ -9,7 +9,7 @@ import { getOperationRevision } from './model/replay.js';
 import { countPrefix } from './revision-windows.js';
 
 const FIFO_RULE = 'I15 first in first out';
-const MIN_REVISION_RULE = 'C4 floor';
+const MIN_REVISION_RULE = 'C4 minimum revision';
 
 export const sessionOrder: Checker = (history) => {
   const violations: Violation[] = [];

@@ -22,13 +22,13 @@ interface Value {
   readonly data: Uint8Array;
   readonly revision: number;
   readonly time: number;
-  readonly who: string;
+  readonly writer: string;
 }
 
 interface ReplacedValue extends Value {
   readonly endedAt: number;
   readonly endedBy: string;
-  readonly hadStood: boolean;
+  readonly wasStable: boolean;
 }
 
 export class ValueHistoryChecker {
@@ -59,15 +59,15 @@ export class ValueHistoryChecker {
     const previous = this.#currentValues.get(path);
     const isSame = type === 'changed' && previous !== undefined && isEqual(previous.data, data);
     if (previous !== undefined && previous.data.length > 0 && !isSame) {
-      const hadStood = time - previous.time >= STABLE_AFTER_MS;
-      const replaced = { ...previous, endedAt: revision, endedBy: actor, hadStood };
-      const isRetained = hadStood || previous.who !== actor;
+      const wasStable = time - previous.time >= STABLE_AFTER_MS;
+      const replaced = { ...previous, endedAt: revision, endedBy: actor, wasStable };
+      const isRetained = wasStable || previous.writer !== actor;
       if (isRetained)
         this.#replacedValues.set(path, [...(this.#replacedValues.get(path) ?? []), replaced]);
     }
     if (type === 'deleted') this.#currentValues.delete(path);
     else if (previous !== undefined || hasValueHistory(event))
-      this.#currentValues.set(path, { data, revision, time: stat.modifyTime, who: actor });
+      this.#currentValues.set(path, { data, revision, time: stat.modifyTime, writer: actor });
   }
 
   #compare(path: string): void {
@@ -75,7 +75,7 @@ export class ValueHistoryChecker {
     const retained = this.#tree.listOldValues(path).map(({ revision, actor, end, data }) => {
       return formatValue({
         revision,
-        who: actor,
+        writer: actor,
         endedAt: end!.revision,
         endedBy: end!.actor,
         data,
@@ -88,7 +88,7 @@ export class ValueHistoryChecker {
       this.#reportViolation(
         `V1: the value history of ${path} contains a value that was never written: ${unexpected}`,
       );
-    const stableValues = expected.filter((value) => value.hadStood).slice(-RETAINED_MIN);
+    const stableValues = expected.filter((value) => value.wasStable).slice(-RETAINED_MIN);
     const required = expected.length <= RETAINED_MIN ? expected : stableValues;
     const missing = required.find((value) => !retained.includes(formatValue(value)));
     if (missing !== undefined)
@@ -121,10 +121,10 @@ function hasValueHistory({ path, stat }: TreeEvent): boolean {
   return isPersistent && !isSequential && !path.startsWith('/services');
 }
 
-function formatValue(value: Omit<ReplacedValue, 'time' | 'hadStood'>): string {
-  const { revision, who, endedAt, endedBy, data } = value;
+function formatValue(value: Omit<ReplacedValue, 'time' | 'wasStable'>): string {
+  const { revision, writer, endedAt, endedBy, data } = value;
   const text = Buffer.from(data).toString('base64');
-  return `${revision} by "${who}", ended at ${endedAt} by "${endedBy}": ${text}`;
+  return `${revision} by "${writer}", ended at ${endedAt} by "${endedBy}": ${text}`;
 }
 
 function isEqual(a: Uint8Array, b: Uint8Array): boolean {

@@ -53,7 +53,7 @@ class MemberChanges implements Nemesis {
     sim.isExpectedFailure = (error) => {
       if (!isRollcallError(error, 'REMOVED') || !this.#cluster.roster.isRemoved(sim.id))
         return false;
-      this.#cluster.world.count('members: told that it is removed');
+      this.#cluster.world.count('members: notified of removal');
       sim.isRemoved = true;
       sim.isOut = true;
       return true;
@@ -96,7 +96,7 @@ class MemberChanges implements Nemesis {
   #addNewMember(): void {
     const { world, members } = this.#cluster;
     if (members.length >= MEMBERS_MAX) return;
-    world.count('members: newcomer');
+    world.count('members: joining');
     this.#cluster.add(`r${members.length + 1}`).start();
   }
 

@@ -104,7 +104,7 @@ function restart({ world, members }: SimCluster, random: SeededRandom): void {
   const sim = random.pick(members);
   const { member } = sim;
   if (member === undefined) return;
-  world.count('restart in good order');
+  world.count('graceful restart');
   void member.leave(500);
   world.schedule(600 + random.below(1_000), () => {
     if (sim.member !== member) return;

@@ -61,9 +61,7 @@ describe('committed entry checks', () => {
     fixture.commit([singleEntryBatch(1, 1)], 2);
     expect(fixture.violationText).toBe('');
     fixture.commit([singleEntryBatch(1, 1), singleEntryBatch(2, 1)], 1);
-    expect(fixture.violationText).toMatch(
-      /C1: r1 takes 2 for committed, which 1 of 3 have on disk/,
-    );
+    expect(fixture.violationText).toMatch(/C1: r1 commits 2, which 1 of 3 have on disk/);
   });
 
   it('the commit check counts an entry as durable on a disk that was damaged afterwards', () => {
@@ -82,7 +80,7 @@ describe('committed entry checks', () => {
     const other = fixture.log('r4');
     other.writing({ runs: [singleEntryBatch(1, 2)] });
     fixture.observeCommit('r4', other, [singleEntryBatch(1, 2)], logs);
-    expect(fixture.violationText).toMatch(/I4: r4 takes 1 of term 2 for committed, not 1/);
+    expect(fixture.violationText).toMatch(/I4: r4 commits 1 of term 2, not of term 1/);
   });
 
   it('the commit check detects truncation of a committed entry, unless the same write restores it (I3)', () => {
@@ -91,7 +89,7 @@ describe('committed entry checks', () => {
     log!.writing({ truncateFrom: asIndex(2), runs: [singleEntryBatch(2, 1)] });
     expect(fixture.violationText).toBe('');
     log!.writing({ truncateFrom: asIndex(2), runs: [singleEntryBatch(2, 2)] });
-    expect(fixture.violationText).toMatch(/I3: cut 2, which is committed/);
+    expect(fixture.violationText).toMatch(/I3: truncated 2, which is committed/);
   });
 });
 
@@ -166,7 +164,7 @@ describe('checks across a member restart', () => {
     log.opened(recoveredLog([singleEntryBatch(1, 1), singleEntryBatch(2, 1)]));
     expect(fixture.violationText).toBe('');
     log.opened(recoveredLog([singleEntryBatch(1, 1)]));
-    expect(fixture.violationText).toMatch(/I6: 2 was durable, and its next life does not have it/);
+    expect(fixture.violationText).toMatch(/I6: 2 was durable, but is missing after a restart/);
   });
 
   it('the restart check allows losing entries that an unfinished write was about to truncate', () => {
@@ -217,7 +215,7 @@ describe('checks on outgoing messages', () => {
     send(log, { ...granted, pre: true }, fixture);
     expect(fixture.violationText).toBe('');
     send(log, granted, fixture);
-    expect(fixture.violationText).toMatch(/I6: r1 gave its vote in term 2/);
+    expect(fixture.violationText).toMatch(/I6: r1 granted its vote in term 2/);
     fixture.problems.length = 0;
     durable();
     send(log, granted, fixture);
@@ -229,7 +227,7 @@ describe('checks on outgoing messages', () => {
     const log = fixture.log('r1');
     const durable = log.writing({ runs: [singleEntryBatch(1, 1)] });
     send(log, accepted, fixture);
-    expect(fixture.violationText).toMatch(/I6: r1 said that it has 1, and durable is 0/);
+    expect(fixture.violationText).toMatch(/I6: r1 acknowledged 1, but its durable index is 0/);
     fixture.problems.length = 0;
     durable();
     send(log, accepted, fixture);
@@ -317,7 +315,7 @@ it('the member check reports a member that stops, is fenced, sees diverged state
     { activeMembers } as unknown as Parameters<ConvergenceChecker['checkFinalState']>[0],
     4,
   );
-  expect(fixture.violationText).toMatch(/I21: r1 stands at 3, and committed is 4/);
+  expect(fixture.violationText).toMatch(/I21: r1 is at revision 3, but the commit index is 4/);
   expect(fixture.violationText).toMatch(/I21: r2 is in quarantine/);
   expect(fixture.violationText).toMatch(/I21: r3 is down/);
   expect(fixture.violationText).toMatch(/I21: 0 members lead/);

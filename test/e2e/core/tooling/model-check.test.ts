@@ -55,12 +55,12 @@ describe('the Raft model checker', { timeout: 60_000 }, () => {
     const { problems, trace } = search('slow leader', {
       name: 'the leader counts its memory',
       file: 'src/raft/leader.js',
-      find: 'own: unstable.durableIndex,',
-      replace: 'own: log.lastIndex,',
+      find: 'leaderValue: unstable.durableIndex,',
+      replace: 'leaderValue: log.lastIndex,',
     });
     expect(problems[0]).toBe('I7: entry 1 is committed, and not on the disks of a quorum');
     expect(trace).toEqual([
-      'a runs out of patience  ⇒ a: preCandidate in term 0',
+      'a reaches its election timeout  ⇒ a: preCandidate in term 0',
       'a→b voteRequest term=1 last=0@0 pre',
       'b→a voteResponse term=1 granted pre  ⇒ a: candidate in term 1',
       'a→b voteRequest term=1 last=0@0  ⇒ b: follower in term 1',
@@ -74,7 +74,7 @@ describe('the Raft model checker', { timeout: 60_000 }, () => {
     const { problems, trace } = search('slow leader', {
       name: 'an append cuts without a conflict',
       file: 'src/raft/follower.js',
-      find: 'const from = state.log.firstDifference(runs);',
+      find: 'const from = state.log.findFirstConflict(runs);',
       replace: 'const from = runs[0]?.first;',
     });
     expect(problems[0]).toBe('I7: entry 2 is committed, and not on the disks of a quorum');

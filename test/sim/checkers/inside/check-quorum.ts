@@ -86,7 +86,7 @@ export class CheckQuorumChecker {
     if (peersForQuorum === 0 || heartbeats[peersForQuorum - 1]! <= this.#limits.heartbeatsMax)
       return;
     this.#reportViolation(
-      `P1: ${this.#name} leads in term ${this.#term}, and no quorum answers it`,
+      `P1: ${this.#name} leads in term ${this.#term}, without responses from a quorum`,
     );
     this.#peers.clear();
   }
@@ -95,7 +95,7 @@ export class CheckQuorumChecker {
     peer.appends++;
     if (peer.appends <= this.#limits.appendsMax) return;
     const count = `${peer.appends} appends, ${this.#limits.appendsMax} at most`;
-    this.#reportViolation(`R23: ${this.#name} has sent ${to} without an answer: ${count}`);
+    this.#reportViolation(`R23: ${this.#name} has sent ${to} without a response: ${count}`);
     peer.appends = 0;
   }
 }

@@ -92,7 +92,7 @@ export class CommittedLog {
     if (existing === undefined) return this.#commit(witness, { index, term }, voterSets);
     if (existing.term !== term)
       this.#reportViolation(
-        `I4: ${witness.name} takes ${index} of term ${term} for committed, not ${existing.term}`,
+        `I4: ${witness.name} commits ${index} of term ${term}, not of term ${existing.term}`,
       );
   }
 
@@ -112,9 +112,7 @@ export class CommittedLog {
       const replicaCounts = voterSets
         .map((logs) => `${countReplicas(logs)} of ${logs.length}`)
         .join(', ');
-      this.#reportViolation(
-        `C1: ${name} takes ${index} for committed, which ${replicaCounts} have on disk`,
-      );
+      this.#reportViolation(`C1: ${name} commits ${index}, which ${replicaCounts} have on disk`);
     }
     this.#log.push(entry);
     this.#commitTerms.push(commitTerm);

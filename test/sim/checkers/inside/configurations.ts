@@ -93,7 +93,7 @@ export class ConfigurationChecker {
     this.#lastObserved.set(raft, { configuration, lastIndex });
     const [actual, expected] = [configuration, fromLog].map(describe);
     if (actual !== expected)
-      this.#deps.problem(`R12: for ${name} count ${actual}; its log says ${expected}`);
+      this.#deps.problem(`R12: ${name} uses ${actual}, but its log has ${expected}`);
   }
 
   /**
@@ -156,18 +156,19 @@ export class ConfigurationChecker {
     if (changedIds.length > 1) report(`I9: ${changedIds.length} members change at once`);
     this.#checkMembers(before.configuration, next, report);
     const names = next.voters.map(({ name }) => name);
-    if (new Set(names).size < names.length) report(`R16: two voters bear one name: ${names}`);
+    if (new Set(names).size < names.length) report(`R16: two voters have the same name: ${names}`);
   }
 
   #checkMembers(before: Configuration, next: Configuration, report: ReportViolation): void {
     const forgottenIds = (before.removed ?? []).filter((id) => next.removed?.includes(id) !== true);
-    if (forgottenIds.length > 0) report(`R15: it is forgotten that ${forgottenIds} was removed`);
+    if (forgottenIds.length > 0)
+      report(`R15: the removal of ${forgottenIds} is no longer recorded`);
     for (const { id, name } of listMembers(next))
-      if (this.#removed.has(id)) report(`I10: ${name} ${id} was removed, and counts again`);
+      if (this.#removed.has(id)) report(`I10: ${name} ${id} was removed, and is a member again`);
     for (const { id, name } of next.voters) {
       if (before.voters.some((voter) => voter.id === id)) continue;
       const lag = this.#computeLagBytes(id);
-      if (lag > this.#deps.lagBytesMax) report(`R14: ${name} is to vote, and lacks ${lag} bytes`);
+      if (lag > this.#deps.lagBytesMax) report(`R14: ${name} is promoted, and lacks ${lag} bytes`);
     }
   }
 
@@ -227,7 +228,7 @@ function describe(configuration: Configuration): string {
   if (text === undefined) {
     const { voters, learners, removed = [], barred = [] } = configuration;
     const ids = [voters, learners].map((members) => members.map(({ id }) => id).sort());
-    text = `${ids[0]}, learn ${ids[1]}, gone ${removed}, barred ${barred}`;
+    text = `voters ${ids[0]}, learners ${ids[1]}, removed ${removed}, barred ${barred}`;
     descriptionCache.set(configuration, text);
   }
   return text;

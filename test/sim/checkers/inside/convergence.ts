@@ -47,6 +47,8 @@ export class ConvergenceChecker {
 
   #checkCaughtUp(name: string, revision: number, committed: number): void {
     if (revision < committed)
-      this.#reportViolation(`I21: ${name} stands at ${revision}, and committed is ${committed}`);
+      this.#reportViolation(
+        `I21: ${name} is at revision ${revision}, but the commit index is ${committed}`,
+      );
   }
 }

@@ -46,7 +46,9 @@ export class DurabilityGuarantee {
     const lastIndex = Math.min(durable.last, truncatesFrom - 1);
     for (let index = Math.max(durable.base, recoveredTerms.base) + 1; index <= lastIndex; index++)
       if (recoveredTerms.at(index) !== durable.at(index))
-        return [`I6: ${index} was durable, and its next life does not have it`];
-    return recoveredTerms.last < durable.base ? ['I6: its next life ends before its state'] : [];
+        return [`I6: ${index} was durable, but is missing after a restart`];
+    return recoveredTerms.last < durable.base
+      ? ['I6: after a restart its log ends before its checkpoint']
+      : [];
   }
 }

@@ -81,7 +81,9 @@ export class LeaderStickinessChecker {
     if (!this.#mustReject.has(key) || this.#mayGrant.has(key)) return;
     const { from, to, term, pre } = message;
     const verb = pre ? 'would vote' : 'votes';
-    this.#reportViolation(`R10: ${from} ${verb} for ${to} in term ${term}, and hears its leader`);
+    this.#reportViolation(
+      `R10: ${from} ${verb} for ${to} in term ${term} despite recent leader contact`,
+    );
   }
 
   /**
@@ -103,7 +105,7 @@ export class LeaderStickinessChecker {
     if (term <= lastContact.term) return;
     const sinceContactMs = this.#member.nowMs() - lastContact.atMs;
     if (sinceContactMs <= SAME_ITERATION_MS || sinceContactMs >= this.#member.stickyMs) return;
-    this.#reportViolation(`R10: ${from} campaigns for term ${term}, and hears its leader`);
+    this.#reportViolation(`R10: ${from} campaigns for term ${term} despite recent leader contact`);
   }
 
   /**

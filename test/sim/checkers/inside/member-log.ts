@@ -120,7 +120,7 @@ export class MemberLog {
       const committed = this.#deps.committedTerm(index);
       if (committed === undefined) return;
       if (this.written.at(index) === committed && newTermByIndex.get(index) !== committed)
-        this.#reportViolation(`I3: cut ${index}, which is committed`);
+        this.#reportViolation(`I3: truncated ${index}, which is committed`);
     }
   }
 

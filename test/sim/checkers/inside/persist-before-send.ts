@@ -55,7 +55,7 @@ export class PersistBeforeSendChecker {
     // again.
     if (this.#log.votes.get(term) !== to && this.#log.term <= term)
       this.#reportViolation(
-        `I6: ${this.#name} gave its vote in term ${term}, and it is not durable`,
+        `I6: ${this.#name} granted its vote in term ${term}, and it is not durable`,
       );
     return true;
   }
@@ -63,7 +63,9 @@ export class PersistBeforeSendChecker {
   #checkAppendResponse({ accepted, index }: AppendResponse): boolean {
     const { last } = this.#log.durable;
     if (accepted && index > last)
-      this.#reportViolation(`I6: ${this.#name} said that it has ${index}, and durable is ${last}`);
+      this.#reportViolation(
+        `I6: ${this.#name} acknowledged ${index}, but its durable index is ${last}`,
+      );
     return accepted;
   }
 }

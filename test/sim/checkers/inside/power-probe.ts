@@ -56,7 +56,7 @@ export class PowerLossProbe {
       ({ recovered }) => {
         for (const text of guarantee.findViolations(recovered)) reportWithContext(text);
         const isDamaged = recovered.damage !== undefined && !hasInjectedDiskFaults(world.counts);
-        if (isDamaged) reportWithContext(`C20: taken for damage: ${recovered.damage}`);
+        if (isDamaged) reportWithContext(`C20: reported as corruption: ${recovered.damage}`);
       },
       (error) => reportWithContext(`C20: its log cannot be opened: ${error}`),
     );

@@ -126,12 +126,13 @@ class Replayer {
     const { entries, from } = this.#history.truth;
     if (entries !== undefined) return entries.map((entry) => ({ ...entry, entry }));
     return this.#history.operations.flatMap((operation) => {
-      const { request: asked, result, session } = operation;
+      const { request: clientRequest, result, session } = operation;
       const revision = getOperationRevision(operation);
-      if (asked.type !== 'change' || result?.type !== 'outcome' || revision <= from) return [];
+      if (clientRequest.type !== 'change' || result?.type !== 'outcome' || revision <= from)
+        return [];
       const { outcome } = result;
       const owner = session === 0 && 'stat' in outcome ? outcome.stat.owner : session;
-      const request = { revision, term: 0, session: owner, body: asked.body, outcome };
+      const request = { revision, term: 0, session: owner, body: clientRequest.body, outcome };
       return [{ ...request, entry: undefined }];
     });
   }

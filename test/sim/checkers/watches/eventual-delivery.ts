@@ -24,7 +24,7 @@ export const eventualDelivery: Checker = (history) => {
     const missed = getChannel(history, watch).between(deliveredRevision, newest + 1);
     if (missed !== undefined)
       violations.push({
-        rule: 'I21 told at last',
+        rule: 'I21 eventual delivery',
         text: `${describeWatch(watch)} is at revision ${deliveredRevision}, and never received revision ${missed.revision}`,
       });
   }

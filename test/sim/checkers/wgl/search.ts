@@ -101,7 +101,7 @@ class Search<S extends Step> {
       this.stuck = [...this.#candidates()].flatMap(({ step }) => step ?? []);
     }
     const candidates = [...this.#candidates()];
-    const readOnlyLink = candidates.find((link) => this.#isReadOnlyFit(link, candidates));
+    const readOnlyLink = candidates.find((link) => this.#isReadOnlyMatch(link, candidates));
     if (readOnlyLink !== undefined) return this.#tryStep(readOnlyLink);
     candidates.sort((a, b) => a.step!.hint - b.step!.hint);
     return candidates.some((link) => this.#tryStep(link));
@@ -111,7 +111,7 @@ class Search<S extends Step> {
    * Returns whether a step is required, fits the state and does not change it. If any valid order
    * continues from here, one starts with such a step.
    */
-  #isReadOnlyFit({ step }: Link<S>, candidates: readonly Link<S>[]): boolean {
+  #isReadOnlyMatch({ step }: Link<S>, candidates: readonly Link<S>[]): boolean {
     const { isOptional, chain, index } = step!;
     const isEarlierInChain = ({ step: other }: Link<S>) =>
       chain !== 0 && other!.chain === chain && other!.index < index;

@@ -12,10 +12,10 @@ import type { Rule, RuleContext } from './rules.js';
 import { watchTablesAgree } from './watches-known.js';
 
 const RULES: readonly (readonly [name: string, rule: Rule])[] = [
-  ['Z1 answers in order', responsesInOrder],
-  ['Z2 zxids rise', zxidsAreMonotonic],
-  ['Z3 told once', notifiedAtMostOnce],
-  ['Z4 told first', notifiedBeforeResponse],
+  ['Z1 responses in order', responsesInOrder],
+  ['Z2 monotonic zxids', zxidsAreMonotonic],
+  ['Z3 notified once', notifiedAtMostOnce],
+  ['Z4 notified first', notifiedBeforeResponse],
   ['Z5 watches known', watchTablesAgree],
 ];
 

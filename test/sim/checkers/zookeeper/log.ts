@@ -8,9 +8,9 @@ import type { ZkRequest } from '../../../support/zookeeper/requests.js';
 export type LogLine =
   /** The session was accepted on a new connection. */
   | { readonly type: 'connected' }
-  | { readonly type: 'asked'; readonly xid: number; readonly ask: ZkRequest }
+  | { readonly type: 'request'; readonly xid: number; readonly request: ZkRequest }
   | {
-      readonly type: 'answered';
+      readonly type: 'response';
       readonly xid: number;
       readonly zxid: number;
       /** The ZooKeeper error code, or 0 for success. */
@@ -20,7 +20,7 @@ export type LogLine =
 
 /** A watch event that the client received. */
 export interface WatchEventLine {
-  readonly type: 'told';
+  readonly type: 'notification';
   /** ZooKeeper's event type: 1 created, 2 deleted, 3 data changed, 4 children changed. */
   readonly kind: number;
   readonly path: string;

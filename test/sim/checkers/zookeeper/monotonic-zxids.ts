@@ -7,8 +7,8 @@ export const zxidsAreMonotonic: Rule = ({ lines }) => {
   const violations: string[] = [];
   let highestZxid = 0;
   for (const line of lines) {
-    if (line.type !== 'answered' && line.type !== 'told') continue;
-    if (line.type === 'answered' && line.zxid < highestZxid)
+    if (line.type !== 'response' && line.type !== 'notification') continue;
+    if (line.type === 'response' && line.zxid < highestZxid)
       violations.push(
         `received response ${line.xid} at zxid ${line.zxid} after seeing zxid ${highestZxid}`,
       );

@@ -19,9 +19,9 @@ export const notifiedAtMostOnce: Rule = (log, groundTruth) => {
   for (const { line, table } of replayWatchTable(log)) {
     if (line.type === 'connected')
       check = table.isEmpty ? createConnectedCheck(groundTruth) : createReconnectCheck(table);
-    else if (line.type === 'answered' && isSetWatchesResponse(table, line.xid))
+    else if (line.type === 'response' && isSetWatchesResponse(table, line.xid))
       check = createConnectedCheck(groundTruth);
-    else if (line.type === 'told') {
+    else if (line.type === 'notification') {
       const error = check(line, table);
       if (error !== undefined) violations.push(`was notified of ${describeEvent(line)}, ${error}`);
     }

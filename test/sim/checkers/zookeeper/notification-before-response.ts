@@ -15,8 +15,8 @@ export const notifiedBeforeResponse: Rule = (log, groundTruth) => {
   for (const { line, table } of replayWatchTable(log)) {
     last = table;
     if (line.type === 'connected') delivered = new Set();
-    else if (line.type === 'told') delivered.add(describeEvent(line));
-    else if (line.type === 'answered') {
+    else if (line.type === 'notification') delivered.add(describeEvent(line));
+    else if (line.type === 'response') {
       const progress = {
         delivered,
         upTo: line.zxid,

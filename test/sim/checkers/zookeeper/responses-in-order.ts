@@ -8,8 +8,8 @@ export const responsesInOrder: Rule = ({ lines }) => {
   let pendingXids: number[] = [];
   for (const line of lines) {
     if (line.type === 'connected') pendingXids = [];
-    else if (line.type === 'asked') pendingXids.push(line.xid);
-    else if (line.type === 'answered') {
+    else if (line.type === 'request') pendingXids.push(line.xid);
+    else if (line.type === 'response') {
       const expectedXid = pendingXids.shift();
       if (expectedXid !== line.xid)
         violations.push(

@@ -66,14 +66,14 @@ export class WatchTable {
 
   applyLine(line: LogLine): void {
     if (line.type === 'connected') this.#pendingRequests.clear();
-    else if (line.type === 'asked') this.#pendingRequests.set(line.xid, line.ask);
-    else if (line.type === 'answered') this.#onResponse(line);
+    else if (line.type === 'request') this.#pendingRequests.set(line.xid, line.request);
+    else if (line.type === 'response') this.#onResponse(line);
     else
       for (const list of ONE_SHOT)
         if (triggersWatch(list, line.path, line)) this.lists[list].delete(line.path);
   }
 
-  #onResponse({ xid, zxid, code }: Extract<LogLine, { type: 'answered' }>): void {
+  #onResponse({ xid, zxid, code }: Extract<LogLine, { type: 'response' }>): void {
     const request = this.#pendingRequests.get(xid);
     this.#pendingRequests.delete(xid);
     for (const list of WATCH_KINDS)

@@ -10,8 +10,8 @@ const NO_WATCHER = -121;
 export const watchTablesAgree: Rule = (log) => {
   const violations: string[] = [];
   for (const { line, table } of replayWatchTable(log)) {
-    const request = line.type === 'answered' ? table.getPendingRequest(line.xid) : undefined;
-    if (line.type !== 'answered' || request === undefined) continue;
+    const request = line.type === 'response' ? table.getPendingRequest(line.xid) : undefined;
+    if (line.type !== 'response' || request === undefined) continue;
     if (request.op !== 'checkWatches' && request.op !== 'removeWatches') continue;
     const lists = table.listsAt(request.path!, request.kind);
     const isWrong = lists.length === 0 ? line.code !== NO_WATCHER : line.code !== 0;

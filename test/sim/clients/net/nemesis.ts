@@ -11,12 +11,12 @@ type Fault = (random: SeededRandom, net: ClientNet, world: SimCluster['world']) 
 const BLOCK_MS_MAX = 3_000;
 
 const FAULTS: readonly (readonly [string, Fault])[] = [
-  ['client way blocked', (random, net, world) => block(random, net, world, ['out'])],
-  ['client way back blocked', (random, net, world) => block(random, net, world, ['back'])],
+  ['client requests blocked', (random, net, world) => block(random, net, world, ['out'])],
+  ['client responses blocked', (random, net, world) => block(random, net, world, ['back'])],
   ['client cut off', (random, net, world) => block(random, net, world, ['out', 'back'])],
   ['connection reset', (random, net) => pickOrUndefined(random, net.links)?.reset()],
-  ['clients sent elsewhere', (random, net) => redirectClients(random, net)],
-  ['client way slow', (random, net) => slowDown(random, net)],
+  ['clients redirected', (random, net) => redirectClients(random, net)],
+  ['client link slow', (random, net) => slowDown(random, net)],
 ];
 
 export function createClientFaults(cluster: SimCluster, random: SeededRandom): Nemesis | undefined {

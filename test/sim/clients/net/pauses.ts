@@ -35,7 +35,7 @@ export function schedulePauses(
   world.every(everyMs, () => {
     const nowMs = world.nowMs();
     if (!net.isInjectingFaults || machine.isGone || nowMs < notBeforeMs) return;
-    world.count('client stood still');
+    world.count('client paused');
     const forMs = machine.random.below(forMsMax);
     notBeforeMs = nowMs + forMs + PAUSE_GAP_MS_MIN;
     net.pausedUntilMs = Math.max(net.pausedUntilMs, nowMs + forMs);

@@ -228,8 +228,8 @@ export function claimAfter(
 ): Claim | undefined {
   if (body.kind === 'register' && outcome.type === 'registered')
     return { id: body.id, incarnation: outcome.stat.incarnation };
-  const isMine = 'incarnation' in body && body.incarnation === claim?.incarnation;
-  if (isMine && (outcome.type === 'deleted' || outcome.type === 'refused')) return undefined;
+  const isOwnClaim = 'incarnation' in body && body.incarnation === claim?.incarnation;
+  if (isOwnClaim && (outcome.type === 'deleted' || outcome.type === 'refused')) return undefined;
   return claim;
 }
 

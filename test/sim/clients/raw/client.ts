@@ -108,7 +108,7 @@ export class RawClient implements SimProgram {
       nowMs: () => cluster.world.nowMs(),
       session: () => this.#session ?? 0,
       getSeenRevision: () => Math.max(this.#highestSeenRevision, this.#watches.revision),
-      shown: (revision: number) => this.#observeRevision(revision),
+      observeRevision: (revision: number) => this.#observeRevision(revision),
     };
     this.#writes = new Writes({
       ...common,

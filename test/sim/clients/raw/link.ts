@@ -61,7 +61,7 @@ export class Link {
   }
 
   /** Sends several requests in one frame, each with a callback for its reply. */
-  send(...calls: readonly (readonly [question: UnsentRequest, waiting: ReplyCallback])[]): void {
+  send(...calls: readonly (readonly [request: UnsentRequest, onReply: ReplyCallback])[]): void {
     const requests = calls.map(([request, onReply]) => {
       const id = ++this.#lastId;
       this.#callbacks.set(id, onReply);

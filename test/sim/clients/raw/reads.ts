@@ -23,7 +23,7 @@ export interface ReadsDeps {
   session(): number;
   /** Returns the highest revision that the client has seen. */
   getSeenRevision(): number;
-  shown(revision: number): void;
+  observeRevision(revision: number): void;
 }
 
 const TIMEOUT_MS = 2_000;
@@ -70,7 +70,7 @@ export class Reads {
     const { name, count, reportViolation, getSeenRevision } = this.#deps;
     const minRevision = asRevision(getSeenRevision());
     const query = { type: 'get', path: `${OWN}/${name}` } as const;
-    count('glances');
+    count('minimum revision reads');
     const base = { type: 'read', timeoutMs: TIMEOUT_MS, query, consistency: 'session' } as const;
     const onReply = (reply: Reply | undefined) => {
       if (reply?.type === 'answer' && reply.revision < minRevision)
@@ -106,7 +106,7 @@ export class Reads {
     this.#pendingReads.delete(pending);
     const { answer, revision } = reply;
     pending.record.end({ type: 'answer', answer, revision });
-    this.#deps.shown(revision);
+    this.#deps.observeRevision(revision);
     this.#rememberVersion(answer);
   }
 

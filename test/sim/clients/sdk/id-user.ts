@@ -50,16 +50,16 @@ export class IdUser implements Workload {
   }
 
   #openGenerator(): void {
-    const { client, time, name: who } = this.#machine;
+    const { client, time, name } = this.#machine;
     this.#isOpening = true;
     createIdGenerator(
-      { client, time, log: noopLogger, owner: who, leaseMs: AHEAD_MS, epochMs: 0 },
+      { client, time, log: noopLogger, owner: name, leaseMs: AHEAD_MS, epochMs: 0 },
       'rows',
     )
       .then((ids) => {
         this.#ids = ids;
       })
-      .catch(logSdkError(this.#machine, 'asks for ids'))
+      .catch(logSdkError(this.#machine, 'requests IDs'))
       .finally(() => {
         this.#isOpening = false;
       });

@@ -109,7 +109,7 @@ export class LockUser implements Workload {
     this.#heldGrant = undefined;
     this.#pendingReleases++;
     const releasePromise = 'resign' in held ? held.resign() : held.release();
-    releasePromise.catch(logSdkError(this.#machine, `gives back ${path}`)).finally(() => {
+    releasePromise.catch(logSdkError(this.#machine, `releases ${path}`)).finally(() => {
       this.#pendingReleases--;
     });
   }

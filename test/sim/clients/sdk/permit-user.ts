@@ -61,7 +61,7 @@ export class PermitUser implements Workload {
 
   tick(): void {
     if (this.#pendingCalls > 0 || this.#random.below(3) > 0) return;
-    if (this.#permit === undefined) this.#runTask('asks', () => this.#acquire());
+    if (this.#permit === undefined) this.#runTask('acquires', () => this.#acquire());
     else this.#release();
   }
 
@@ -79,7 +79,7 @@ export class PermitUser implements Workload {
   #runTask(action: string, task: () => Promise<void>): void {
     this.#pendingCalls++;
     task()
-      .catch(logSdkError(this.#machine, `${action} for a place`))
+      .catch(logSdkError(this.#machine, `${action} a permit`))
       .finally(() => {
         this.#pendingCalls--;
       });
@@ -98,6 +98,6 @@ export class PermitUser implements Workload {
   #release(): void {
     const permit = this.#permit;
     this.#permit = undefined;
-    if (permit !== undefined) this.#runTask('gives back', () => permit.release());
+    if (permit !== undefined) this.#runTask('releases', () => permit.release());
   }
 }

@@ -83,7 +83,7 @@ export class RegisteringServer implements Workload {
     this.#runAction('register', async () => {
       const registration = await client.register(SERVICE, target, options);
       this.#registration = registration;
-      const note = () => this.#machine.note(`left the roll as ${registration.state}`);
+      const note = () => this.#machine.note(`deregistered as ${registration.state}`);
       registration.signal.addEventListener('abort', note, { once: true });
       return registration.revision;
     });

@@ -23,7 +23,7 @@ export type CallResult = Pick<CallStatus, 'code' | 'details'> & {
   readonly headers?: Metadata | undefined;
 };
 
-interface Question<Request, Response> extends UnaryCallOptions {
+interface CallOptions<Request, Response> extends UnaryCallOptions {
   readonly id: number;
   readonly method: Method<Request, Response>;
   readonly request: Outgoing<Request>;
@@ -31,14 +31,14 @@ interface Question<Request, Response> extends UnaryCallOptions {
 }
 
 export class UnaryCall<Request, Response> {
-  readonly #options: Question<Request, Response>;
+  readonly #options: CallOptions<Request, Response>;
   readonly #settle: (outcome: CallResult) => void;
   readonly #stopWaiting: () => void;
   #response: Buffer | undefined;
   #link: Link<MemberEnd> | undefined;
 
   /** `onSettled` may be called more than once; only the first call counts. */
-  constructor(options: Question<Request, Response>, onSettled: (outcome: CallResult) => void) {
+  constructor(options: CallOptions<Request, Response>, onSettled: (outcome: CallResult) => void) {
     const { time, timeoutMs, signal } = options;
     this.#options = options;
     this.#settle = onSettled;

@@ -67,7 +67,7 @@ export class Pollers {
       response.then(
         ({ revision, clusterEpoch, instances, lastChangeRevision }) => {
           after = lastChangeRevision;
-          world.count('polls answered');
+          world.count('poll responses');
           this.#results.push({
             revision,
             clusterEpoch,

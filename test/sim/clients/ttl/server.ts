@@ -135,7 +135,7 @@ export class TtlServer implements SimProgram {
     const { instance } = await channel.callUnary(Catalog.RegisterTtl, request, {
       timeoutMs: TIMEOUT_MS,
     });
-    world.count('kept registrations heard');
+    world.count('TTL renewals');
     this.#recordHeartbeat(
       instance!.incarnation,
       sentMs,

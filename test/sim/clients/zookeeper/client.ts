@@ -124,13 +124,13 @@ export class ZooKeeperClient {
   }
 
   /** Sends the requests in a single socket write. */
-  send(requests: readonly (readonly [ask: ZkRequest, end: PendingRequest['end']])[]): void {
+  send(requests: readonly (readonly [request: ZkRequest, end: PendingRequest['end']])[]): void {
     const messages = requests.map(([request, end]) => {
       const xid = getXid(request, this.#xid + 1);
       if (xid > 0) this.#xid = xid;
       if (request.op === 'closeSession') this.#markClosing();
       this.#pending.push({ xid, op: request.op, end });
-      this.#appendToLog({ type: 'asked', xid, ask: request });
+      this.#appendToLog({ type: 'request', xid, request });
       return encodeRequest(request, xid, BigInt(this.#lastZxid));
     });
     this.#send(messages);
@@ -195,7 +195,7 @@ export class ZooKeeperClient {
         connected: () => {
           this.#handshakeSentMs = this.#options.nowMs();
         },
-        onConnectResponse: (welcome) => this.#onConnectResponse(welcome),
+        onConnectResponse: (response) => this.#onConnectResponse(response),
         onFrame: (frame) => this.#onFrame(frame),
         lost: () => this.#onConnectionLost(),
       },
@@ -217,7 +217,7 @@ export class ZooKeeperClient {
 
   #onConnectResponse({ session, timeoutMs, password, history }: ConnectResponse): void {
     this.#lastReceivedMs = this.#nowMs();
-    this.#options.note(`is let in with ${session}`);
+    this.#options.note(`connected with ${session}`);
     if (timeoutMs === 0) return this.#onSessionExpired();
     this.#isConnected = true;
     this.#timeoutMs = timeoutMs;
@@ -279,9 +279,9 @@ export class ZooKeeperClient {
     if (xid === EVENT_XID) {
       const kind = frame.int();
       frame.int();
-      return this.#appendToLog({ type: 'told', kind, path: frame.text()!, zxid });
+      return this.#appendToLog({ type: 'notification', kind, path: frame.text()!, zxid });
     }
-    this.#appendToLog({ type: 'answered', xid, zxid, code });
+    this.#appendToLog({ type: 'response', xid, zxid, code });
     if (zxid > 0) this.#lastZxid = zxid;
     this.#pending.shift()?.end({ code, zxid, body: frame });
   }
@@ -289,6 +289,7 @@ export class ZooKeeperClient {
   #appendToLog(line: LogLine): void {
     this.#logs.at(-1)!.lines.push(line);
     this.#watches.applyLine(line);
-    if (line.type === 'told') this.#options.note(`notified ${line.kind} ${line.path} ${line.zxid}`);
+    if (line.type === 'notification')
+      this.#options.note(`notified ${line.kind} ${line.path} ${line.zxid}`);
   }
 }

@@ -148,7 +148,7 @@ export class ZooKeeperProgram implements SimProgram {
         request,
         (response: Parameters<typeof toRecordedResult>[1]) => {
           const observed = toRecordedResult(request, response);
-          if (response !== undefined) this.#cluster.world.count('zookeeper answers');
+          if (response !== undefined) this.#cluster.world.count('zookeeper responses');
           record.end(observed);
           this.#rememberVersion(request, observed);
         },

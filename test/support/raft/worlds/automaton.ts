@@ -66,7 +66,7 @@ export class Automaton {
     const effects = new Effects();
     const next = applyInput(this.#members[state]!, input, effects);
     if (next === undefined) return undefined;
-    const sent = effects.sent.map((parcel) => this.addInput({ parcel }));
+    const sent = effects.sent.map((message) => this.addInput({ message }));
     const { reads, problems } = effects;
     return { next: this.addMember(next), sent, reads, problems };
   }

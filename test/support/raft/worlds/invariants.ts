@@ -20,16 +20,16 @@ export function checkReads(
   }
 }
 
-/** The views of all members. `founders` lists the initial voters, one letter each. */
+/** The views of all members. `initialVoters` lists the initial voters, one letter each. */
 export interface ClusterViews {
   readonly views: readonly MemberView[];
-  readonly founders: string;
+  readonly initialVoters: string;
 }
 
 /** Checks I2, I3, and that no crash or election can lose a committed entry. */
 export function checkInvariants(
   history: GlobalHistory,
-  { views, founders }: ClusterViews,
+  { views, initialVoters }: ClusterViews,
   violations: string[],
 ): void {
   for (const [i, a] of views.entries()) {
@@ -37,9 +37,9 @@ export function checkInvariants(
   }
   for (const view of views) {
     checkLeaderCompleteness(history, view, violations);
-    checkVoters(history, { view, founders }, violations);
+    checkVoters(history, { view, initialVoters }, violations);
   }
-  checkDurability(history, { views, founders }, violations);
+  checkDurability(history, { views, initialVoters }, violations);
 }
 
 /**
@@ -75,11 +75,11 @@ function checkLeaderCompleteness(
  */
 function checkVoters(
   { committed }: GlobalHistory,
-  { view, founders }: { readonly view: MemberView; readonly founders: string },
+  { view, initialVoters }: { readonly view: MemberView; readonly initialVoters: string },
   violations: string[],
 ): void {
   const { self, role, term, log, voters } = view;
-  const votersInLog = votersAtLogEnd(log, founders);
+  const votersInLog = votersAtLogEnd(log, initialVoters);
   if (voters !== votersInLog)
     violations.push(`R12: for ${self} ${voters} vote, and by its log ${votersInLog}`);
   const first = log.findIndex((entry) => parseEntryTerm(entry) === term);
@@ -95,11 +95,11 @@ function checkVoters(
  */
 function checkDurability(
   { committed }: GlobalHistory,
-  { views, founders }: ClusterViews,
+  { views, initialVoters }: ClusterViews,
   violations: string[],
 ): void {
   const isQuorum = (subset: readonly MemberView[], log: readonly string[]) => {
-    const voters = votersAtLogEnd(log, founders).replace(/-.*/, '');
+    const voters = votersAtLogEnd(log, initialVoters).replace(/-.*/, '');
     return subset.filter(({ self }) => voters.includes(self)).length >= quorumSize(voters.length);
   };
   const hasAllCommitted = (view: MemberView) =>

@@ -44,9 +44,9 @@ interface PendingWrite {
 
 /**
  * Which disks complete writes as a separate step. `leader` applies only while a member is the
- * leader.
+ * leader, and `third-term followers` only while it follows the leader of term 3.
  */
-export type SlowDisks = 'all' | 'leader' | 'none';
+export type SlowDisks = 'all' | 'leader' | 'third-term followers' | 'none';
 
 export interface MemberOptions extends Omit<RaftOptions, 'initial'> {
   readonly slowDisks: SlowDisks;
@@ -54,19 +54,19 @@ export interface MemberOptions extends Omit<RaftOptions, 'initial'> {
 
 export type LocalAction =
   | 'campaign'
-  | 'lapse'
-  | 'beat'
+  | 'expireLease'
+  | 'heartbeat'
   | 'persist'
   | 'crash'
   | 'propose'
   | 'change'
   | 'read'
-  | 'lose the leader'
+  | 'loseLeader'
   | 'checkpoint';
 
 export type Input =
   | { readonly local: LocalAction; readonly number: number }
-  | { readonly parcel: NetworkMessage };
+  | { readonly message: NetworkMessage };
 
 export interface ServedRead {
   readonly id: number;
@@ -126,7 +126,10 @@ export class WorldMember {
 
   get #isSlow(): boolean {
     const { slowDisks } = this.options;
-    return slowDisks === 'all' || (slowDisks === 'leader' && this.raft.role === 'leader');
+    const { role, term, leader } = this.raft;
+    if (slowDisks === 'third-term followers')
+      return role === 'follower' && term === 3 && leader !== undefined;
+    return slowDisks === 'all' || (slowDisks === 'leader' && role === 'leader');
   }
 
   #clone(): WorldMember {
@@ -138,16 +141,16 @@ export class WorldMember {
   }
 
   #handleInput(input: Input, effects: Effects): boolean {
-    if ('parcel' in input) return this.#receive(input.parcel);
+    if ('message' in input) return this.#receive(input.message);
     const { raft } = this;
     switch (input.local) {
       case 'campaign':
         return this.#tickUntil(
           () => raft.role !== 'leader' && getPrivateState(raft).electionTicks === 0,
         );
-      case 'lapse':
+      case 'expireLease':
         return this.#expireLeaderLease();
-      case 'beat':
+      case 'heartbeat':
         if (raft.role === 'leader') raft.tick();
         return raft.role === 'leader';
       case 'persist':
@@ -161,7 +164,7 @@ export class WorldMember {
       case 'read':
         raft.readIndex(input.number);
         return true;
-      case 'lose the leader':
+      case 'loseLeader':
         return this.#loseLeader();
       case 'checkpoint':
         return this.#checkpoint(effects);
@@ -181,9 +184,9 @@ export class WorldMember {
     return this.raft.proposeConfiguration(next) === 'accepted';
   }
 
-  #receive(parcel: NetworkMessage): boolean {
-    if (parcel.type === 'state') return this.#install(parcel);
-    this.raft.step(parcel);
+  #receive(message: NetworkMessage): boolean {
+    if (message.type === 'state') return this.#install(message);
+    this.raft.step(message);
     return true;
   }
 

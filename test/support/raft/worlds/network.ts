@@ -88,13 +88,13 @@ export class Network {
     return receiverClass;
   }
 
-  #isObsolete(message: number, views: readonly MemberView[]): boolean {
-    const input = this.#automaton.input(message);
-    if (!('parcel' in input) || input.parcel.type === 'state') return false;
-    const { parcel } = input;
-    const receiver = views.find(({ self }) => self === parcel.to)!;
-    const sender = views.find(({ self }) => self === parcel.from)!;
-    return isIgnoredByReceiver(parcel, receiver) || isAbandonedBySender(parcel, sender, receiver);
+  #isObsolete(inputId: number, views: readonly MemberView[]): boolean {
+    const input = this.#automaton.input(inputId);
+    if (!('message' in input) || input.message.type === 'state') return false;
+    const { message } = input;
+    const receiver = views.find(({ self }) => self === message.to)!;
+    const sender = views.find(({ self }) => self === message.from)!;
+    return isIgnoredByReceiver(message, receiver) || isAbandonedBySender(message, sender, receiver);
   }
 }
 

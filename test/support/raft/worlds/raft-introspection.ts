@@ -36,7 +36,7 @@ export function deepClone<T>(value: T): T {
 }
 
 function cloneValue(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null || isRun(value)) return value;
+  if (typeof value !== 'object' || value === null || isLogBatch(value)) return value;
   if (Array.isArray(value)) return value.map(cloneValue);
   if (value instanceof Map)
     return new Map([...value].map(([key, fieldValue]) => [key, cloneValue(fieldValue)]));
@@ -53,7 +53,7 @@ function cloneValue(value: unknown): unknown {
  */
 export function fingerprint(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value);
-  if (isRun(value)) return fingerprintRun(value);
+  if (isLogBatch(value)) return fingerprintLogBatch(value);
   if (Array.isArray(value)) return `[${value.map(fingerprint).join()}]`;
   if (value instanceof Map) return `(${[...value].map(fingerprint).sort().join()})`;
   const parts: string[] = [];
@@ -70,10 +70,10 @@ function fingerprintSet(values: readonly unknown[]): string {
   return [...new Set(values.map(fingerprint))].sort().join();
 }
 
-function isRun(value: object): value is LogBatch {
+function isLogBatch(value: object): value is LogBatch {
   return 'offsets' in value;
 }
 
-function fingerprintRun(run: LogBatch): string {
+function fingerprintLogBatch(run: LogBatch): string {
   return `${describeLogBatch(run)}=${Buffer.from(run.bytes).toString('latin1')}`;
 }

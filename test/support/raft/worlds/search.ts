@@ -132,23 +132,23 @@ function unpackAction(action: number): Action {
 }
 
 const ACTION_DESCRIPTIONS = {
-  campaign: 'runs out of patience',
-  lapse: 'has had no recent contact with its leader',
-  beat: 'ticks',
+  campaign: 'reaches its election timeout',
+  expireLease: 'has had no recent contact with its leader',
+  heartbeat: 'ticks',
   persist: 'has synced its oldest write',
   crash: 'crashes and restarts',
   propose: 'receives a proposal',
   change: 'changes the membership',
   read: 'receives a read request',
-  'lose the leader': 'sees its leader close the connection',
+  loseLeader: 'sees its leader close the connection',
   checkpoint: 'takes a checkpoint',
 } as const;
 
 function describeInput(input: Input, { self }: MemberView): string {
   if ('local' in input) return `${self} ${ACTION_DESCRIPTIONS[input.local]}`;
-  const { parcel } = input;
-  if (parcel.type !== 'state') return describeMessage(parcel);
-  return `${self} fetches the state of ${parcel.from} at ${parcel.snapshot.index}`;
+  const { message } = input;
+  if (message.type !== 'state') return describeMessage(message);
+  return `${self} fetches the state of ${message.from} at ${message.snapshot.index}`;
 }
 
 function describeChange(before: MemberView, after: MemberView): string {

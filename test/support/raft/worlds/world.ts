@@ -21,14 +21,14 @@ import type { MemberView } from './view.js';
  */
 export interface Budget {
   readonly campaign: number;
-  readonly lapse: number;
-  readonly beat: number;
+  readonly expireLease: number;
+  readonly heartbeat: number;
   readonly crash: number;
   readonly propose: number;
   /** Number of membership changes. See `joins`. */
   readonly change: number;
   readonly read: number;
-  readonly 'lose the leader': number;
+  readonly loseLeader: number;
   readonly checkpoint: number;
 }
 
@@ -54,13 +54,13 @@ export interface Bounds extends Budget {
 
 export const NO_BUDGET: Budget = {
   campaign: 0,
-  lapse: 0,
-  beat: 0,
+  expireLease: 0,
+  heartbeat: 0,
   crash: 0,
   propose: 0,
   change: 0,
   read: 0,
-  'lose the leader': 0,
+  loseLeader: 0,
   checkpoint: 0,
 };
 
@@ -89,12 +89,12 @@ export interface Step {
 const NAMES = ['a', 'b', 'c'];
 const BUDGETED_ACTIONS: readonly (keyof Budget)[] = [
   'campaign',
-  'lapse',
-  'beat',
+  'expireLease',
+  'heartbeat',
   'crash',
   'propose',
   'read',
-  'lose the leader',
+  'loseLeader',
   'checkpoint',
   'change',
 ];
@@ -188,9 +188,9 @@ export class World {
     return campaigners.includes(NAMES[member]!) && this.automaton.view(row[member]!).term < terms;
   }
 
-  #isAddressedTo(message: number, name: string): boolean {
-    const { parcel } = this.automaton.input(message) as Extract<Input, { parcel: unknown }>;
-    return parcel.type === 'state' ? parcel.from !== name : parcel.to === name;
+  #isAddressedTo(inputId: number, name: string): boolean {
+    const { message } = this.automaton.input(inputId) as Extract<Input, { message: unknown }>;
+    return message.type === 'state' ? message.from !== name : message.to === name;
   }
 
   #step(row: ArrayLike<number>, action: Action): Step | undefined {
@@ -218,7 +218,7 @@ export class World {
     const violations = [...transition.problems, ...problems];
     checkReads(this.#histories.get(historyId), transition.reads, violations);
     const initialVoters = this.#initialMembers.filter((name) => !name.startsWith('+')).join('');
-    checkInvariants(this.#histories.get(historyId), { views, founders: initialVoters }, violations);
+    checkInvariants(this.#histories.get(historyId), { views, initialVoters }, violations);
     next[HISTORY] = historyId;
     return violations;
   }

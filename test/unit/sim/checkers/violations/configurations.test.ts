@@ -70,7 +70,7 @@ describe('membership configuration checker', () => {
     expect(
       findViolations([change(2, withLearner), change(3, afterRemoval), change(4, withLearner)]),
     ).toMatch(
-      /R15: it is forgotten that c+ was removed[\s\S]*I10: c c+ was removed, and counts again/,
+      /R15: the removal of c+ is no longer recorded[\s\S]*I10: c c+ was removed, and is a member again/,
     );
   });
 
@@ -78,11 +78,11 @@ describe('membership configuration checker', () => {
     const next = { voters: [...initialConfiguration.voters, voter(C)], learners: [] };
     expect(findViolations([change(2, withLearner), change(3, next)])).toBe('');
     expect(findViolations([change(2, withLearner), change(3, next)], 1, 0)).toMatch(
-      /R14: c is to vote/,
+      /R14: c is promoted/,
     );
     const duplicateName = { voters: [...initialConfiguration.voters, voter(C, 'b')], learners: [] };
     expect(findViolations([change(2, duplicateName)])).toMatch(
-      /R16: two voters bear one name: a,b,b/,
+      /R16: two voters have the same name: a,b,b/,
     );
   });
 
@@ -111,7 +111,7 @@ describe('membership configuration checker', () => {
     expect(fixture.violationText).toBe('');
     configurations.checkMember('r1', follower(initialConfiguration, [1, 1]));
     expect(fixture.violationText).toMatch(
-      /R12: for r1 count a+,b+, learn , .* its log says a+,b+, learn c+/,
+      /R12: r1 uses voters a+,b+, learners , .* its log has voters a+,b+, learners c+/,
     );
   });
 });

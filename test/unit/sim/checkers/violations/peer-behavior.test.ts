@@ -83,7 +83,7 @@ describe('leader stickiness checker', () => {
     now.ms = 50;
     checker.receiving(voteRequest());
     checker.sending(voteGranted);
-    expect(violations).toEqual(['R10: b would vote for c in term 6, and hears its leader']);
+    expect(violations).toEqual(['R10: b would vote for c in term 6 despite recent leader contact']);
   });
 
   it.each([
@@ -134,7 +134,7 @@ describe('leader behavior checker', () => {
     }
     expect(violations).toEqual([]);
     for (const peer of [B, C]) leaderChecker.sending(addressedTo(heartbeat(6), peer));
-    expect(violations).toEqual(['P1: a leads in term 5, and no quorum answers it']);
+    expect(violations).toEqual(['P1: a leads in term 5, without responses from a quorum']);
   });
 
   it('the leader checker reports more unacknowledged appends than the in-flight window allows', () => {
@@ -152,7 +152,7 @@ describe('leader behavior checker', () => {
     for (let count = 0; count < 2; count++) leaderChecker.sending(append);
     expect(violations).toEqual([]);
     leaderChecker.sending(append);
-    expect(violations).toEqual(['R23: a has sent b without an answer: 3 appends, 2 at most']);
+    expect(violations).toEqual(['R23: a has sent b without a response: 3 appends, 2 at most']);
   });
 });
 

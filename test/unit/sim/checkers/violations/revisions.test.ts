@@ -163,7 +163,7 @@ it('the history checker detects a rejection without a revision that no state dur
       result: { type: 'failure', code, outcome: 'not-applied' },
     });
   expect(checkHistory(withRejection('NO_NODE'))).toEqual([]);
-  expect(violatedRules(withRejection('NOT_EMPTY'))).toContain('I20 refusal');
+  expect(violatedRules(withRejection('NOT_EMPTY'))).toContain('I20 rejection');
 });
 
 it('the history checker detects revisions that contradict real-time order', () => {

@@ -107,10 +107,10 @@ it('the session checker detects a client notified of a session end that has not 
   ).toEqual([]);
   expect(
     violatedRules(withSession(recordSessionEnd('expiry', TIMEOUT_MS), notifiedAt(2_900))),
-  ).toEqual(['S10 told']);
+  ).toEqual(['S10 notified']);
   const sample = new SampleHistoryBuilder();
   sample.open('w');
-  expect(violatedRules(withSession(sample, notifiedAt(2_000)))).toEqual(['S10 told']);
+  expect(violatedRules(withSession(sample, notifiedAt(2_000)))).toEqual(['S10 notified']);
 });
 
 it('the session checker detects a client that enters LOST only after its session has expired', () => {
@@ -212,7 +212,7 @@ it("the session checker detects a session read older than the session's own earl
   expect(checkHistory(inSession)).toEqual([]);
   const { result } = inSession.operations[2]!;
   const corrupted = withOperation(inSession, 5, { result });
-  expect(violatedRules(corrupted)).toEqual(['C4 floor', 'I15 first in first out']);
+  expect(violatedRules(corrupted)).toEqual(['C4 minimum revision', 'I15 first in first out']);
   // The minimum revision applies only to that session, so another client may read the older state.
   expect(checkHistory(withOperation(corrupted, 5, { result, session: 0, client: 'v' }))).toEqual(
     [],

@@ -252,7 +252,7 @@ it('the watch checker detects a watch that never receives its remaining events a
   const after = { ...sample.history(), healedMs: before.endMs };
   const { watches } = after;
   expect(checkHistory({ ...after, watches: watches.slice(0, 2) })).toEqual([]);
-  expect(violatedRules({ ...after, watches: watches.slice(2) })).toEqual(['I21 told at last']);
+  expect(violatedRules({ ...after, watches: watches.slice(2) })).toEqual(['I21 eventual delivery']);
   const incomplete = watches.map((watch) => ({ ...watch, isComplete: false }));
   expect(checkHistory({ ...after, watches: incomplete })).toEqual([]);
 });

@@ -22,12 +22,16 @@ const CHECK_WATCHES: ZkRequest = { op: 'checkWatches', path: '/a', kind: 3 };
 const read = (op: 'getData' | 'exists' | 'getChildren', path: string): ZkRequest => {
   return { op, path, watch: true };
 };
-const request = (xid: number, ask: ZkRequest): LogLine => ({ type: 'asked', xid, ask });
+const request = (xid: number, zkRequest: ZkRequest): LogLine => ({
+  type: 'request',
+  xid,
+  request: zkRequest,
+});
 const response = (xid: number, zxid: number, code = 0): LogLine => {
-  return { type: 'answered', xid, zxid, code };
+  return { type: 'response', xid, zxid, code };
 };
 const notification = (kind: number, path: string, zxid: number): LogLine => {
-  return { type: 'told', kind, path, zxid };
+  return { type: 'notification', kind, path, zxid };
 };
 const EMPTY_WATCH_LISTS = { data: [], exist: [], child: [], persistent: [], recursive: [] };
 
@@ -114,43 +118,47 @@ it.each<readonly [what: string, lines: readonly LogLine[], rule: string]>([
   [
     'responses in a different order than their requests',
     moveAfter(response(1, 3), response(2, 3, NO_NODE)),
-    'Z1 answers in order',
+    'Z1 responses in order',
   ],
   [
     'a response with a lower zxid than an earlier one',
     moveAfter(response(4, 4), response(5, 5)),
-    'Z2 zxids rise',
+    'Z2 monotonic zxids',
   ],
   [
     'a one-time watch that fires twice',
     [...VALID_LOG, notification(CHILDREN, '/a', 6)],
-    'Z3 told once',
+    'Z3 notified once',
   ],
   [
     'a notification that is delivered twice',
     [...VALID_LOG.slice(0, 8), notification(CHANGED, '/a/x', 4), ...VALID_LOG.slice(8)],
-    'Z3 told once',
+    'Z3 notified once',
   ],
   [
     'a notification that arrives after a response that already reflects the change',
     moveAfter(notification(CHANGED, '/a/x', 4), response(4, 4)),
-    'Z4 told first',
+    'Z4 notified first',
   ],
   [
     'an existing watch that checkWatches does not find',
     [...VALID_LOG, request(6, CHECK_WATCHES), response(6, 8, NO_WATCHER)],
     'Z5 watches known',
   ],
-  ['a change without a notification', without(notification(CHILDREN, '/a', 5)), 'Z4 told first'],
+  [
+    'a change without a notification',
+    without(notification(CHILDREN, '/a', 5)),
+    'Z4 notified first',
+  ],
   [
     'a missing notification for a change made while the client was disconnected',
     without(notification(CHANGED, '/a/x', 7)),
-    'Z4 told first',
+    'Z4 notified first',
   ],
   [
     'a missing notification for the last change, which no response reflects',
     without(notification(CHANGED, '/a/x', 8)),
-    'Z4 told first',
+    'Z4 notified first',
   ],
 ])('the ZooKeeper checker detects %s', (_, lines, rule) => {
   expect(violatedRules(lines)).toContain(rule);
