@@ -56,10 +56,10 @@ describe('a commit by a follower that lacks the latest configuration', () => {
     { before: 'a b +c +d', after: 'a b d +c' },
     { before: 'a b c d e', after: 'a b c d' },
   ])('is reported with a majority of neither configuration: $before to $after', (scenario) => {
-    expect(check(scenario)).toMatch(/^C1: c takes 1 /);
+    expect(check(scenario)).toMatch(/^C1: c commits 1, /);
   });
 
   it('is reported with a majority only in the configuration of the leader of another term', () => {
-    expect(check({ before: 'a b +c', after: 'a b c', leaderTerm: 2 })).toMatch(/^C1: c takes 1 /);
+    expect(check({ before: 'a b +c', after: 'a b c', leaderTerm: 2 })).toMatch(/^C1: c commits 1, /);
   });
 });

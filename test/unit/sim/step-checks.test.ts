@@ -275,7 +275,7 @@ describe('state checks', () => {
   it('the state check detects a member whose state does not match the committed log (I8)', () => {
     expect(checkState({}).fixture.violationText).toBe('');
     expect(checkState({ digest: () => 'two' }).fixture.violationText).toMatch(
-      /I8: the state of r1 at 1 is not/,
+      /I8: the state of r1 at revision 1 differs/,
     );
     expect(checkState({ revision: asIndex(2) }).fixture.violationText).toMatch(
       /I4: r1 has applied 2/,

@@ -60,7 +60,7 @@ describe('membership configuration checker', () => {
 
   it("the membership checker detects a change while one is uncommitted (I9), or before the term's first commit (R7)", () => {
     expect(findViolations([change(2, withLearner), change(3, initialConfiguration)], 2)).toMatch(
-      /I9: .* before the last/,
+      /I9: .* before the previous one/,
     );
     expect(findViolations([change(2, withLearner, 2)])).toMatch(/R7: .* at 2 of term 2/);
   });

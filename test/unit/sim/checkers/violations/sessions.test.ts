@@ -203,7 +203,7 @@ it("the session checker detects a session read older than the session's own earl
   sample.read('w', get('/a'));
   const history = sample.history();
   const sessionRead = {
-    asked: { ...history.operations[2]!.request, consistency: 'session' },
+    request: { ...history.operations[2]!.request, consistency: 'session' },
   } as const;
   const inSession = [3, 5].reduce(
     (all, id) => withOperation(all, id, { session, ...(sessionRead as object) }),
