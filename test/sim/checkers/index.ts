@@ -1,6 +1,6 @@
 /**
- * All history checkers, one guarantee per file. Every test that runs a cluster calls `checkEpoch`
- * at the end.
+ * All history checkers, one guarantee per file. Every test that runs a cluster calls
+ * `checkHistory` at the end.
  */
 import { acknowledged } from './acknowledged.js';
 import { blackBox } from './black-box.js';

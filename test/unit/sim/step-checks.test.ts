@@ -278,7 +278,7 @@ describe('state checks', () => {
       /I8: the state of r1 at revision 1 differs/,
     );
     expect(checkState({ revision: asIndex(2) }).fixture.violationText).toMatch(
-      /I4: r1 has applied 2/,
+      /I4: r1 has applied index 2/,
     );
   });
 
