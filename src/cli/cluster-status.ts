@@ -89,23 +89,24 @@ async function inspectMember(
   );
   // This member has just responded, even if only through a forwarded port, so it is reachable.
   if (name === first.name)
-    return { ...row, clock: undefined, view: first, ...(await forwarded), fromHere: 'yes' };
+    return { ...row, clock: undefined, view: first, ...(await forwarded), reachability: 'yes' };
   const [reported, direct] = await Promise.all([
     forwarded,
     fetchStatus({ endpoint, timeoutMs: MEMBER_TIMEOUT_MS }).catch((error: unknown) =>
       toReachability(error),
     ),
   ]);
-  if (typeof direct === 'string') return { ...row, ...toSelfReport(reported), fromHere: direct };
+  if (typeof direct === 'string')
+    return { ...row, ...toSelfReport(reported), reachability: direct };
   const { clusterId } = direct.view;
   if (clusterId !== first.clusterId)
     return {
       ...row,
       ...toSelfReport(reported),
-      fromHere: 'another cluster',
+      reachability: 'another cluster',
       otherClusterId: clusterId,
     };
-  return { ...row, ...toSelfReport(reported ?? direct), fromHere: 'yes' };
+  return { ...row, ...toSelfReport(reported ?? direct), reachability: 'yes' };
 }
 
 type SelfReport = Pick<MemberView, 'view' | 'clock'>;
@@ -120,7 +121,7 @@ function toReachability(error: unknown): Reachability {
 }
 
 interface MemberResponses<Result> {
-  readonly answers: readonly Result[];
+  readonly responses: readonly Result[];
   /** The names of the members that did not respond, each with the reason. */
   readonly unreachableMembers: readonly string[];
 }
@@ -137,16 +138,16 @@ export async function callEachMember<Result extends object>(
   const all = await Promise.all(
     members.map((member) =>
       callMember(member, call).then(
-        (answer) => ({ answer }),
+        (response) => ({ response }),
         (error: Error) => ({ name: member.name, error }),
       ),
     ),
   );
-  const answers = all.flatMap((outcome) => ('answer' in outcome ? [outcome.answer] : []));
+  const responses = all.flatMap((outcome) => ('response' in outcome ? [outcome.response] : []));
   const failures = all.flatMap((outcome) => ('error' in outcome ? [outcome] : []));
-  if (answers.length === 0 && failures[0] !== undefined) throw failures[0].error;
+  if (responses.length === 0 && failures[0] !== undefined) throw failures[0].error;
   return {
-    answers,
+    responses,
     unreachableMembers: failures.map(({ name, error }) => `${name} (${error.message})`),
   };
 }
@@ -224,7 +225,7 @@ function toNoQuorumError(
 /** Reads the merged events of all members since `since`, in Unix milliseconds. */
 export async function readRecentEvents(client: api.Client, since: number) {
   const { diagnosis } = client.admin;
-  const [{ answers: members, unreachableMembers }, auditEntries] = await Promise.all([
+  const [{ responses: members, unreachableMembers }, auditEntries] = await Promise.all([
     callEachMember(client, (options) => diagnosis.events({ ...options, since })),
     readAuditSince(client, since),
   ]);

@@ -9,7 +9,7 @@ import { findEndpoints, findTls } from '../client/find-endpoints.js';
 import type { Client } from '../client/index.js';
 import { describeDuration } from '../format/units.js';
 import { isRollcallError, type RollcallError } from '../model/errors.js';
-import { Exit, getAdvice } from './errors.js';
+import { Exit, resolveError } from './errors.js';
 import { getCommandPath, LIST, resolveSubcommand } from './help.js';
 import { checkNamespaceExists } from './hints/not-found.js';
 import { note } from './output.js';
@@ -102,7 +102,7 @@ export async function diagnose(command: Command, client: Client, error: unknown)
   // failure.
   if (error.code === 'UNAVAILABLE' && findTls() !== undefined) {
     const refinedError = await refineWithMemberStatus(client, error);
-    const { hint, exitCode } = getAdvice(error);
+    const { hint, exitCode } = resolveError(error);
     return refinedError === error ? new Exit(exitCode, error.message, hint) : refinedError;
   }
   if (CONNECTION_ERROR_CODES.has(error.code) && client.state !== 'READY') {

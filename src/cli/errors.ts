@@ -64,7 +64,7 @@ export class UsageError extends Error {
   }
 }
 
-interface ErrorAdvice {
+interface ErrorResolution {
   /** What to do about the error. Empty if there is nothing to add to the message. */
   readonly hint: string;
   readonly exitCode: number;
@@ -148,7 +148,7 @@ const EXIT_CODES: Readonly<Partial<Record<ErrorCode, number>>> = {
 export function describeFailure(
   error: unknown,
   endpoints: string,
-): ErrorAdvice & Pick<Error, 'message'> {
+): ErrorResolution & Pick<Error, 'message'> {
   if (error instanceof Exit) {
     return { message: error.message, hint: error.hint, exitCode: error.code };
   }
@@ -156,13 +156,13 @@ export function describeFailure(
     return { message: error.message, hint: error.hint, exitCode: EXIT.usage };
   }
   if (isRollcallError(error)) {
-    const advice = getAdvice(error);
+    const resolution = resolveError(error);
     const message =
       error.code === 'UNAVAILABLE'
         ? `no member responded in time at ${error.endpoint ?? endpoints}`
         : error.message;
     const outcomeNote = error.outcome === 'unknown' ? ' (it may have been applied)' : '';
-    return { message: message + outcomeNote, ...advice };
+    return { message: message + outcomeNote, ...resolution };
   }
   const cause = findSystemError(error);
   if (cause !== undefined) {
@@ -175,7 +175,7 @@ export function describeFailure(
 }
 
 /** Returns the hint and exit code for a `RollcallError`. */
-export function getAdvice({ code, reason, message }: RollcallError): ErrorAdvice {
+export function resolveError({ code, reason, message }: RollcallError): ErrorResolution {
   const cause = findCause(code, message, reason);
   // An error code from a newer member may be missing from the table.
   const hint = cause?.hint ?? HINTS[code] ?? HINTS.INTERNAL;
@@ -244,56 +244,56 @@ export const CAUSES = {
     isContextual: true,
     hint: 'create the token with `rollcall access token create NAME --role ROLE`',
   },
-  showedNothing: {
+  noCredentials: {
     code: 'DENIED',
     // Members identify a client by its IP address if it presented no credentials.
     pattern: /not permitted: (ip:\S+|anonymous) lacks /,
     hint: 'no token was sent: set ROLLCALL_TOKEN or --token-file, or use a certificate with --cert and --key',
   },
-  takenOff: {
+  blockedId: {
     code: 'DENIED',
     pattern: /was deregistered by .*, (until that is lifted|for another)/,
     hint: 'use another --id, or ask the operator to unblock this one with `rollcall undrain SERVICE/ID`',
   },
-  withoutTls: {
+  tlsRequired: {
     code: 'UNAUTHENTICATED',
     reason: 'TLS_REQUIRED',
     hint: 'specify the CA certificate file with --ca or ROLLCALL_CA',
   },
-  tokenInClear: {
+  plaintextToken: {
     code: 'INVALID_ARGUMENT',
     // The SDK raises this error instead of sending a token over an unencrypted connection.
     reason: 'PLAINTEXT_TOKEN',
     hint: 'specify the CA certificate file with --ca; use --insecure only on a trusted network',
     isUsage: true,
   },
-  unusableFiles: {
+  invalidTlsFiles: {
     code: 'INVALID_ARGUMENT',
     reason: 'INVALID_TLS_OPTIONS',
     hint: 'check the files given by --ca, --cert and --key, or by ROLLCALL_CA, ROLLCALL_CERT and ROLLCALL_KEY',
     isUsage: true,
   },
-  tokenEnded: {
+  tokenExpired: {
     code: 'UNAUTHENTICATED',
     reason: 'TOKEN_EXPIRED',
     hint: 'an admin can issue a new token with `rollcall access token create NAME --replace`',
   },
-  clientCertificateEnded: {
+  clientCertificateExpired: {
     code: 'UNAUTHENTICATED',
     reason: 'CLIENT_CERTIFICATE_EXPIRED',
     hint: 'issue a new certificate with `rollcall cert client NAME` on the machine that has the CA key',
   },
-  memberCertificateEnded: {
+  memberCertificateExpired: {
     code: 'UNAVAILABLE',
     reason: 'SERVER_CERTIFICATE_EXPIRED',
     hint: 'renew it with `rollcall cert member NAME --renew` on the machine that has the CA key, and copy it to the member, which reloads it without a restart',
   },
-  otherHost: {
+  hostnameMismatch: {
     code: 'UNAVAILABLE',
     reason: 'HOSTNAME_MISMATCH',
     hint: 'if a member runs there, use a host name or address that is in its certificate, or reissue the certificate with all of them: `rollcall cert member NAME --renew --host HOST`',
   },
-  otherCa: {
+  unknownCa: {
     code: 'UNAVAILABLE',
     reason: 'UNKNOWN_CA',
     hint: "specify this cluster's CA with --ca or ROLLCALL_CA, and inspect the certificates with `rollcall cert show`",
@@ -308,7 +308,7 @@ export const CAUSES = {
     pattern: /no such file or directory/,
     hint: 'check the path; to write a file, its directory must exist',
   },
-  noRight: {
+  permissionDenied: {
     code: 'EACCES',
     hint: 'give this user the necessary permission, or choose another path',
   },

@@ -138,7 +138,7 @@ export function toEventJson(event: TimelineEvent): object {
 
 function getEventDetails(event: TimelineEvent): object {
   if (event.type === 'start') return { member: event.member };
-  if (event.type === 'act') return withIsoTime(event.act);
+  if (event.type === 'act') return withIsoTime(event.entry);
   if (event.type === 'log') {
     const { members, event: name, count, until } = event;
     return { members, event: name, count, until: toIsoTime(until) };
@@ -147,7 +147,8 @@ function getEventDetails(event: TimelineEvent): object {
     const { leader, term, leaderlessMs, members } = event;
     return { leader: leader || null, term, leaderlessMs, members };
   }
-  const { until, isPartial, revision, count, names, sample, commonAttributes, stayed } = event;
+  const { until, isPartial, revision, count, names, sample, commonAttributes, survivorAttributes } =
+    event;
   const bulkChangeFields = {
     revision,
     count,
@@ -155,7 +156,7 @@ function getEventDetails(event: TimelineEvent): object {
     partial: isPartial,
     sample,
     commonAttributes,
-    stayed,
+    stayed: survivorAttributes,
   };
   return { until: toIsoTime(until), ...bulkChangeFields };
 }

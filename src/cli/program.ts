@@ -99,7 +99,7 @@ const HELP_OPTIONS = { showGlobalOptions: true, sortOptions: false };
 export async function createProgram(
   args: readonly string[] = process.argv.slice(2),
 ): Promise<Command> {
-  const commandIndex = placeOfCommand(args);
+  const commandIndex = indexOfCommand(args);
   const program = new Command('rollcall')
     .description(
       'Service discovery: register servers, find them, and watch them join and leave in real time',
@@ -153,7 +153,7 @@ function formatShortHelp(command: Command, { helpWidth = HELP_WIDTH }: Help): st
  * Returns the index of the command name in the arguments. Returns -1 if there is no known command
  * or a help flag precedes it; all commands are loaded in that case.
  */
-function placeOfCommand(args: readonly string[]): number {
+function indexOfCommand(args: readonly string[]): number {
   const index = findCommandIndex(args);
   const isKnownCommand =
     COMMAND_NAMES.has(args[index] ?? '') &&

@@ -253,7 +253,7 @@ export class NodeValue<T> implements api.Value<T> {
   #publish(): void {
     const state = this.#computeState();
     const { value, revision, error, state: previousState } = this.#snapshots.value;
-    const current = { ...this.#latest, error: this.#authErrors.problem ?? this.#latest.error };
+    const current = { ...this.#latest, error: this.#authErrors.lastError ?? this.#latest.error };
     const isUnchanged = Object.is(value, current.value) && error === current.error;
     if (!isUnchanged || revision !== current.revision || state !== previousState)
       this.#snapshots.set({ ...current, state });

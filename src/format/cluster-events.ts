@@ -29,7 +29,7 @@ export interface StartEvent {
 export interface AuditEvent {
   readonly type: 'act';
   readonly time: number;
-  readonly act: AuditView;
+  readonly entry: AuditView;
 }
 
 /** A warning or error from the members' logs. Repeats are merged into one event. */
@@ -45,7 +45,7 @@ export interface MergedLogEvent extends LogLineEvent {
  * stayed registered.
  */
 export interface AnnotatedBulkChange extends BulkChangeEvent {
-  readonly stayed?: readonly CommonAttribute[];
+  readonly survivorAttributes?: readonly CommonAttribute[];
 }
 
 /**
@@ -77,7 +77,7 @@ export function mergeEvents({ members, auditEntries, since }: EventSources): Tim
     .map(({ member, since: time }): StartEvent => ({ type: 'start', time, member }));
   const auditEvents = auditEntries
     .filter(({ time }) => time >= since)
-    .map((act): AuditEvent => ({ type: 'act', time: act.time, act }));
+    .map((entry): AuditEvent => ({ type: 'act', time: entry.time, entry }));
   const logEvents = mergeLogEvents(members);
   const all = [
     ...mergeBulkChanges(members),
@@ -269,7 +269,7 @@ const COMMON_PERCENT = 80;
 /** Returns the event's kind as one word, for the kind column. */
 export function getEventKind(event: TimelineEvent): string {
   if (event.type === 'log') return event.level === 'warn' ? 'warning' : 'error';
-  return event.type === 'act' ? event.act.action : event.type;
+  return event.type === 'act' ? event.entry.action : event.type;
 }
 
 /**
@@ -309,10 +309,12 @@ export function describeSpan(ms: number): string {
   return ms >= 1_000 ? ` within ${describeDuration(ms)}` : '';
 }
 
-function describeAuditEvent({ act }: AuditEvent): string {
-  const actorText = act.actor === '' ? 'by the cluster' : `by ${act.actor}`;
-  const reasonText = act.reason === '' ? '' : `"${act.reason}"`;
-  return [describeAuditSubject(act), actorText, reasonText].filter((part) => part !== '').join(' ');
+function describeAuditEvent({ entry }: AuditEvent): string {
+  const actorText = entry.actor === '' ? 'by the cluster' : `by ${entry.actor}`;
+  const reasonText = entry.reason === '' ? '' : `"${entry.reason}"`;
+  return [describeAuditSubject(entry), actorText, reasonText]
+    .filter((part) => part !== '')
+    .join(' ');
 }
 
 /** Formats the subject of an audit entry as other commands display it. */
@@ -347,23 +349,23 @@ function describeBulkChange(bulkChange: AnnotatedBulkChange): string {
  */
 export function describeCommon({
   commonAttributes,
-  stayed,
+  survivorAttributes,
   sample,
   count: all,
 }: AnnotatedBulkChange): string {
-  const withAttribute = (trait: AttributeName): readonly CommonAttribute[] =>
-    commonAttributes.filter((share) => share.name === trait);
-  const commonParts = (['zone', 'host', 'version', 'member'] as const).flatMap((trait) => {
-    const [topValue] = withAttribute(trait);
+  const withAttribute = (attributeName: AttributeName): readonly CommonAttribute[] =>
+    commonAttributes.filter((attribute) => attribute.name === attributeName);
+  const commonParts = (['zone', 'host', 'version', 'member'] as const).flatMap((attributeName) => {
+    const [topValue] = withAttribute(attributeName);
     if (topValue === undefined || topValue.count * 100 < sample * COMMON_PERCENT) return [];
-    const others = stayed?.find(
-      (survivors) => survivors.name === trait && survivors.value === topValue.value,
+    const others = survivorAttributes?.find(
+      (survivors) => survivors.name === attributeName && survivors.value === topValue.value,
     )?.count;
     const parts = [
       ...(topValue.count === sample ? [] : [`${topValue.count} of ${sample}`]),
       ...(others ? [`${count(others, 'other')} stayed`] : []),
     ];
-    const label = `${trait === 'member' ? 'attached through' : trait} ${topValue.value}`;
+    const label = `${attributeName === 'member' ? 'attached through' : attributeName} ${topValue.value}`;
     return [
       `${others === 0 ? 'all of ' : ''}${label}${parts.length ? ` (${parts.join('; ')})` : ''}`,
     ];
@@ -380,8 +382,8 @@ export function describeCommon({
  */
 function formatBreakdown(shares: readonly CommonAttribute[], sample: number): string {
   if (shares.length === 1 && shares[0]!.count === sample) return shares[0]!.value;
-  const rest = sample - shares.reduce((sum, share) => sum + share.count, 0);
-  const parts = shares.map((share) => `${share.value} ${share.count}`);
+  const rest = sample - shares.reduce((sum, attribute) => sum + attribute.count, 0);
+  const parts = shares.map((attribute) => `${attribute.value} ${attribute.count}`);
   return [...parts, ...(rest > 0 && parts.length > 0 ? [count(rest, 'other')] : [])].join(', ');
 }
 
@@ -427,7 +429,7 @@ export async function annotateSurvivors(
         (instances) => instances !== undefined,
       );
       if (instanceLists.length < services.length) return event;
-      return { ...event, stayed: countSurvivors(event, instanceLists.flat()) };
+      return { ...event, survivorAttributes: countSurvivors(event, instanceLists.flat()) };
     }),
   );
 }

@@ -26,7 +26,7 @@ export interface MemberView {
    * did not respond.
    */
   readonly clock: { readonly aheadMs: number; readonly withinMs: number } | undefined;
-  readonly fromHere: Reachability;
+  readonly reachability: Reachability;
   /** The ID of a different cluster that responds at the member's address, if any. */
   readonly otherClusterId?: string;
 }
@@ -218,7 +218,7 @@ export function describeRole({ member, view }: MemberView): string {
 
 export interface MemberIssue {
   /** The problem, as a phrase that follows the member's name. */
-  readonly what: string;
+  readonly message: string;
   readonly hint: string;
 }
 
@@ -228,17 +228,20 @@ export interface MemberIssue {
  */
 export function describeIssue(row: MemberView, reference: ReferenceStatus): string | undefined {
   const issue = findIssue(row, reference);
-  return issue && `${row.member.name} ${issue.what}: ${issue.hint}`;
+  return issue && `${row.member.name} ${issue.message}: ${issue.hint}`;
 }
 
 export function findIssue(row: MemberView, reference: ReferenceStatus): MemberIssue | undefined {
   const { member } = row;
   if (isAbsent(row)) return findAbsenceIssue(row, reference);
   if (row.view !== undefined && !isFollowingLeader(row, reference))
-    return { what: 'responds, but does not follow the leader', hint: getNotFollowingHint(member) };
+    return {
+      message: 'responds, but does not follow the leader',
+      hint: getNotFollowingHint(member),
+    };
   if (member.role !== 'quarantined') return undefined;
   return {
-    what: 'is in quarantine',
+    message: 'is in quarantine',
     hint: 'wait until it has fetched the state from the leader',
   };
 }
@@ -248,7 +251,7 @@ export function findIssue(row: MemberView, reference: ReferenceStatus): MemberIs
  * working.
  */
 function findAbsenceIssue(
-  { member, reportedBy, fromHere, otherClusterId }: MemberView,
+  { member, reportedBy, reachability, otherClusterId }: MemberView,
   { clusterVersion, hasQuorum }: ReferenceStatus,
 ): MemberIssue {
   const { address, maxSupportedVersion } = member;
@@ -256,21 +259,21 @@ function findAbsenceIssue(
     const hint =
       `its build supports cluster version ${maxSupportedVersion}, and the cluster is at ${clusterVersion}; ` +
       'start it with a newer build';
-    return { what: 'has stopped', hint };
+    return { message: 'has stopped', hint };
   }
   const description = `is not responding to ${reportedBy}`;
   if (otherClusterId !== undefined) {
     const hint =
       `a member of another cluster, ${otherClusterId}, is running at ${address}; do not stop either until you know which is in use: ` +
       `\`rollcall status --endpoints ${address}\` shows the other cluster`;
-    return { what: description, hint };
+    return { message: description, hint };
   }
-  if (fromHere === 'refused')
+  if (reachability === 'refused')
     return {
-      what: `${description}, although it is running`,
+      message: `${description}, although it is running`,
       hint: 'it rejected this request, so it is alive: leave it running, and check its log and the network between the members',
     };
-  return { what: description, hint: hasQuorum ? RESTART_HINT : CHECK_FIRST_HINT };
+  return { message: description, hint: hasQuorum ? RESTART_HINT : CHECK_FIRST_HINT };
 }
 
 const RESTART_HINT =
@@ -307,7 +310,7 @@ export function findOpenPeerPortIssue(
   )
     return undefined;
   const description = 'lets anyone who can reach its peer port join as a member, with full access';
-  return { what: description, hint: PEER_AUTH_HINT };
+  return { message: description, hint: PEER_AUTH_HINT };
 }
 
 /**
@@ -324,7 +327,7 @@ export function findCertificateIssue(
   const expiryText =
     certificateExpiresAt > now ? `expires on ${expiryDate}` : `expired on ${expiryDate}`;
   const hint = `renew it, for example with \`rollcall cert member ${name} --renew\``;
-  return { what: `its certificate ${expiryText}`, hint };
+  return { message: `its certificate ${expiryText}`, hint };
 }
 
 /** The other members keep reporting a failed member as healthy for up to this long. */

@@ -23,7 +23,7 @@ export function tokenWarning(status: TokenStatus): MemberIssue | undefined {
   const hint =
     `rotate with \`${rotateCommand(first.name)}\` and give the new token to its clients, ` +
     'or revoke a token that is no longer needed';
-  return { what: parts.join(', '), hint };
+  return { message: parts.join(', '), hint };
 }
 
 function describeExpiry(remainingMs: number): string {

@@ -148,7 +148,7 @@ async function runSlow(client: Client, { output, since, limit }: Flags): Promise
     diagnosis.largestNodes({ count: limit }),
   ]);
   warnIfIncomplete(results);
-  const requests = mergeSlowestFirst(results.answers).slice(0, limit);
+  const requests = mergeSlowestFirst(results.responses).slice(0, limit);
   if (isDataFormat(output))
     return printObject({ requests: requests.map(toJsonRow), ...nodes }, output);
   if (requests.length === 0) printLine('no slow requests were recorded');

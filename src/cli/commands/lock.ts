@@ -427,7 +427,7 @@ export function toLockFailure(error: unknown, path: string, identity?: string): 
   if (identity === undefined || !isRollcallError(error, 'DENIED'))
     return new Exit(EXIT.notRun, message, hint);
   const fix = UNAUTHENTICATED_IDENTITY.test(identity)
-    ? CAUSES.showedNothing.hint
+    ? CAUSES.noCredentials.hint
     : formatGrantHint(identity, path);
   return new Exit(EXIT.notRun, `permission denied: ${identity} may not hold the lock ${path}`, fix);
 }

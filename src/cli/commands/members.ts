@@ -90,7 +90,7 @@ function createJsonRowMapper(members: readonly MemberView[]): (row: MemberView) 
     ...toMemberJson(row.member),
     leader: row.view?.leader ?? null,
     behind: getApplyLag(row, members) ?? null,
-    fromHere: row.fromHere,
+    reachability: row.reachability,
   });
 }
 

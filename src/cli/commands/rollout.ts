@@ -26,10 +26,10 @@ import { REASON_HELP } from '../instance-actions.js';
 import { note, printLine, printObject, printText } from '../output.js';
 import { isDataFormat, parseDurationOption, parseName } from '../parse.js';
 import {
-  back,
   driveRollout,
   readNewVersionInstances,
   requireRollout,
+  rollBackWith,
   rolloutLockPath,
   startRollout,
   transitionTo,
@@ -98,14 +98,19 @@ export function addRollout(program: Command): void {
         return running;
       };
       await updateRollout(client, service, resume, 'rollout resumed');
-      await follow(client, service, { waitForLock: false, verify });
+      await runRollout(client, service, { waitForLock: false, verify });
     })
     .examples([['web', 'also works after the machine that drove it has failed']]);
   addServiceSubcommand(group, 'undo', 'roll back all users to the old version immediately')
     .option('--reason <text>', REASON_HELP)
     .quickAction(async (client, service: string, { reason }: { reason?: string }) => {
       printRollout(
-        await updateRollout(client, service, back(reason ?? 'it was undone manually'), reason),
+        await updateRollout(
+          client,
+          service,
+          rollBackWith(reason ?? 'it was undone manually'),
+          reason,
+        ),
       );
     })
     .examples([['web --reason "slow pages"', 'works even if no process drives the rollout']]);
@@ -207,7 +212,7 @@ async function runStart(
     },
     requiresVerify: verify !== undefined,
   });
-  await follow(client, service, { waitForLock: true, verify });
+  await runRollout(client, service, { waitForLock: true, verify });
 }
 
 async function printStatus(client: Client, service: string, { output }: Flags): Promise<void> {
@@ -290,7 +295,7 @@ async function checkLockPermission(client: Client, service: string): Promise<voi
  * Drives the rollout to completion. If another process drives it, returns at once, or with
  * `waitForLock` stands by to take over.
  */
-async function follow(
+async function runRollout(
   client: Client,
   service: string,
   { waitForLock, verify }: { readonly waitForLock: boolean; readonly verify: Verify | undefined },

@@ -111,7 +111,7 @@ export function addServices(program: Command): void {
       const results = await callEachMember(client, (options) =>
         diagnosis.callers({ ...options, service, limit }),
       );
-      const { answers: members } = results;
+      const { responses: members } = results;
       const isEmpty = members.every(({ callers }) => callers.length === 0);
       if (service !== undefined && isEmpty) await warnIfUnknownService(client, service);
       warnIfIncomplete(results);

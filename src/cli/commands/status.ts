@@ -115,10 +115,11 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
   }
   for (const { view } of members) {
     const certificateIssue = view && findCertificateIssue(view, Date.now());
-    if (certificateIssue) note(`${view.name}: ${certificateIssue.what}: ${certificateIssue.hint}`);
+    if (certificateIssue)
+      note(`${view.name}: ${certificateIssue.message}: ${certificateIssue.hint}`);
   }
   const tokenIssue = tokenWarning(reference);
-  if (tokenIssue !== undefined) note(printable(`${tokenIssue.what}: ${tokenIssue.hint}`));
+  if (tokenIssue !== undefined) note(printable(`${tokenIssue.message}: ${tokenIssue.hint}`));
   const unauthenticatedMembers = members.filter(
     ({ member }) => findOpenPeerPortIssue(member, reference) !== undefined,
   );
@@ -146,7 +147,7 @@ export function toStatusJson(
     ...toMemberJson(row.member),
     follows: isFollowingLeader(row, reference),
     behind: getApplyLag(row, memberViews) ?? null,
-    fromHere: row.fromHere,
+    reachability: row.reachability,
   }));
   const rows = unhealthy?.map(toServiceSummaryJson) ?? null;
   return { ...rest, leader: leader ?? null, endpoint, members, unhealthy: rows };

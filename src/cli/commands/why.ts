@@ -248,7 +248,7 @@ function describeLastDeparture(
   const hint = chooseHint(details, now);
   const verb = last.reason === 'replaced' ? 'It was replaced' : 'It left';
   const when = `${describeAgo(last.time, now)}, revision ${last.revision}`;
-  const refusedWhen = leftOnTokenExpiry(last) ? 'Around then' : 'Before that';
+  const rejectedWhen = leftOnTokenExpiry(last) ? 'Around then' : 'Before that';
   const previousAddress = `It was at ${formatAddress(last)}, and had joined at revision ${last.createRevision}.`;
   return [
     `${verb} ${when}: ${describeReason(last)}.`,
@@ -257,7 +257,7 @@ function describeLastDeparture(
       : [isRelisted(details) ? RELISTED_MESSAGE : describeReturn(last, current, now)]),
     ...(rejections.length === 0
       ? []
-      : [`${refusedWhen}, members refused a caller from its address: ${rejections.join('; ')}.`]),
+      : [`${rejectedWhen}, members refused a caller from its address: ${rejections.join('; ')}.`]),
     ...(lostTokens.length === 0 ? [] : [describeLostTokens(lostTokens)]),
     ...(hint === undefined ? [] : [`Hint: ${hint}.`]),
   ];
@@ -334,7 +334,7 @@ interface ServiceDepartures {
 }
 
 /** Maximum number of departed instances to list individually. */
-const SHOWN_MAX = 10;
+const LISTED_MAX = 10;
 
 /** Returns the last departure of each instance that has not registered again, newest first. */
 function listDeparted({ registeredIds, departures }: ServiceDepartures): DepartureView[] {
@@ -358,7 +358,7 @@ export function describeDeparted(serviceState: ServiceDepartures, now: number): 
         : 'all departed instances have registered again';
     return [`${present}; ${left}.`];
   }
-  const lines = departed.slice(0, SHOWN_MAX).map((departure) => {
+  const lines = departed.slice(0, LISTED_MAX).map((departure) => {
     const name = describeInstanceName(departure);
     return `${name} left ${describeAgo(departure.time, now)}: ${describeReason(departure)}.`;
   });
@@ -369,7 +369,7 @@ export function describeDeparted(serviceState: ServiceDepartures, now: number): 
 }
 
 function describeOmitted(departed: readonly DepartureView[], now: number): string[] {
-  const rest = departed.length - SHOWN_MAX;
+  const rest = departed.length - LISTED_MAX;
   if (rest <= 0) return [];
   const first = describeAgo(departed.at(-1)!.time, now);
   return [
@@ -483,7 +483,7 @@ export async function fetchInstanceDetails(
   const last = departures.at(-1);
   // A server whose requests are rejected cannot deregister cleanly, so look for authentication
   // problems if it timed out or disconnected.
-  const isSilent = last !== undefined && ['expired', 'disconnected'].includes(last.reason);
+  const isUnresponsive = last !== undefined && ['expired', 'disconnected'].includes(last.reason);
   const isTokenExpiry = last !== undefined && leftOnTokenExpiry(last);
   return {
     service,
@@ -494,9 +494,9 @@ export async function fetchInstanceDetails(
     departures,
     bulkChange: last === undefined ? await fetchBulkChange(client, name) : undefined,
     lostTokens:
-      isSilent && !isTokenExpiry ? findLostTokens(await fetchAuditEntries(client), last) : [],
+      isUnresponsive && !isTokenExpiry ? findLostTokens(await fetchAuditEntries(client), last) : [],
     // Any reader of the service sees the departure, so only the refusals name an expired token.
-    rejections: isSilent || isTokenExpiry ? await fetchRejections(client, last) : [],
+    rejections: isUnresponsive || isTokenExpiry ? await fetchRejections(client, last) : [],
     record: {
       departures: serviceDepartures.length,
       oldestTime: serviceDepartures[0]?.time,
@@ -549,7 +549,9 @@ const fetchAuditEntries = (client: Client) =>
 
 /** Returns whether the cluster has any information about the instance. */
 function isKnown({ current, override, departures, bulkChange, suspect }: InstanceDetails): boolean {
-  return [current, suspect, override, departures[0], bulkChange].some((fact) => fact !== undefined);
+  return [current, suspect, override, departures[0], bulkChange].some(
+    (detail) => detail !== undefined,
+  );
 }
 
 /**
@@ -565,8 +567,8 @@ async function fetchBulkChange(
   const instance = describeInstanceName(name);
   const { diagnosis } = client.admin;
   const results = callEachMember(client, (options) => diagnosis.events({ ...options, instance }));
-  const { answers } = await results.catch(() => ({ answers: [] }));
-  return findBulkChange(answers);
+  const { responses } = await results.catch(() => ({ responses: [] }));
+  return findBulkChange(responses);
 }
 
 /** Returns the latest of the bulk changes that the members report for one instance. */
@@ -662,8 +664,8 @@ async function fetchRejections(
   const { diagnosis } = client.admin;
   const since = rejectionWindowStart(departure);
   const results = callEachMember(client, (options) => diagnosis.events({ ...options, since }));
-  const { answers } = await results.catch(() => ({ answers: [] }));
-  return extractRejections(answers, departure);
+  const { responses } = await results.catch(() => ({ responses: [] }));
+  return extractRejections(responses, departure);
 }
 
 /**

@@ -243,11 +243,11 @@ export class ImportStats {
   }
 
   describe(): string {
-    const { created, there, differing, replaced } = this.outcomeCounts;
+    const { created, there: unchanged, differing, replaced } = this.outcomeCounts;
     const parts = [
       `${count(created, 'node')} created`,
       ...(replaced > 0 ? [`${replaced} replaced`] : []),
-      ...(there > 0 ? [`${there} already present`] : []),
+      ...(unchanged > 0 ? [`${unchanged} already present`] : []),
       ...(differing > 0 ? [`${differing} differ and were kept (--overwrite replaces them)`] : []),
       ...(this.ephemerals > 0 ? [`${this.ephemerals} ephemeral, not copied`] : []),
       ...(this.skipped > 0 ? [`${this.skipped} skipped`] : []),

@@ -178,7 +178,7 @@ export const transitionTo =
     );
   };
 
-export const back =
+export const rollBackWith =
   (reason: string): RolloutUpdate =>
   (rollout) =>
     rollout.state === 'returned' ? rollout : rollBack(rollout, reason, Date.now());

@@ -33,7 +33,7 @@ export const getMemberColumns = (members: readonly MemberView[]): readonly Colum
  */
 export const REACHABLE_COLUMN: Column<MemberView> = {
   title: 'REACHABLE',
-  value: ({ fromHere }) => fromHere,
+  value: ({ reachability }) => reachability,
 };
 
 export const USAGE_COLUMNS: readonly Column<MemberView>[] = [

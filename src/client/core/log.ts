@@ -60,7 +60,7 @@ const AUTH_ERROR_CODES: ReadonlySet<string> = new Set(['UNAUTHENTICATED', 'DENIE
 export class AuthErrorTracker {
   readonly #log: ClientLogger;
   readonly #logFields: Readonly<Record<string, string>>;
-  problem: RollcallError | undefined;
+  lastError: RollcallError | undefined;
 
   /** `logFields` identifies the affected object in log messages. */
   constructor(log: ClientLogger, logFields: Readonly<Record<string, string>>) {
@@ -71,17 +71,17 @@ export class AuthErrorTracker {
   /** Records the error if it is UNAUTHENTICATED or DENIED, and returns whether it was. */
   recordIfAuthError(error: unknown): boolean {
     if (!isRollcallError(error) || !AUTH_ERROR_CODES.has(error.code)) return false;
-    if (this.problem?.code !== error.code)
+    if (this.lastError?.code !== error.code)
       this.#log.warn(
         { ...this.#logFields, error },
         'authentication failed or permission denied; retrying',
       );
-    this.problem = error;
+    this.lastError = error;
     return true;
   }
 
   /** Clears the error after access is restored. */
   clear(): void {
-    this.problem = undefined;
+    this.lastError = undefined;
   }
 }

@@ -153,7 +153,7 @@ export class ServiceCache {
 
   /** Handles a permission error. The cached list is kept and becomes STALE as it ages. */
   #onDenied(error: RollcallError): void {
-    if (this.#authErrors.problem !== undefined || this.#cacheState.isClosed) return;
+    if (this.#authErrors.lastError !== undefined || this.#cacheState.isClosed) return;
     this.#authErrors.recordIfAuthError(error);
     this.snapshots.set(this.#buildSnapshot());
   }
@@ -361,9 +361,9 @@ export class ServiceCache {
 
   #buildSnapshot(): api.InstanceSet {
     const { instances, revision, clusterEpoch } = this.#sourceList;
-    const { problem } = this.#authErrors;
+    const { lastError } = this.#authErrors;
     const state = toDiscoveryState(this.#cacheState);
-    return { instances, revision, clusterEpoch, state, ...(problem && { error: problem }) };
+    return { instances, revision, clusterEpoch, state, ...(lastError && { error: lastError }) };
   }
 
   /**

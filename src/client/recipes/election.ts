@@ -26,7 +26,7 @@ export function createElection(deps: RecipeDeps, path: string): api.Election {
   return {
     path,
     get error() {
-      return authErrors.problem;
+      return authErrors.lastError;
     },
     async campaign(value, options = {}) {
       checkOptions('campaign', options);

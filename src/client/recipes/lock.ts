@@ -66,7 +66,7 @@ function createLockMethods<Handle extends object>(
   return {
     path,
     get error() {
-      return authErrors.problem;
+      return authErrors.lastError;
     },
     async acquire(options: LockOptions = {}) {
       const held = await acquireLock(options);

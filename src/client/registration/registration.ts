@@ -101,7 +101,7 @@ export class ServiceRegistration implements api.Registration {
   }
 
   get error(): RollcallError | undefined {
-    return this.#authErrors.problem;
+    return this.#authErrors.lastError;
   }
 
   get state(): api.RegistrationState {

@@ -139,8 +139,8 @@ const REPRODUCTIONS: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessR
     return runAgainst(plaintextCluster, 'namespace', 'create', 'twice');
   },
   unknownToken: () => runAgainst(plaintextCluster, 'access', 'grant', 'token:nobody', 'caller'),
-  showedNothing: runWithoutToken,
-  takenOff: async () => {
+  noCredentials: runWithoutToken,
+  blockedId: async () => {
     const args = ['register', 'web', '--id', 'off', '--port', '80', '--static'];
     await runAgainst(plaintextCluster, ...args);
     await runAgainst(
@@ -154,23 +154,23 @@ const REPRODUCTIONS: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessR
     );
     return runAgainst(plaintextCluster, ...args);
   },
-  withoutTls: () => runAgainst(tlsCluster, 'services'),
-  tokenInClear: async () => {
+  tlsRequired: () => runAgainst(tlsCluster, 'services'),
+  plaintextToken: async () => {
     const token = files.write('token', 'rct_web.secret');
     return processes.run('--endpoints', '192.0.2.1:8655', '--token-file', token, 'services');
   },
-  tokenEnded: async () =>
+  tokenExpired: async () =>
     runAgainst(plaintextCluster, '--token-file', await writeExpiredToken(), 'services'),
-  clientCertificateEnded: runWithExpiredCertificate,
-  memberCertificateEnded: () => runAgainstMemberWith({ validForMs: 15_000 }),
-  otherHost: () => runAgainstMemberWith({ hosts: ['r1.example'] }),
-  otherCa: runWithOtherCa,
-  unusableFiles: () => runAgainst(tlsCluster, '--ca', '/nowhere/ca.crt', 'services'),
+  clientCertificateExpired: runWithExpiredCertificate,
+  memberCertificateExpired: () => runAgainstMemberWith({ validForMs: 15_000 }),
+  hostnameMismatch: () => runAgainstMemberWith({ hosts: ['r1.example'] }),
+  unknownCa: runWithOtherCa,
+  invalidTlsFiles: () => runAgainst(tlsCluster, '--ca', '/nowhere/ca.crt', 'services'),
   readOnlyDisk: () => saveBackupOnDisk((disk) => disk.remount('ro')),
   fullDisk: () => saveBackupOnDisk((disk) => disk.fill()),
   missingFile: () => runAgainst(plaintextCluster, 'backup', 'save', '/nowhere/cluster.backup'),
   // Not even root may create files in /sys.
-  noRight: () => runAgainst(plaintextCluster, 'backup', 'save', '/sys/cluster.backup'),
+  permissionDenied: () => runAgainst(plaintextCluster, 'backup', 'save', '/sys/cluster.backup'),
 };
 const CAUSES_NEEDING_TMPFS: readonly string[] = ['readOnlyDisk', 'fullDisk'];
 
@@ -205,7 +205,7 @@ test(
     ];
     const { err } = await processes.run(...serve);
     expect(err).toContain(CAUSES.readOnlyDisk.hint);
-    expect(err).not.toContain(CAUSES.noRight.hint);
+    expect(err).not.toContain(CAUSES.permissionDenied.hint);
     expect(normalizeOutput(err, { disk: disk.path })).toMatchInlineSnapshot(`
       "error: <disk> is on a read-only file system
         hint: that file system is read-only: it was mounted that way, or remounted after a disk error (see \`dmesg\`)"

@@ -55,7 +55,7 @@ interface MemberRow {
   readonly name: string;
   readonly role: string;
   readonly follows: boolean;
-  readonly fromHere: string;
+  readonly reachability: string;
 }
 
 async function statusRows(): Promise<{ readonly leader: string; readonly members: MemberRow[] }> {
@@ -81,7 +81,7 @@ test(
     failures    survives 1 member failure"
   `);
     const { members: rows } = await statusRows();
-    expect(rows.map(({ fromHere }) => fromHere)).toEqual(['yes', 'no answer', 'no answer']);
+    expect(rows.map(({ reachability }) => reachability)).toEqual(['yes', 'no answer', 'no answer']);
     const doctor = await run('doctor');
     expect(doctorSummary(doctor.out)).toMatchInlineSnapshot(`"3 members diagnosed"`);
     expect(doctor.out).toMatch(/^ok +quorum, members, /m);

@@ -7,8 +7,8 @@ import { parseSplit } from '../../../src/catalog/split.js';
 import { describeUndriven } from '../../../src/cli/commands/rollout.js';
 import { createProgram } from '../../../src/cli/program.js';
 import {
-  back,
   driveRollout,
+  rollBackWith,
   startRollout,
   transitionTo,
   updateRollout,
@@ -131,7 +131,7 @@ test('a rollout does not advance while the new version has no instances, even wi
   await updateRollout(client, service, transitionTo('running'));
   await vi.waitFor(() => expect(updates.at(-1)).toBe('running at 100'), 5_000);
   expect(updates).toEqual(['running at 50', 'paused at 50', 'running at 50', 'running at 100']);
-  await updateRollout(client, service, back('enough'));
+  await updateRollout(client, service, rollBackWith('enough'));
   await result;
 });
 
@@ -146,7 +146,7 @@ test('any client can pause, resume and roll back a rollout, and the driver exits
   await updateRollout(client, service, transitionTo('paused'));
   await vi.waitFor(() => expect(updates).toEqual(['running', 'paused']), 5_000);
   await updateRollout(client, service, transitionTo('running'));
-  await updateRollout(client, service, back('too slow'));
+  await updateRollout(client, service, rollBackWith('too slow'));
   expect(await result).toMatchObject({
     state: 'returned',
     reason: 'too slow',
@@ -169,7 +169,7 @@ test('`rollout resume` without an active driver announces that it will drive the
       "no other process drives the rollout; this command will drive it to completion
       "
     `);
-    await updateRollout(client, service, back('too slow'));
+    await updateRollout(client, service, rollBackWith('too slow'));
     await result;
   } finally {
     stderrWrite.mockRestore();
@@ -191,7 +191,7 @@ test('starting a rollout again joins it, another version is rejected, and a manu
   expect(await result).toBeUndefined();
   expect(Object.keys((await readSettings()).fields).sort()).toEqual([...SPLIT_FIELD_NAMES].sort());
   expect(
-    await getRejectionMessage(updateRollout(client, service, back('x'))),
+    await getRejectionMessage(updateRollout(client, service, rollBackWith('x'))),
   ).toMatchInlineSnapshot(`"<service> has no rollout"`);
   expect(await getRejectionMessage(startRollout(client, service, PLAN))).toMatchInlineSnapshot(
     `"7 % of the users are already on version=8"`,
@@ -233,7 +233,7 @@ test('each new rollout of the same version uses a new seed, so different users g
   for (let i = 0; i < 3; i++) {
     await startRollout(client, service, PLAN);
     seeds.add(parseSplit(await readSettings())!.seed);
-    await updateRollout(client, service, back('not yet'));
+    await updateRollout(client, service, rollBackWith('not yet'));
   }
   expect(seeds.size).toBe(3);
 });

@@ -15,6 +15,6 @@ describe('CLI error hints', () => {
     await using client = connect(cluster.endpoints, { token, failFast: true });
     const request = () => client.services().catch((error: unknown) => error);
     await expect.poll(request).toMatchObject({ code: 'UNAUTHENTICATED', reason: 'TOKEN_EXPIRED' });
-    expect(describeFailure(await request(), ENDPOINT).hint).toBe(CAUSES.tokenEnded.hint);
+    expect(describeFailure(await request(), ENDPOINT).hint).toBe(CAUSES.tokenExpired.hint);
   });
 });

@@ -16,8 +16,8 @@ interface DoctorReport {
   readonly findings: readonly {
     readonly check: string;
     readonly level: string;
-    readonly who: string;
-    readonly what: string;
+    readonly subject: string;
+    readonly message: string;
     readonly hint: string;
   }[];
 }
@@ -43,7 +43,7 @@ async function runDoctor(cluster: TestCluster): Promise<string[]> {
   for (const { hint } of findings) expect(hint).not.toBe('');
   return findings
     .filter(({ check }) => !IGNORED_CHECKS.has(check))
-    .map(({ check, who, what }) => `${check} ${who}: ${what}`);
+    .map(({ check, subject, message }) => `${check} ${subject}: ${message}`);
 }
 
 /** Waits until every pattern matches one of the findings. */

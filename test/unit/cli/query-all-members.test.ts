@@ -21,7 +21,7 @@ test('unreachable members are listed alongside the responses of the other member
       ? Promise.reject(new Error('too slow'))
       : Promise.resolve({ member }),
   );
-  expect(result.answers).toHaveLength(2);
+  expect(result.responses).toHaveLength(2);
   expect(result.unreachableMembers).toEqual(['r2 (too slow)']);
 });
 
@@ -31,7 +31,7 @@ test('queries a member at its own address when the connected member cannot forwa
     endpoint === undefined ? Promise.reject(unreachable) : Promise.resolve({ endpoint }),
   );
   expect(result).toEqual({
-    answers: members.map(({ address }) => ({ endpoint: address })),
+    responses: members.map(({ address }) => ({ endpoint: address })),
     unreachableMembers: [],
   });
 });

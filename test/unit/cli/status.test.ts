@@ -33,7 +33,7 @@ it('warns about a certificate that expires within two weeks and shows the renewa
       "what": "its certificate ends on 2027-01-04",
     }
   `);
-  expect(certificateWarning(-1)?.what).toMatchInlineSnapshot(
+  expect(certificateWarning(-1)?.message).toMatchInlineSnapshot(
     `"its certificate has ended on 2026-12-21"`,
   );
   expect(findCertificateIssue({ name: 'r1', certificateExpiresAt: 0 }, now)).toBeUndefined();
@@ -56,7 +56,7 @@ it('the member table fits 80 columns without truncation, even with large values'
   };
   const view = { ...counters, leader: 'r2', disk: 'ok', diskFreeBytes: 1e12 };
   const memberAhead = { member: {}, view: { ...view, commitIndex: 12_400_000 } } as MemberView;
-  const laggingMember = { member, view, fromHere: 'another cluster' } as MemberView;
+  const laggingMember = { member, view, reachability: 'another cluster' } as MemberView;
   const lines = renderTable(
     [...getMemberColumns([laggingMember, memberAhead]), REACHABLE_COLUMN],
     [laggingMember],

@@ -50,7 +50,7 @@ function makeMemberView(
     },
     reportedBy: 'r1',
     view: view && { leader: 'r1', hasQuorum: true, ...view },
-    fromHere: 'yes',
+    reachability: 'yes',
     ...overrides,
   } as MemberView;
 }
@@ -100,7 +100,7 @@ it.each<[string, MemberView, 'healthy' | 'following' | 'not following']>([
 it('a member that only this client cannot reach is counted as healthy, as its peers report', () => {
   const unreachableFromClient = makeViewWithoutSelfReport(
     { voter: true, address: 'r3:8655' },
-    { fromHere: 'no answer' },
+    { reachability: 'no answer' },
   );
   expect(describeIssue(unreachableFromClient, BASE_STATUS)).toBeUndefined();
   expect(isFollowingLeader(unreachableFromClient, BASE_STATUS)).toBe(true);
@@ -115,7 +115,7 @@ it('a member that only this client cannot reach is counted as healthy, as its pe
 it('a member that rejects this client is not reported as dead, and the hint does not suggest a restart', () => {
   const rejectingMember = makeViewWithoutSelfReport(
     { ...UNREACHABLE, voter: true },
-    { fromHere: 'refused' },
+    { reachability: 'refused' },
   );
   expect(describeIssue(rejectingMember, BASE_STATUS)).toMatchInlineSnapshot(
     `"r3 is not responding to r1, although it is running: it rejected this request, so it is alive: leave it running, and check its log and the network between the members"`,

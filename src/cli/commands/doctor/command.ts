@@ -70,8 +70,8 @@ async function runDoctor(client: Client, { output, bundle }: DoctorFlags): Promi
 }
 
 function toJsonReport(diagnostics: ClusterDiagnostics, findings: readonly Finding[]): object {
-  const diagnosedMembers = diagnostics.members.map(({ member, examination, clock }) => {
-    return { name: member.name, examination: examination ?? null, clock: clock ?? null };
+  const diagnosedMembers = diagnostics.members.map(({ member, diagnostics, clock }) => {
+    return { name: member.name, diagnostics: diagnostics ?? null, clock: clock ?? null };
   });
   return { findings, ok: listPassedChecks(diagnostics, findings), members: diagnosedMembers };
 }
@@ -99,10 +99,10 @@ async function diagnoseMember(client: Client, row: MemberView): Promise<Diagnose
       (target) => diagnosis.diagnose(target),
       DIAGNOSE_TIMEOUT_MS,
     );
-    return { ...row, examination: await response, unexamined: '' };
+    return { ...row, diagnostics: await response, diagnosticsError: '' };
   } catch (error) {
-    const unexamined = isRollcallError(error) ? error.message : String(error);
-    return { ...row, examination: undefined, unexamined };
+    const diagnosticsError = isRollcallError(error) ? error.message : String(error);
+    return { ...row, diagnostics: undefined, diagnosticsError };
   }
 }
 

@@ -52,11 +52,11 @@ const WAS_CHECKED: Readonly<Record<Check, (row: DiagnosedMember) => boolean>> = 
   services: () => true,
   // A failed probe of a member that is down is not a finding, but the check must not count as
   // passed.
-  ports: ({ examination }) => examination?.peerProbes.every(({ error }) => error === '') === true,
-  disk: ({ examination }) => examination !== undefined,
-  files: ({ examination }) => examination !== undefined,
-  memory: ({ examination }) => examination !== undefined,
-  load: ({ examination }) => examination !== undefined,
+  ports: ({ diagnostics }) => diagnostics?.peerProbes.every(({ error }) => error === '') === true,
+  disk: ({ diagnostics }) => diagnostics !== undefined,
+  files: ({ diagnostics }) => diagnostics !== undefined,
+  memory: ({ diagnostics }) => diagnostics !== undefined,
+  load: ({ diagnostics }) => diagnostics !== undefined,
   clocks: ({ clock }) => clock !== undefined,
   versions: (row) => !isAbsent(row),
   certificates: ({ view }) => view !== undefined,
@@ -84,11 +84,11 @@ export function formatReport(
   paint: Paint,
 ): string[] {
   const { members } = diagnostics;
-  const lines = findings.flatMap(({ level, who, what, hint }) => [
-    `${paint(level.padEnd(7), level)}  ${printable(who === '' ? what : `${who}: ${what}`)}`,
+  const lines = findings.flatMap(({ level, subject, message, hint }) => [
+    `${paint(level.padEnd(7), level)}  ${printable(subject === '' ? message : `${subject}: ${message}`)}`,
     `         hint: ${printable(hint)}`,
   ]);
-  const isDiagnosed = ({ examination }: DiagnosedMember) => examination !== undefined;
+  const isDiagnosed = ({ diagnostics }: DiagnosedMember) => diagnostics !== undefined;
   const [diagnosed, undiagnosed] = [
     members.filter(isDiagnosed),
     members.filter((row) => !isDiagnosed(row)),
@@ -139,7 +139,7 @@ function checkMembers({ members, status }: ClusterDiagnostics): Finding[] {
     const isOnlyLeaderless = row.view !== undefined && !status.hasQuorum;
     if (issue === undefined || isOnlyLeaderless) return [];
     const level = isFollowingLeader(row, status) ? 'warning' : 'broken';
-    return [{ check: 'members', level, who: row.member.name, ...issue }];
+    return [{ check: 'members', level, subject: row.member.name, ...issue }];
   });
 }
 
@@ -148,13 +148,13 @@ function checkQuorum({ members, status }: ClusterDiagnostics): Finding[] {
   const alive = voters.filter((row) => isFollowingLeader(row, status)).length;
   const failureTolerance = alive - quorumSize(voters.length);
   if (failureTolerance > 0) return [];
-  const what = describeFailures(status, members);
+  const message = describeFailures(status, members);
   const hint =
     alive < voters.length
       ? 'restore the unavailable members listed in this report'
       : 'run at least three members: `rollcall serve --join` adds one';
   const level = status.hasQuorum ? 'warning' : 'broken';
-  return [{ check: 'quorum', level, who: '', what, hint }];
+  return [{ check: 'quorum', level, subject: '', message, hint }];
 }
 
 function checkServices({ unhealthy }: ClusterDiagnostics): Finding[] {
@@ -162,8 +162,8 @@ function checkServices({ unhealthy }: ClusterDiagnostics): Finding[] {
     check: 'services',
     // An empty service may have been scaled to zero on purpose.
     level: summary.health === 'down' && summary.reason !== 'empty' ? 'broken' : 'warning',
-    who: summary.service,
-    what: `${describeHealth(summary)} (${describeStates(summary)})`,
+    subject: summary.service,
+    message: `${describeHealth(summary)} (${describeStates(summary)})`,
     hint: getServiceHint(summary),
   }));
 }
@@ -185,12 +185,12 @@ function checkPorts({ members }: ClusterDiagnostics): Finding[] {
   const reachable = new Set(
     members.filter((row) => !isAbsent(row)).map(({ member }) => member.name),
   );
-  return members.flatMap(({ member, examination }) =>
-    (examination?.peerProbes ?? [])
+  return members.flatMap(({ member, diagnostics }) =>
+    (diagnostics?.peerProbes ?? [])
       .filter((probe) => probe.error !== '' && reachable.has(probe.member))
       .map((probe): Finding => {
         const isPeer = probe.port === 'peer';
-        const what = `it cannot reach the ${probe.port} port of ${probe.member} at ${probe.address}: ${probe.error}`;
+        const message = `it cannot reach the ${probe.port} port of ${probe.member} at ${probe.address}: ${probe.error}`;
         const consequence = isPeer
           ? 'every member must be able to reach it'
           : 'clients on that machine cannot reach it either';
@@ -198,8 +198,8 @@ function checkPorts({ members }: ClusterDiagnostics): Finding[] {
         return {
           check: 'ports',
           level: isPeer ? 'broken' : 'warning',
-          who: member.name,
-          what,
+          subject: member.name,
+          message,
           hint,
         };
       }),
@@ -214,10 +214,10 @@ function checkClocks({ members }: ClusterDiagnostics): Finding[] {
   return clocks.flatMap(({ member, aheadMs, withinMs }): Finding[] => {
     const skewMs = aheadMs - medianClock.aheadMs;
     if (Math.abs(skewMs) <= CLOCK_SKEW_MS_MAX + withinMs + medianClock.withinMs) return [];
-    const what = `its clock is ${describeDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} the others`;
+    const message = `its clock is ${describeDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} the others`;
     const hint =
       'synchronize it with chrony or systemd-timesyncd: certificates, tokens and event timestamps depend on it, elections and sessions do not';
-    return [{ check: 'clocks', level: 'warning', who: member.name, what, hint }];
+    return [{ check: 'clocks', level: 'warning', subject: member.name, message, hint }];
   });
 }
 
@@ -236,33 +236,35 @@ function checkVersions({ members, status }: ClusterDiagnostics): Finding[] {
   const maxCommonVersion = Math.min(...members.map(({ member }) => member.maxSupportedVersion));
   if (!isMixed && (status.autoUpgrade || maxCommonVersion <= status.clusterVersion)) return [];
   const list = [...builds].map(([version, names]) => `${names.join(', ')}: ${version}`).join('; ');
-  const what = isMixed
+  const message = isMixed
     ? `the members run different builds: ${list}`
     : `new features are waiting for a cluster version upgrade: ${describeVersion(status, members)}`;
   const hint = isMixed
     ? 'upgrade the remaining members one at a time: see docs/operations/clustering.md'
     : 'run `rollcall upgrade` once you no longer need to downgrade';
-  return [{ check: 'versions', level: 'warning', who: '', what, hint }];
+  return [{ check: 'versions', level: 'warning', subject: '', message, hint }];
 }
 
 function checkAccess({ members, status }: ClusterDiagnostics): Finding[] {
   return members.flatMap(({ member }): Finding[] => {
     const issue = findOpenPeerPortIssue(member, status);
     if (issue === undefined) return [];
-    return [{ check: 'access', level: 'warning', who: member.name, ...issue }];
+    return [{ check: 'access', level: 'warning', subject: member.name, ...issue }];
   });
 }
 
 function checkTokens({ status }: ClusterDiagnostics): Finding[] {
   const warning = tokenWarning(status);
-  return warning === undefined ? [] : [{ check: 'access', level: 'warning', who: '', ...warning }];
+  return warning === undefined
+    ? []
+    : [{ check: 'access', level: 'warning', subject: '', ...warning }];
 }
 
 function checkCertificates({ members, now }: ClusterDiagnostics): Finding[] {
-  return members.flatMap(({ member, view, examination }): Finding[] => {
-    const common = { check: 'certificates', who: member.name } as const;
+  return members.flatMap(({ member, view, diagnostics }): Finding[] => {
+    const common = { check: 'certificates', subject: member.name } as const;
     const issue = view && findCertificateIssue(view, now);
-    const reloadError = examination?.certificateError ?? '';
+    const reloadError = diagnostics?.certificateError ?? '';
     const hasExpired = view !== undefined && view.certificateExpiresAt < now;
     const findings: Finding[] = [];
     if (issue !== undefined)
@@ -271,7 +273,7 @@ function checkCertificates({ members, now }: ClusterDiagnostics): Finding[] {
       findings.push({
         ...common,
         level: 'warning',
-        what: `its new certificate files could not be loaded: ${reloadError}`,
+        message: `its new certificate files could not be loaded: ${reloadError}`,
         hint: 'correct the files; until then the old certificate stays in use',
       });
     return findings;
@@ -302,16 +304,16 @@ export interface Finding {
   readonly check: Check;
   readonly level: Severity;
   /** Name of the affected member or service, or empty for the cluster as a whole. */
-  readonly who: string;
-  readonly what: string;
+  readonly subject: string;
+  readonly message: string;
   readonly hint: string;
 }
 
 export interface DiagnosedMember extends MemberView {
   /** Diagnostics of the member's machine, if they could be fetched. */
-  readonly examination: MemberDiagnostics | undefined;
+  readonly diagnostics: MemberDiagnostics | undefined;
   /** The reason why the diagnostics are missing, or empty if they are present. */
-  readonly unexamined: string;
+  readonly diagnosticsError: string;
 }
 
 export interface ClusterDiagnostics {
@@ -342,7 +344,7 @@ const FILES_MIN = 10_000;
 const EVENT_LOOP_LAG_MS_MAX = 150;
 const SWAPPED_BYTES = 16 * 1024 * 1024;
 
-type MachineFinding = Omit<Finding, 'who'>;
+type MachineFinding = Omit<Finding, 'subject'>;
 
 const UNDIAGNOSED_FINDING = {
   check: 'members',
@@ -352,25 +354,31 @@ const UNDIAGNOSED_FINDING = {
 
 function checkMachines(members: readonly DiagnosedMember[]): Finding[] {
   const reachable = members.filter((row) => !isAbsent(row));
-  const reasons = new Set(reachable.map(({ unexamined }) => unexamined));
+  const reasons = new Set(reachable.map(({ diagnosticsError }) => diagnosticsError));
   const [reason = ''] = reasons;
   const allFailedAlike = reasons.size === 1 && reason !== '' && reachable.length > 1;
   if (allFailedAlike)
-    return [{ ...UNDIAGNOSED_FINDING, who: '', what: `no machine could be diagnosed: ${reason}` }];
+    return [
+      { ...UNDIAGNOSED_FINDING, subject: '', message: `no machine could be diagnosed: ${reason}` },
+    ];
   // Skip unreachable members, which the `members` check has already reported.
   return reachable.flatMap(checkMachine);
 }
 
-function checkMachine({ member, examination, unexamined }: DiagnosedMember): Finding[] {
-  const who = member.name;
-  if (examination === undefined)
+function checkMachine({ member, diagnostics, diagnosticsError }: DiagnosedMember): Finding[] {
+  const subject = member.name;
+  if (diagnostics === undefined)
     return [
-      { ...UNDIAGNOSED_FINDING, who, what: `its machine could not be diagnosed: ${unexamined}` },
+      {
+        ...UNDIAGNOSED_FINDING,
+        subject,
+        message: `its machine could not be diagnosed: ${diagnosticsError}`,
+      },
     ];
   const machineChecks = [checkDisk, checkFileDescriptors, checkMemory, checkCpuLoad];
   return machineChecks
-    .flatMap((runCheck) => runCheck(examination))
-    .map((finding) => ({ ...finding, who }));
+    .flatMap((runCheck) => runCheck(diagnostics))
+    .map((finding) => ({ ...finding, subject }));
 }
 
 function checkDisk({ disk }: MemberDiagnostics): MachineFinding[] {
@@ -379,24 +387,27 @@ function checkDisk({ disk }: MemberDiagnostics): MachineFinding[] {
   if (freeBytes === undefined) return latencyFindings;
   const isFull = freeBytes < DISK_FREE_BYTES_LOW;
   if (!isFull && freeBytes * 100 >= totalBytes * DISK_LOW_PERCENT) return latencyFindings;
-  const what = `its disk has ${describeSize(freeBytes)} of ${describeSize(totalBytes)} free`;
+  const message = `its disk has ${describeSize(freeBytes)} of ${describeSize(totalBytes)} free`;
   const hint = 'free up space or use a larger disk: a member stops when it cannot write its log';
-  return [...latencyFindings, { check: 'disk', level: isFull ? 'broken' : 'warning', what, hint }];
+  return [
+    ...latencyFindings,
+    { check: 'disk', level: isFull ? 'broken' : 'warning', message, hint },
+  ];
 }
 
 function checkDiskLatency(writesMs: readonly number[], writeError: string): MachineFinding[] {
   const hint =
     'check what else writes to this disk (`iostat -x 1`), and put the data directory on a dedicated local SSD';
   if (writeError !== '') {
-    const what = `a test write to its disk failed: ${writeError}`;
-    return [{ check: 'disk', level: 'broken', what, hint }];
+    const message = `a test write to its disk failed: ${writeError}`;
+    return [{ check: 'disk', level: 'broken', message, hint }];
   }
   const median = writesMs[writesMs.length >> 1] ?? 0;
   const longest = writesMs.at(-1) ?? 0;
   if (median < WRITE_SLOW_MS && longest < WRITE_STALLED_MS) return [];
-  const what = `a small synced write takes ${Math.round(median)} ms (median), and up to ${Math.round(longest)} ms`;
+  const message = `a small synced write takes ${Math.round(median)} ms (median), and up to ${Math.round(longest)} ms`;
   const level = longest < WRITE_STALLED_MS ? 'warning' : 'broken';
-  return [{ check: 'disk', level, what, hint }];
+  return [{ check: 'disk', level, message, hint }];
 }
 
 function checkFileDescriptors({
@@ -406,12 +417,12 @@ function checkFileDescriptors({
   const needed = CONNECTIONS_MAX + DESCRIPTORS_RESERVED;
   const raiseLimitHint = `raise the limit to ${needed}: \`LimitNOFILE=${needed}\` in its systemd unit, or \`ulimit -n ${needed}\``;
   if (open * 100 >= max * FULL_PERCENT) {
-    const what = `it uses ${open} of its ${max} file descriptors`;
-    return [{ check: 'files', level: 'broken', what, hint: raiseLimitHint }];
+    const message = `it uses ${open} of its ${max} file descriptors`;
+    return [{ check: 'files', level: 'broken', message, hint: raiseLimitHint }];
   }
   if (max >= FILES_MIN) return [];
-  const what = `its open file limit is only ${max}, which allows ${connectionsMax} client connections`;
-  return [{ check: 'files', level: 'warning', what, hint: raiseLimitHint }];
+  const message = `its open file limit is only ${max}, which allows ${connectionsMax} client connections`;
+  return [{ check: 'files', level: 'warning', message, hint: raiseLimitHint }];
 }
 
 function checkMemory({ memory }: MemberDiagnostics): MachineFinding[] {
@@ -420,19 +431,19 @@ function checkMemory({ memory }: MemberDiagnostics): MachineFinding[] {
   const isFull = residentBytes * 100 >= limitBytes * FULL_PERCENT;
   const isHeapFull = heapBytes * 100 >= heapMaxBytes * FULL_PERCENT;
   if (isFull || isHeapFull) {
-    const what = isFull
+    const message = isFull
       ? `it uses ${describeSize(residentBytes)} of its ${describeSize(limitBytes)} memory limit`
       : `its heap uses ${describeSize(heapBytes)} of at most ${describeSize(heapMaxBytes)}`;
     const hint = isFull
       ? 'give its machine or container more memory; `rollcall tree du` shows what uses it'
       : 'raise the heap limit with `NODE_OPTIONS=--max-old-space-size=MEGABYTES`; `rollcall tree du` shows what uses it';
-    findings.push({ check: 'memory', level: 'warning', what, hint });
+    findings.push({ check: 'memory', level: 'warning', message, hint });
   }
   if (swappedBytes >= SWAPPED_BYTES) {
-    const what = `${describeSize(swappedBytes)} of its memory is swapped out, which stalls every access to it`;
+    const message = `${describeSize(swappedBytes)} of its memory is swapped out, which stalls every access to it`;
     const hint =
       'disable swap for it (`MemorySwapMax=0` in its systemd unit), and give it more memory';
-    findings.push({ check: 'memory', level: 'warning', what, hint });
+    findings.push({ check: 'memory', level: 'warning', message, hint });
   }
   return findings;
 }
@@ -442,9 +453,9 @@ function checkCpuLoad({
 }: MemberDiagnostics): MachineFinding[] {
   const isBusy = average > 2 * processors;
   if (eventLoopLagMs < EVENT_LOOP_LAG_MS_MAX && !isBusy) return [];
-  const what = isBusy
+  const message = isBusy
     ? `its machine has ${count(processors, 'CPU')} and a load average of ${Math.round(average)}`
     : `its event loop was blocked for up to ${Math.round(eventLoopLagMs)} ms`;
   const hint = 'check what else runs on the machine (`top`), and give the member a dedicated CPU';
-  return [{ check: 'load', level: 'warning', what, hint }];
+  return [{ check: 'load', level: 'warning', message, hint }];
 }

@@ -40,7 +40,7 @@ export type PeerAuthSettings = {
   readonly [Name in Exclude<keyof typeof PEER_AUTH_SETTINGS, 'tls-dir'>]: string | undefined;
 };
 
-export interface TrustFiles {
+export interface PeerAuthFiles {
   readonly joinSecret: { readonly file: string; readonly mode: SecretMode } | undefined;
   readonly tls:
     | { readonly files: CredentialFiles; readonly mode: (typeof TLS_MODES)[number] }
@@ -64,7 +64,7 @@ export function resolveTlsFiles(
   };
 }
 
-export function toPeerAuthConfig(settings: PeerAuthSettings): TrustFiles {
+export function toPeerAuthConfig(settings: PeerAuthSettings): PeerAuthFiles {
   const { 'tls-cert': cert, 'tls-key': key, 'tls-ca': ca } = settings;
   const mode = TLS_MODES.find((name) => name === settings.tls) ?? 'require';
   const isTls = cert !== undefined && key !== undefined && ca !== undefined;
@@ -72,14 +72,14 @@ export function toPeerAuthConfig(settings: PeerAuthSettings): TrustFiles {
   return { joinSecret: toJoinSecretConfig(settings), tls };
 }
 
-function toJoinSecretConfig(settings: PeerAuthSettings): TrustFiles['joinSecret'] {
+function toJoinSecretConfig(settings: PeerAuthSettings): PeerAuthFiles['joinSecret'] {
   const { 'join-secret-file': file, 'join-secret-mode': configuredMode } = settings;
   const mode = SECRET_MODES.find((name) => name === configuredMode) ?? 'require';
   return file === undefined ? undefined : { file, mode };
 }
 
 /** Returns whether peers must authenticate, with either the join secret or a certificate. */
-export function isPeerAuthRequired({ joinSecret, tls }: TrustFiles): boolean {
+export function isPeerAuthRequired({ joinSecret, tls }: PeerAuthFiles): boolean {
   return joinSecret?.mode === 'require' || tls?.mode === 'require';
 }
 
@@ -112,7 +112,7 @@ function validateTlsSettings(
 interface MemberAuthOptions {
   readonly name: string;
   readonly cluster: string;
-  readonly trust: TrustFiles;
+  readonly trust: PeerAuthFiles;
 }
 
 /**

@@ -32,9 +32,9 @@ import {
 import {
   isPeerAuthRequired,
   PEER_AUTH_SETTINGS,
+  type PeerAuthFiles,
   type PeerAuthSettings,
   resolveTlsFiles,
-  type TrustFiles,
   toPeerAuthConfig,
   validatePeerAuthSettings,
 } from './peer-auth.js';
@@ -56,7 +56,7 @@ export interface MemberOptions {
   readonly joinVia: readonly string[] | undefined;
   /** The enabled listeners by protocol name, in the order of the protocol definitions. */
   readonly protocols: Readonly<Record<string, ListenerConfig>>;
-  readonly trust: TrustFiles;
+  readonly trust: PeerAuthFiles;
   /**
    * Names of the listeners that accept unauthenticated connections from other machines, which the
    * operator allowed with `--insecure`.

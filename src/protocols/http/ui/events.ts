@@ -89,14 +89,15 @@ export function getLastOccurrence(event: TimelineEvent): number {
 export function toEventRow(event: TimelineEvent): EventRow {
   const time = getLastOccurrence(event);
   const kind = getEventKind(event);
-  const [who, why] = event.type === 'act' ? [event.act.actor, event.act.reason] : ['', ''];
-  const text = event.type === 'act' ? describeAuditSubject(event.act) : describeEvent(event);
+  const [who, why] = event.type === 'act' ? [event.entry.actor, event.entry.reason] : ['', ''];
+  const text = event.type === 'act' ? describeAuditSubject(event.entry) : describeEvent(event);
   return { id: getEventKey(event), time, kind, text, who, why, place: getEventRoute(event) };
 }
 
 function getEventKey(event: TimelineEvent): string {
   const { type, time } = event;
-  if (type === 'act') return `act ${event.act.revision} ${event.act.action} ${event.act.subject}`;
+  if (type === 'act')
+    return `act ${event.entry.revision} ${event.entry.action} ${event.entry.subject}`;
   if (type === 'start') return `start ${time} ${event.member}`;
   if (type === 'log') return `log ${time} ${event.event}`;
   return type === 'leader' ? `leader ${event.term} ${time}` : `${type} ${event.revision}`;
@@ -108,7 +109,7 @@ const NODE_ACTIONS = new Set(['change', 'delete', 'forget', 'quota']);
 
 function getEventRoute(event: TimelineEvent): string {
   if (event.type === 'act') {
-    const { action, subject } = event.act;
+    const { action, subject } = event.entry;
     if (INSTANCE_ACTIONS.has(action)) return toServiceRoute(subject.split('/')[0]!);
     if (action === 'settings') return `${toServiceRoute(subject)}?tab=settings`;
     return NODE_ACTIONS.has(action) ? toNodeRoute(subject) : 'cluster';

@@ -46,7 +46,7 @@ export async function getClusterStatus(source: ViewDataSource): Promise<ClusterS
       reportedBy,
       view,
       clock: undefined,
-      fromHere: view === undefined ? 'no answer' : 'yes',
+      reachability: view === undefined ? 'no answer' : 'yes',
     };
   });
   return { reference: views[0]!, members };
@@ -109,7 +109,13 @@ export function findMemberProblems(
   }
   const tokens = tokenWarning(reference);
   if (tokens !== undefined)
-    problems.push({ level: 'risk', word: 'TOKEN', text: tokens.what, since: 0, ...CLUSTER_LINK });
+    problems.push({
+      level: 'risk',
+      word: 'TOKEN',
+      text: tokens.message,
+      since: 0,
+      ...CLUSTER_LINK,
+    });
   return problems;
 }
 
@@ -119,9 +125,9 @@ function describeOtherIssue(
   time: number,
 ): string | undefined {
   if (!isFollowingLeader(row, standing) || row.member.role === 'quarantined')
-    return findIssue(row, standing)?.what;
+    return findIssue(row, standing)?.message;
   if (!isDiskHealthy(row)) return `has a disk that is ${(row.view ?? row.member).disk}`;
-  return row.view && findCertificateIssue(row.view, time)?.what;
+  return row.view && findCertificateIssue(row.view, time)?.message;
 }
 
 function getIssueStart(source: ViewDataSource, name: string): number {
@@ -161,7 +167,7 @@ export async function buildClusterView(
   );
   const tokens = clusterStatus && tokenWarning(clusterStatus.reference);
   return {
-    ...(tokens && { tokenWarning: asSentence(`${tokens.what}: ${tokens.hint}`) }),
+    ...(tokens && { tokenWarning: asSentence(`${tokens.message}: ${tokens.hint}`) }),
     members: clusterStatus?.members.map((row) => toMemberRow(row, clusterStatus)) ?? [],
     survival: describeFailureTolerance(clusterStatus),
     sessions,

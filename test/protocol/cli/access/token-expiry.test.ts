@@ -129,7 +129,7 @@ test('status, doctor, the web UI and the metrics all report a token that expires
 
   const diagnostics = { status: await admin.status(), members: [], unhealthy: [], now: Date.now() };
   expect(runAllChecks(diagnostics).filter(({ check }) => check === 'access')).toMatchObject([
-    { level: 'warning', what: mentioning('fleet'), hint: mentioning('--replace') },
+    { level: 'warning', message: mentioning('fleet'), hint: mentioning('--replace') },
   ]);
 
   expect(JSON.parse(await fetchText('/ui/views/cluster', 'admin')).tokenWarning).toEqual(

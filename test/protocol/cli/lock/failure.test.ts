@@ -74,7 +74,7 @@ it("a denied lock suggests grants for the lock's path, not for its generated seq
   expect(await describeDenial(cluster.connect(), PATH)).toEqual({
     exitCode: 125,
     message: mentioning('ip:127.0.0.1', PATH),
-    hint: CAUSES.showedNothing.hint,
+    hint: CAUSES.noCredentials.hint,
   });
 });
 

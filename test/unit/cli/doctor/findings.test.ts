@@ -46,7 +46,7 @@ function member(
   overrides: DiagnosticsOverrides = {},
   view: object | null = {},
 ): DiagnosedMember {
-  const examination = Object.fromEntries(
+  const diagnostics = Object.fromEntries(
     Object.entries(HEALTHY_DIAGNOSTICS).map(([part, value]) => {
       const override = overrides[part as keyof MemberDiagnostics];
       const isNestedObject = typeof override === 'object' && !Array.isArray(override);
@@ -73,10 +73,10 @@ function member(
       ...builds,
     },
     reportedBy: 'r1',
-    fromHere: view === null ? 'no answer' : 'yes',
+    reachability: view === null ? 'no answer' : 'yes',
     view: view === null ? undefined : memberView,
-    examination: view === null ? undefined : examination,
-    unexamined: view === null ? 'r1 does not hear it' : '',
+    diagnostics: view === null ? undefined : diagnostics,
+    diagnosticsError: view === null ? 'r1 does not hear it' : '',
     clock: view === null ? undefined : { aheadMs: 2, withinMs: 1 },
   } as unknown as DiagnosedMember;
 }
@@ -94,7 +94,9 @@ function clusterStatus(
 function collectFindings(...args: Parameters<typeof clusterStatus>) {
   const findings = runAllChecks(clusterStatus(...args));
   return {
-    lines: findings.map(({ level, check, who, what }) => `${level} ${check} ${who}: ${what}`),
+    lines: findings.map(
+      ({ level, check, subject, message }) => `${level} ${check} ${subject}: ${message}`,
+    ),
     hints: findings.map(({ hint }) => hint),
   };
 }
@@ -145,7 +147,7 @@ describe('doctor findings for a single member', () => {
     ],
     [
       'a member whose diagnostics are unavailable',
-      { ...member('r3'), examination: undefined, unexamined: 'not permitted' },
+      { ...member('r3'), diagnostics: undefined, diagnosticsError: 'not permitted' },
     ],
   ];
 
@@ -157,11 +159,11 @@ describe('doctor findings for a single member', () => {
 });
 
 it('reports one finding, and no machine check as ok, when diagnostics are denied on all members', () => {
-  const deniedDiagnostics = { examination: undefined, unexamined: 'not permitted' };
+  const deniedDiagnostics = { diagnostics: undefined, diagnosticsError: 'not permitted' };
   const members = ['r1', 'r2', 'r3'].map((name) => ({ ...member(name), ...deniedDiagnostics }));
   const cluster = { ...clusterStatus(members[2]!), members };
   const findings = runAllChecks(cluster);
-  expect(findings.map(({ who, what }) => `${who}: ${what}`)).toMatchInlineSnapshot(`
+  expect(findings.map(({ subject, message }) => `${subject}: ${message}`)).toMatchInlineSnapshot(`
     [
       ": no machine could be diagnosed: not permitted",
     ]
@@ -192,7 +194,7 @@ it('warns about a member that accepts unauthenticated peers when access control 
   expect(findingsFor('none', 'open')).toEqual([]);
   for (const peerAuthMode of ['none', 'accepted'])
     expect(findingsFor(peerAuthMode, 'enforce')).toMatchObject([
-      { check: 'access', level: 'warning', who: 'r3' },
+      { check: 'access', level: 'warning', subject: 'r3' },
     ]);
 });
 
@@ -252,7 +254,7 @@ it('without quorum, reports only the lost quorum and unreachable members, and ma
     now: NOW,
   };
   const findings = runAllChecks(clusterWithoutQuorum);
-  expect(findings.map(({ check, who }) => `${check} ${who}`)).toEqual([
+  expect(findings.map(({ check, subject }) => `${check} ${subject}`)).toEqual([
     'quorum ',
     'members r2',
     'members r3',
