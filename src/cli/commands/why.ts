@@ -257,7 +257,7 @@ function describeLastDeparture(
       : [isRelisted(details) ? RELISTED_MESSAGE : describeReturn(last, current, now)]),
     ...(rejections.length === 0
       ? []
-      : [`${rejectedWhen}, members refused a caller from its address: ${rejections.join('; ')}.`]),
+      : [`${rejectedWhen}, members rejected a client from its address: ${rejections.join('; ')}.`]),
     ...(lostTokens.length === 0 ? [] : [describeLostTokens(lostTokens)]),
     ...(hint === undefined ? [] : [`Hint: ${hint}.`]),
   ];
@@ -688,7 +688,7 @@ function extractRejections(members: readonly MemberEvents[], departure: Departur
 }
 
 /**
- * Extracts the host and the reason from a rejection log line: "… (peer HOST, problem REASON)" for a
+ * Extracts the host and the reason from a rejection log line: "… (peer HOST, reason REASON)" for a
  * failed login, or "…: REASON (peer HOST:PORT)" for a failed TLS handshake.
  */
 function parseRejectionLog({ event, text }: LogLineEvent): {
@@ -696,7 +696,7 @@ function parseRejectionLog({ event, text }: LogLineEvent): {
   readonly error: string;
 } {
   const [, peer = ''] = /\(peer ([^\s,)]+)/.exec(text) ?? [];
-  const [, error = ''] = /, problem (.*?)\)?$/.exec(text) ?? /: (.*) \(peer/.exec(text) ?? [];
+  const [, error = ''] = /, reason (.*?)\)?$/.exec(text) ?? /: (.*) \(peer/.exec(text) ?? [];
   const host = event === 'client.refused' ? extractHost(peer) : peer;
   return { host: host.replace('::ffff:', ''), error };
 }

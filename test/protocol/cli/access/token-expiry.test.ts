@@ -174,7 +174,7 @@ test('why names the expired token from a request that was rejected after the dep
     type: 'log',
     event: 'access.login_failed',
     time: time + afterMs,
-    text: `refused a caller (peer ${ENDPOINT.address}, problem token ${token} ended)`,
+    text: `client authentication failed (peer ${ENDPOINT.address}, reason token ${token} ended)`,
   });
   const events = [rejection('brief', 3_000), rejection('unrelated', MINUTE)];
   vi.spyOn(admin.admin.diagnosis, 'events').mockResolvedValue({ events } as never);
