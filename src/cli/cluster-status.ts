@@ -117,7 +117,7 @@ const toSelfReport = (reported: SelfReport | undefined): SelfReport =>
 /** Classifies a failed direct request. A member that rejects the request is running. */
 function toReachability(error: unknown): Reachability {
   const isRejected = isRollcallError(error, 'UNAUTHENTICATED') || isRollcallError(error, 'DENIED');
-  return isRejected ? 'refused' : 'no answer';
+  return isRejected ? 'rejected' : 'no response';
 }
 
 interface MemberResponses<Result> {

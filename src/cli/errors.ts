@@ -247,12 +247,12 @@ export const CAUSES = {
   noCredentials: {
     code: 'DENIED',
     // Members identify a client by its IP address if it presented no credentials.
-    pattern: /not permitted: (ip:\S+|anonymous) lacks /,
+    pattern: /not permitted: (ip:\S+|anonymous) does not have the permission /,
     hint: 'no token was sent: set ROLLCALL_TOKEN or --token-file, or use a certificate with --cert and --key',
   },
   blockedId: {
     code: 'DENIED',
-    pattern: /was deregistered by .*, (until that is lifted|for another)/,
+    pattern: /was deregistered by .*, (until it is unblocked|for another)/,
     hint: 'use another --id, or ask the operator to unblock this one with `rollcall undrain SERVICE/ID`',
   },
   tlsRequired: {

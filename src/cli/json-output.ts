@@ -89,7 +89,7 @@ export function toSessionJson(session: api.SessionSummary): object {
 export function toOverrideJson(override: api.OverrideView): object {
   const { service, id, action, actor, reason, until, revision } = override;
   const untilTime = until === 0 ? null : toIsoTime(until);
-  return { service, id, action, who: actor, reason, untilTime, revision };
+  return { service, id, action, actor, reason, untilTime, revision };
 }
 
 /** Returns a copy of a record with its `time` as an ISO 8601 string. */
@@ -138,7 +138,7 @@ export function toEventJson(event: TimelineEvent): object {
 
 function getEventDetails(event: TimelineEvent): object {
   if (event.type === 'start') return { member: event.member };
-  if (event.type === 'act') return withIsoTime(event.entry);
+  if (event.type === 'audit') return withIsoTime(event.entry);
   if (event.type === 'log') {
     const { members, event: name, count, until } = event;
     return { members, event: name, count, until: toIsoTime(until) };
@@ -156,7 +156,7 @@ function getEventDetails(event: TimelineEvent): object {
     partial: isPartial,
     sample,
     commonAttributes,
-    stayed: survivorAttributes,
+    survivorAttributes,
   };
   return { until: toIsoTime(until), ...bulkChangeFields };
 }

@@ -309,7 +309,10 @@ function createTempDir(): string {
     return mkdtempSync(join(tmpdir(), 'rollcall-'));
   } catch (error) {
     const text = `cannot create a temporary directory: ${(error as Error).message}`;
-    throw new Failure(text, 'name a folder with --data-dir, or another place with TMPDIR');
+    throw new Failure(
+      text,
+      'specify a directory with --data-dir, or another temporary directory with TMPDIR',
+    );
   }
 }
 

@@ -27,7 +27,7 @@ export interface StartEvent {
 
 /** An operator action from the audit log. */
 export interface AuditEvent {
-  readonly type: 'act';
+  readonly type: 'audit';
   readonly time: number;
   readonly entry: AuditView;
 }
@@ -77,7 +77,7 @@ export function mergeEvents({ members, auditEntries, since }: EventSources): Tim
     .map(({ member, since: time }): StartEvent => ({ type: 'start', time, member }));
   const auditEvents = auditEntries
     .filter(({ time }) => time >= since)
-    .map((entry): AuditEvent => ({ type: 'act', time: entry.time, entry }));
+    .map((entry): AuditEvent => ({ type: 'audit', time: entry.time, entry }));
   const logEvents = mergeLogEvents(members);
   const all = [
     ...mergeBulkChanges(members),
@@ -269,7 +269,7 @@ const COMMON_PERCENT = 80;
 /** Returns the event's kind as one word, for the kind column. */
 export function getEventKind(event: TimelineEvent): string {
   if (event.type === 'log') return event.level === 'warn' ? 'warning' : 'error';
-  return event.type === 'act' ? event.entry.action : event.type;
+  return event.type === 'audit' ? event.entry.action : event.type;
 }
 
 /**
@@ -280,7 +280,7 @@ export function describeEvent(event: TimelineEvent): string {
   switch (event.type) {
     case 'start':
       return `${event.member} started`;
-    case 'act':
+    case 'audit':
       return describeAuditEvent(event);
     case 'log':
       return describeLogEvent(event);

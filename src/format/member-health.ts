@@ -12,7 +12,7 @@ import { allowsUnauthenticatedPeers } from '../model/peer-messages.js';
  * The result of contacting a member from this machine. It may say more about the local network than
  * about the member.
  */
-export type Reachability = 'yes' | 'refused' | 'no answer' | 'another cluster';
+export type Reachability = 'yes' | 'rejected' | 'no response' | 'another cluster';
 
 export interface MemberView {
   /** The member as reported by another member, or by itself. */
@@ -268,7 +268,7 @@ function findAbsenceIssue(
       `\`rollcall status --endpoints ${address}\` shows the other cluster`;
     return { message: description, hint };
   }
-  if (reachability === 'refused')
+  if (reachability === 'rejected')
     return {
       message: `${description}, although it is running`,
       hint: 'it rejected this request, so it is alive: leave it running, and check its log and the network between the members',
@@ -293,7 +293,7 @@ function getNotFollowingHint({ peerAddress, configuredAddress }: MemberSummary):
 export type PeerAuthStatus = Pick<MemberSummary, 'name' | 'role' | 'peerAuth'>;
 
 export const PEER_AUTH_HINT =
-  'give all members certificates or a join secret, one member at a time: see docs/operations/clustering.md';
+  'give all members certificates or a join secret, one member at a time: see "Authenticate members" in docs/operations/clustering.md';
 
 /**
  * Returns an issue if a member accepts unauthenticated peers although access rules are enforced for

@@ -67,7 +67,7 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
   [/^(NAME|ID) +(ADDRESS|STATE) /, always],
   [/^(r\d) +\S+:8655 +no response /, isMissing],
   [
-    /^(r\d) +\S+:8655 +(?:leader|follower|follows r\d|candidate|no leader) +\d+ .*(?:no answer|yes)$/,
+    /^(r\d) +\S+:8655 +(?:leader|follower|follows r\d|candidate|no leader) +\d+ .*(?:no response|yes)$/,
     ({ reachableMembers }, member) => reachableMembers.includes(member!),
   ],
   // Messages about an unreachable member or a missing quorum.

@@ -38,7 +38,7 @@ function fail(message) {
 
 function readOptions() {
   const options = {
-    ends: { type: 'string', default: FAILURE_KINDS.join() },
+    failures: { type: 'string', default: FAILURE_KINDS.join() },
     modes: { type: 'string', default: MODES.join() },
   };
   const { values } = parseArgs({ options });
@@ -47,7 +47,7 @@ function readOptions() {
     if (list.every((value) => allowedValues.includes(value))) return list;
     throw new Error(`--${name} must be a comma-separated subset of ${allowedValues.join()}`);
   };
-  return { ends: parseList('ends', FAILURE_KINDS), modes: parseList('modes', MODES) };
+  return { failures: parseList('failures', FAILURE_KINDS), modes: parseList('modes', MODES) };
 }
 
 /** The Redis servers of the demo, each with its sidecar process. */
@@ -196,14 +196,14 @@ function report({ unacknowledged, reads, readsFailed }, { mode, how, promotionMs
   );
 }
 
-async function runExample({ ends, modes }) {
+async function runExample({ failures, modes }) {
   const cluster = await startCluster();
   const client = connect(cluster.endpoints);
   const store = new Store(cluster.endpoints);
   try {
     await store.start();
     const discovery = await client.discover(SERVICE).ready({ min: SERVERS });
-    const rounds = modes.flatMap((mode) => ends.map((how) => ({ mode, how })));
+    const rounds = modes.flatMap((mode) => failures.map((how) => ({ mode, how })));
     for (const [number, scenario] of rounds.entries()) {
       await runRound({ store, discovery }, { ...scenario, number });
     }

@@ -1,5 +1,5 @@
 /** Commands that show the contents of a backup file and verify its checksums. */
-import { type BackupSummary, verifyBackup as surveyBackup } from '../../backup/backup-file.js';
+import { type BackupSummary, verifyBackup as verifyBackupFile } from '../../backup/backup-file.js';
 import { count, describeAgo, describeSize } from '../../format/units.js';
 import { isRollcallError } from '../../model/errors.js';
 import { Failure } from '../errors.js';
@@ -43,7 +43,7 @@ function toSummaryRow({ head, ...counts }: BackupSummary) {
 }
 
 function scanBackup(file: string): Promise<BackupSummary> {
-  return surveyBackup(file).catch((error) => {
+  return verifyBackupFile(file).catch((error) => {
     throw toBackupFailure(error);
   });
 }

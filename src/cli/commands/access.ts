@@ -391,7 +391,12 @@ function toRuleRow(rule: AccessRuleView): RuleRow {
 }
 
 function toJsonRow({ kind, name, permissions, expiresAt }: RuleRow): object {
-  return { kind, name, may: permissions, endsTime: expiresAt === 0 ? null : toIsoTime(expiresAt) };
+  return {
+    kind,
+    name,
+    grants: permissions,
+    expiryTime: expiresAt === 0 ? null : toIsoTime(expiresAt),
+  };
 }
 
 /**

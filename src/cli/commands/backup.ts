@@ -13,8 +13,8 @@ export function addBackup(program: Command): void {
   const group = program
     .child('backup', 'save, inspect, verify or restore a backup of the cluster')
     .examples([
-      ['save roll.backup', 'back up a running cluster'],
-      ['restore roll.backup --to /var/lib/rollcall2', 'create a new single-member cluster'],
+      ['save rollcall.backup', 'back up a running cluster'],
+      ['restore rollcall.backup --to /var/lib/rollcall2', 'create a new single-member cluster'],
     ]);
   const command: Command = group
     .child('save', 'save all data of the cluster to a file')
@@ -23,8 +23,8 @@ export function addBackup(program: Command): void {
       (await import('../backup/save.js')).saveBackup(file, resolveEndpoints(command)),
     )
     .examples([
-      ['roll.backup', 'includes every write acknowledged so far'],
-      ['- | zstd > roll.backup.zst', 'compress the backup'],
+      ['rollcall.backup', 'includes every write acknowledged so far'],
+      ['- | zstd > rollcall.backup.zst', 'compress the backup'],
     ]);
   group
     .child('inspect', 'show the cluster, the time and the size of a backup')
@@ -34,16 +34,16 @@ export function addBackup(program: Command): void {
       (await import('../backup/inspect.js')).inspectBackup(file, output),
     )
     .examples([
-      ['roll.backup', 'also reads and verifies the whole file'],
-      ['roll.backup -o json', 'for scripts'],
+      ['rollcall.backup', 'also reads and verifies the whole file'],
+      ['rollcall.backup -o json', 'for scripts'],
     ]);
   group
     .child('verify', 'verify all checksums of a backup; exit code 1 if it is corrupt')
     .argument('<file>', FILE_HELP)
     .action(async (file: string) => (await import('../backup/inspect.js')).verifyBackup(file))
     .examples([
-      ['roll.backup', 'check a backup before you need it'],
-      ['zstd -dc roll.backup.zst | rollcall backup verify -', 'verify a compressed backup'],
+      ['rollcall.backup', 'check a backup before you need it'],
+      ['zstd -dc rollcall.backup.zst | rollcall backup verify -', 'verify a compressed backup'],
     ]);
   group
     .child('restore', 'create a single-member cluster from a backup')
@@ -59,9 +59,9 @@ export function addBackup(program: Command): void {
       (await import('../member/recover.js')).runRestore(file, { ...flags, ...auditInfo({}) }),
     )
     .examples([
-      ['roll.backup --to /var/lib/rollcall2', 'restore as a separate cluster'],
+      ['rollcall.backup --to /var/lib/rollcall2', 'restore as a separate cluster'],
       [
-        'roll.backup --to /var/lib/rollcall2 --replace rollcall',
+        'rollcall.backup --to /var/lib/rollcall2 --replace rollcall',
         'replace the cluster named rollcall',
       ],
     ]);

@@ -36,7 +36,7 @@ export function addCall(program: Command): void {
     .child('call', 'send one HTTP request to an instance of a service and print the response')
     .argument('<service>', 'name of the service', parseName)
     .argument('[path]', 'path and query', '/')
-    .option('-X, --request <method>', 'GET, or POST with --data')
+    .option('-X, --request <method>', 'HTTP method; default: GET, or POST with --data')
     .option('-d, --data <text>', 'body to send')
     .option('-H, --header <name: value>', 'header to send, repeatable', parseHeader)
     .option('-i, --include', 'print instance and status on stderr')

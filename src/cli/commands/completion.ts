@@ -26,7 +26,10 @@ const LOOKUP_TIMEOUT_MS = 300;
 
 export function addCompletion(program: Command): void {
   program
-    .child('completion', 'print a shell completion script for commands, options and cluster names')
+    .child(
+      'completion',
+      'print a shell completion script for commands, options and names in the cluster',
+    )
     .addArgument(new Argument('<shell>', 'the shell to complete for').choices(SHELLS))
     .action((shell: Shell) => {
       process.stdout.write(completionScript(shell));
@@ -121,7 +124,7 @@ const ZSH = `#compdef rollcall
 # rollcall: completion for zsh. Use: source <(rollcall completion zsh)
 _rollcall() {
   local line value
-  local -a values shown folders
+  local -a values shown directories
   while IFS= read -r line; do
     value="\${line%%$'\\t'*}"
     if [[ "$value" == ${FILES_MARKER} ]]; then
@@ -129,14 +132,14 @@ _rollcall() {
       return
     fi
     if [[ "$value" == */ ]]; then
-      folders+=("$value")
+      directories+=("$value")
     elif [[ -n "$value" ]]; then
       values+=("$value")
       shown+=("\${line/$'\\t'/  -- }")
     fi
   done < <("\${words[1]}" __complete -- "\${(@)words[2,CURRENT-1]}" "$PREFIX" 2>/dev/null)
   (( \${#values} )) && compadd -l -d shown -a values
-  (( \${#folders} )) && compadd -S '' -a folders
+  (( \${#directories} )) && compadd -S '' -a folders
 }
 if [[ "\${funcstack[1]}" == _rollcall ]]; then
   _rollcall "$@"

@@ -41,7 +41,7 @@ export function addDeregister(program: Command): void {
     .argument('<service/id>', 'the instance; with --suspects, the service', parseTarget)
     .option(
       '--suspects',
-      'all instances that timed out (served or not) or did not re-register after a restore',
+      'deregister all instances that timed out (served or not) or did not re-register after a restore',
     )
     .option(
       '--reason <text>',

@@ -97,7 +97,7 @@ export function addDev(program: Command): void {
   command
     .examples([
       ['', 'three members; `connect()` finds them from this directory'],
-      ['--members 1 --data-dir ./roll', 'one member with persistent data'],
+      ['--members 1 --data-dir ./data', 'one member with persistent data'],
       ['--zookeeper', 'fail if the ZooKeeper listener cannot be opened'],
       ['--demo', 'k kills the leader, s stops a server, q quits'],
       ['--demo --for 10s </dev/null', 'one line per event, for ten seconds'],
@@ -134,7 +134,7 @@ function checkExistingMembers(dir: string, members: number): void {
   if (existingCount <= members) return;
   throw new UsageError(
     `${dir} contains the data of a cluster of ${existingCount} members`,
-    `--members ${existingCount % 2 === 1 ? existingCount : existingCount + 1}, or another folder with --data-dir`,
+    `--members ${existingCount % 2 === 1 ? existingCount : existingCount + 1}, or another directory with --data-dir`,
   );
 }
 

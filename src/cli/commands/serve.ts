@@ -38,7 +38,10 @@ export function addServe(program: Command): void {
 export function addMemberFlags(command: Command): Command {
   command
     .option('--config <file>', 'YAML file with settings named like these flags (ROLLCALL_CONFIG)')
-    .option('--name <name>', 'member name, as in --initial-members (ROLLCALL_NAME, and so on)')
+    .option(
+      '--name <name>',
+      'member name, as in --initial-members (ROLLCALL_NAME; every setting has such a variable)',
+    )
     .option('--cluster <name>', 'cluster name, the same on every member (default: rollcall)')
     .option('--data-dir <dir>', 'data directory of this member; it must survive restarts')
     .option(

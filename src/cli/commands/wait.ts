@@ -25,7 +25,7 @@ interface WaitFlags {
 
 export function addWait(program: Command): void {
   const command: Command = program
-    .child('wait', 'wait until enough instances of a service are UP, or are deregistered')
+    .child('wait', 'wait until enough instances of a service are UP, or until they are gone')
     .argument('<service>', 'name of the service', parseName)
     .option('--min <n>', 'number of UP instances to wait for; default: 1', parsePositiveInteger)
     .option('--id <id>', 'wait for this instance', parseName)

@@ -72,7 +72,7 @@ export function addWatch(program: Command): void {
         .conflicts('each'),
     )
     .duration('--exec-timeout <duration>', 'timeout of the --exec command', HOOK_MS_DEFAULT)
-    .option('--each', 'run once per change instead of coalescing changes')
+    .option('--each', 'with --exec: run once per change instead of coalescing changes')
     .option('--webhook <url>', 'post every change to this URL', parseWebUrl)
     .output()
     .action((service: string, commandLine: string[], flags: WatchFlags) =>
@@ -84,7 +84,7 @@ export function addWatch(program: Command): void {
       ['web -o json | jq \'select(.type == "leave") | .reason\'', 'print only the leave reasons'],
       ['web --exec -- ./reload.sh', 'render a configuration on every change'],
       ["rollcall watch web --exec 'echo $ROLLCALL_URLS' --debounce 200ms", 'through the shell'],
-      ['web --webhook http://127.0.0.1:9000/roll', 'notify another program'],
+      ['web --webhook http://127.0.0.1:9000/events', 'notify another program'],
     ])
     .addHelpText('after', LEAVE_REASONS_HELP)
     .addHelpText('after', HOOKS_HELP);

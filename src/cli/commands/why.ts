@@ -117,7 +117,7 @@ function toWhyJson(details: InstanceDetails, now: number): object {
   return {
     service,
     id,
-    onRoll: current !== undefined,
+    registered: current !== undefined,
     instance: current === undefined ? null : toInstanceJson(current.instance),
     joinedTime: current === undefined ? null : toIsoTime(current.joinedTime),
     session: current?.session ?? null,
@@ -127,7 +127,7 @@ function toWhyJson(details: InstanceDetails, now: number): object {
     hint: chooseHint(details, now) ?? null,
     flapping: detectFlapping(departures, now) ?? null,
     departures: departures.map(withIsoTime),
-    crowd: bulkChange === undefined ? null : toEventJson(bulkChange),
+    bulkChange: bulkChange === undefined ? null : toEventJson(bulkChange),
     record: {
       departures: record.departures,
       oldestTime: record.oldestTime === undefined ? null : toIsoTime(record.oldestTime),

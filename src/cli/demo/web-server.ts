@@ -18,7 +18,7 @@ const DRAIN_MS = 300;
  */
 const JOIN_MS_MAX = 2_000;
 
-type ShutdownReason = 'asked' | 'orphaned';
+type ShutdownReason = 'sigterm' | 'orphaned';
 
 const [endpoints, id, version = '7'] = process.argv.slice(2) as [string, string, string?];
 let requests = 0;
@@ -38,7 +38,7 @@ const pendingRegistration = client.register('web', target, {
   drainOnSigterm: false,
 });
 let isShuttingDown = false;
-process.once('SIGTERM', () => shutDown('asked'));
+process.once('SIGTERM', () => shutDown('sigterm'));
 process.once('disconnect', () => shutDown('orphaned'));
 await pendingRegistration;
 reportStep('joined');
@@ -52,7 +52,7 @@ function shutDown(reason: ShutdownReason): void {
 async function deregisterAndClose(reason: ShutdownReason): Promise<void> {
   const registration = await Promise.race([pendingRegistration, sleep(JOIN_MS_MAX)]);
   if (registration === undefined) return;
-  if (reason === 'asked') await drain(registration);
+  if (reason === 'sigterm') await drain(registration);
   server.close();
   server.closeIdleConnections();
   reportStep('leaving');

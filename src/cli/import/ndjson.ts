@@ -213,12 +213,12 @@ const REPORTED_NODES_MAX = 20;
  * The result of importing one node. `there`: an identical node already exists. `differing`: a
  * different node exists and was left unchanged.
  */
-export type ImportOutcome = 'created' | 'there' | 'differing' | 'replaced';
+export type ImportOutcome = 'created' | 'unchanged' | 'differing' | 'replaced';
 
 export class ImportStats {
   readonly outcomeCounts: Record<ImportOutcome, number> = {
     created: 0,
-    there: 0,
+    unchanged: 0,
     differing: 0,
     replaced: 0,
   };
@@ -243,7 +243,7 @@ export class ImportStats {
   }
 
   describe(): string {
-    const { created, there: unchanged, differing, replaced } = this.outcomeCounts;
+    const { created, unchanged, differing, replaced } = this.outcomeCounts;
     const parts = [
       `${count(created, 'node')} created`,
       ...(replaced > 0 ? [`${replaced} replaced`] : []),

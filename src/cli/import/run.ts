@@ -7,7 +7,7 @@ import { createReadStream } from 'node:fs';
 import { mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as pass } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { AclResult, Client, Transaction } from '../../client/index.js';
 import { type ErrorCode, isRollcallError, type RollcallError } from '../../model/errors.js';
 import { type AclEntry, ADMIN, CREATE, type TreeNode, WRITE } from '../../model/node.js';
@@ -316,7 +316,7 @@ export class TreeWriter {
 }
 
 async function shouldRetry({ code, outcome }: RollcallError): Promise<boolean> {
-  if (code === 'NEWER_VERSION') await pass(CLUSTER_VERSION_WAIT_MS);
+  if (code === 'NEWER_VERSION') await sleep(CLUSTER_VERSION_WAIT_MS);
   return code === 'NEWER_VERSION' || code === 'NODE_EXISTS' || outcome === 'unknown';
 }
 
@@ -394,7 +394,7 @@ function planNodeImport(
   copy.createCount = (existing.list ?? existing.node)?.stat.createCount ?? Number.POSITIVE_INFINITY;
   copy.task = hasSameData || !overwrite ? undefined : 'set';
   copy.needsAclUpdate = hasTemporaryAcl || (!hasSameAcl && overwrite);
-  if (hasSameAcl && hasSameData) copy.outcome ??= 'there';
+  if (hasSameAcl && hasSameData) copy.outcome ??= 'unchanged';
   else copy.outcome = overwrite ? 'replaced' : 'differing';
 }
 

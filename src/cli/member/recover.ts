@@ -31,7 +31,7 @@ export interface RecoverFlags extends PeerAuthFlags {
 interface DataDirRow {
   readonly folder: string;
   readonly holding?: DataDirSummary;
-  readonly remark: string;
+  readonly comment: string;
 }
 
 export async function runRecover(dataDirs: readonly string[], flags: RecoverFlags): Promise<void> {
@@ -76,22 +76,22 @@ function getColumns(now: number): readonly Column<DataDirRow>[] {
       title: 'TIME',
       value: ({ holding }) => (holding?.time ? describeTime(holding.time, now) : ''),
     },
-    { title: '', value: ({ remark }) => remark, isText: true },
+    { title: '', value: ({ comment }) => comment, isText: true },
   ];
 }
 
 function toRows({ holdings, unreadable, taken }: Recovery): DataDirRow[] {
   const inspectedRows = holdings.map((holding): DataDirRow => {
     const readError = unreadable.find(({ folder }) => folder === holding.folder)?.problem;
-    const remark = readError ?? holding.damage ?? (holding === taken ? 'most up to date' : '');
-    return { folder: holding.folder, holding, remark };
+    const comment = readError ?? holding.damage ?? (holding === taken ? 'most up to date' : '');
+    return { folder: holding.folder, holding, comment };
   });
   const otherUnreadable = unreadable.filter(({ folder }) =>
     inspectedRows.every((row) => row.folder !== folder),
   );
   return [
     ...inspectedRows,
-    ...otherUnreadable.map(({ folder, problem: readError }) => ({ folder, remark: readError })),
+    ...otherUnreadable.map(({ folder, problem: readError }) => ({ folder, comment: readError })),
   ];
 }
 
@@ -123,7 +123,7 @@ export function describeRecovery(
     ...lines,
     `done: generation ${history.generation} of the cluster is in ${targetDir}, with ${name} as its only member`,
     ...describePreviousData(before),
-    `start ${name} as before, with --data-dir ${targetDir}; then the others, each on an empty folder, with ` +
+    `start ${name} as before, with --data-dir ${targetDir}; then the others, each on an empty directory, with ` +
       `--join ${address ?? 'its peer address'}`,
   ];
 }
@@ -210,7 +210,7 @@ function describeRestored(
       ? `it replaces ${cluster}: members of the old cluster stop permanently when they learn about it`
       : 'it is a separate cluster: members of the original cluster are not affected',
     'instances from the backup stay registered for one minute after startup, and reclaim their registrations when they reconnect',
-    `start ${self.name} as before, with --data-dir ${targetDir}; then the others, each on an empty folder, with ` +
+    `start ${self.name} as before, with --data-dir ${targetDir}; then the others, each on an empty directory, with ` +
       `--join ${self.peerAddress}`,
   ];
 }

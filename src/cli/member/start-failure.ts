@@ -117,7 +117,7 @@ function toListenFailure(text: string, options: StartupOptions): Exit {
   );
 }
 
-const DATA_DIR_HINT = 'name a folder with --data-dir that this user may write to';
+const DATA_DIR_HINT = 'set --data-dir to a directory that this user can write to';
 
 /** Creates the data directory if it does not exist, and resolves with its absolute path. */
 export async function openDataDir(path: string): Promise<string> {

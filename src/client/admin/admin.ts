@@ -51,7 +51,7 @@ const createNamespaceMethods: AdminMethodsFactory<
     return (await rpc.read(services.Cluster.Namespaces, {}, options)).namespaces;
   },
   async createNamespace(name, options = {}) {
-    checkOptions('admin act', options);
+    checkOptions('admin write', options);
     const { CreateNamespace } = services.Cluster;
     return (await rpc.write(CreateNamespace, { name }, options, 'once')).revision;
   },
@@ -88,7 +88,7 @@ const createSessionMethods: AdminMethodsFactory<'sessions' | 'session' | 'revoke
     }
   },
   async revokeSession(id, options = {}) {
-    checkOptions('admin act', options);
+    checkOptions('admin write', options);
     return rpc.write(services.Sessions.Revoke, { session: id }, options, 'once');
   },
 });
@@ -132,7 +132,7 @@ const createSuspectMethods: AdminMethodsFactory<'suspects' | 'dropSuspects'> = (
     }
   },
   async dropSuspects(service, options = {}) {
-    checkOptions('admin act', options);
+    checkOptions('admin write', options);
     return rpc.write(services.Catalog.DropSuspects, { service }, options);
   },
 });
@@ -151,7 +151,7 @@ const createOverrideMethods: AdminMethodsFactory<OverrideMethodName> = (rpc) => 
     drain: createOverrideMethod('drain'),
     block: createOverrideMethod('deregister'),
     async undrain(service, id, options = {}) {
-      checkOptions('admin act', options);
+      checkOptions('admin write', options);
       const request = { service, id };
       return (await rpc.write(services.Catalog.DeleteOverride, request, options)).revision;
     },
@@ -231,7 +231,7 @@ const createQuotaMethods: AdminMethodsFactory<'quotas' | 'setQuota'> = (rpc) => 
   async setQuota(path, limits, options = {}) {
     checkObject('limits', limits);
     checkOptions('limits of setQuota', limits);
-    checkOptions('admin act', options);
+    checkOptions('admin write', options);
     const { maxNodes, maxBytes } = limits;
     const request = { path, maxNodes, maxBytes };
     return (await rpc.write(services.Tree.SetQuota, request, options)).revision;
@@ -436,7 +436,7 @@ export function createAccessApi(rpc: AdminRpc, namespace: string): api.AccessAdm
     rule: Outgoing<wire.AccessRule>,
     options: api.AccessModeOptions = {},
   ): Promise<number> => {
-    checkOptions(rule.kind === 'mode' ? 'setMode' : 'rule act', options);
+    checkOptions(rule.kind === 'mode' ? 'setMode' : 'access write', options);
     const { allowDeregistrations, allowUnauthenticatedPeers } = options;
     const request = { rule, allowDeregistrations, allowUnauthenticatedPeers };
     return (await rpc.write(services.Access.SetRule, request, options)).revision;
@@ -474,7 +474,7 @@ export function createAccessApi(rpc: AdminRpc, namespace: string): api.AccessAdm
       return formatToken(tokenNamespace === '' ? name : `${tokenNamespace}/${name}`, secret);
     },
     async remove(kind, name, options = {}) {
-      checkOptions('rule act', options);
+      checkOptions('access write', options);
       const request = { kind, name, allowDeregistrations: options.allowDeregistrations };
       return (await rpc.write(services.Access.RemoveRule, request, options, 'once')).revision;
     },

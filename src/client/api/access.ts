@@ -1,5 +1,5 @@
 /** Public types for managing role-based access control (RBAC). */
-import type { AccessRule, ServiceLoss as Loss } from '../../gen/index.js';
+import type { AccessRule, ServiceLoss as WireServiceLoss } from '../../gen/index.js';
 import type { AccessMode, RuleKind, Verb } from '../../model/access.js';
 import type { AuditInfo, CallOptions, RevisionNumber } from './tree.js';
 
@@ -38,7 +38,7 @@ export interface RuleChange {
 }
 
 /** The number of instances of a service that a rule change would deregister. */
-export type ServiceLoss = Loss;
+export type ServiceLoss = WireServiceLoss;
 
 /**
  * Options for changing access rules. A disruptive change fails with CONFIRMATION_REQUIRED unless

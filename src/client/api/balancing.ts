@@ -131,11 +131,11 @@ export interface BalancingOptions {
    */
   readonly overprovisioning?: number | undefined;
   /**
-   * Priority failover, which sends all traffic to one tier at a time. With `'place'`, only the
+   * Priority failover, which sends all traffic to one tier at a time. With `'oldest'`, only the
    * earliest registered usable instance gets traffic. With a list of roles, the instances whose
    * `role` tag matches the first entry get traffic, then those matching the second, and so on.
    */
-  readonly failover?: 'place' | readonly string[] | false | undefined;
+  readonly failover?: 'oldest' | readonly string[] | false | undefined;
   /**
    * Slow start window in milliseconds, during which a new instance ramps up from 10% to 100% of its
    * weight. Default: 0 (disabled).
@@ -207,7 +207,14 @@ export interface HealthEvent {
   readonly service: string;
   /** ID of the affected instance, or undefined if the event concerns the whole service. */
   readonly id: string | undefined;
-  readonly type: 'ejected' | 'readmitted' | 'opened' | 'half-opened' | 'closed' | 'panic' | 'calm';
+  readonly type:
+    | 'ejected'
+    | 'readmitted'
+    | 'opened'
+    | 'half-opened'
+    | 'closed'
+    | 'panic'
+    | 'panic-ended';
   /** Human-readable cause, such as the number of consecutive errors or the failure rate. */
   readonly reason: string;
 }

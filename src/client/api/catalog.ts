@@ -1,6 +1,6 @@
 /** Public types for service registration, instance lists and service discovery. */
 
-import type { ServiceSummary as Summary } from '../../gen/index.js';
+import type { ServiceSummary as WireServiceSummary } from '../../gen/index.js';
 import type { CallResult } from '../../model/error-classification.js';
 import type { RollcallError } from '../../model/errors.js';
 import type {
@@ -137,7 +137,7 @@ export interface Registration extends AsyncDisposable {
 }
 
 /** A service with its instance counts and health. */
-export type ServiceSummary = Omit<Summary, keyof ServiceHealth> & ServiceHealth;
+export type ServiceSummary = Omit<WireServiceSummary, keyof ServiceHealth> & ServiceHealth;
 
 /** Options for `Client.instances`. */
 export interface InstancesOptions extends CallOptions {
@@ -269,7 +269,7 @@ export interface CallEvent {
   readonly service: string;
   /** ID of the called instance, or undefined if no instance was usable. */
   readonly id: string | undefined;
-  readonly result: CallResult | 'refused';
+  readonly result: CallResult | 'rejected';
   /** The error code if no instance was usable. */
   readonly code: 'NO_INSTANCE' | 'OVERLOADED' | undefined;
   /** The reported latency, or else the time since `acquire`. 0 if no instance was usable. */

@@ -1,7 +1,10 @@
 /** Public types for node operations and watches, shared by the client and its sessions. */
 
 import type { NodeChange } from '../../catalog/service-view.js';
-import type { Replacement as End, NodeVersion as Past } from '../../gen/index.js';
+import type {
+  NodeVersion as WireNodeVersion,
+  Replacement as WireReplacement,
+} from '../../gen/index.js';
 import type { RollcallError } from '../../model/errors.js';
 import type { AclEntry, NodeKind, NodeStat, TreeNode } from '../../model/node.js';
 
@@ -138,10 +141,10 @@ export interface AclResult extends SetResult {
 }
 
 /** One entry in a node's value history: its current value, or one that was replaced or deleted. */
-export type NodeVersion = Past;
+export type NodeVersion = WireNodeVersion;
 
 /** Describes the change that replaced or deleted a value. */
-export type Replacement = End;
+export type Replacement = WireReplacement;
 
 /** Options for `Tree.transact`. */
 export interface TransactOptions extends CallOptions, AuditInfo {

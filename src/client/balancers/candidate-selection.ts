@@ -5,7 +5,7 @@
  * pure, single pass over the list.
  */
 import { type Instance, isHealthy } from '../../model/instance.js';
-import type { WeightedEndpoint as Choice } from './balancer.js';
+import type { WeightedEndpoint } from './balancer.js';
 import type { BalancingConfig } from './config.js';
 import type { Load } from './loads.js';
 
@@ -16,22 +16,22 @@ export type SelectionConfig = Pick<
 
 export interface Selection {
   /** The selected endpoints, with weights scaled to give each zone its share of traffic. */
-  readonly endpoints: readonly Choice[];
+  readonly endpoints: readonly WeightedEndpoint[];
   /**
    * Usable fallback endpoints, such as those in remote zones, for retries that exclude all selected
    * endpoints.
    */
-  readonly fallbacks: readonly Choice[];
+  readonly fallbacks: readonly WeightedEndpoint[];
   /**
    * Endpoints for retries: the healthy selected endpoints, plus the healthy fallbacks if some
    * selected ones are unhealthy.
    */
-  readonly healthy: readonly Choice[];
+  readonly healthy: readonly WeightedEndpoint[];
   /**
    * Endpoints that receive traffic in normal operation. While half-open endpoints are probed, this
    * includes both them and the endpoints that take the remaining calls.
    */
-  readonly inUse: readonly Choice[];
+  readonly inUse: readonly WeightedEndpoint[];
   /** True in panic mode: so few endpoints are healthy that unhealthy ones are used too. */
   readonly isPanic: boolean;
   /** The instance ID or role of the active failover group, or empty if there is none. */
@@ -69,7 +69,10 @@ export function selectCandidates(
  * Puts half-open endpoints ahead of the selection. Each receives calls only while its circuit
  * breaker allows probes.
  */
-function withProbeTargets(probeTargets: readonly Choice[], selection: Selection): Selection {
+function withProbeTargets(
+  probeTargets: readonly WeightedEndpoint[],
+  selection: Selection,
+): Selection {
   if (probeTargets.length === 0) return selection;
   const { endpoints, fallbacks } = selection;
   const fallbackEndpoints = isSubset(endpoints) ? endpoints : [...endpoints, ...fallbacks];
@@ -118,7 +121,9 @@ function selectHealthy(
     : [...endpoints, ...fallbacks].filter(isLocallyHealthy);
 }
 
-function isSubset(endpoints: readonly (Choice & Pick<Candidate, 'isStandby'>)[]): boolean {
+function isSubset(
+  endpoints: readonly (WeightedEndpoint & Pick<Candidate, 'isStandby'>)[],
+): boolean {
   return endpoints[0]?.isStandby !== undefined;
 }
 
@@ -296,7 +301,7 @@ function selectFailoverGroup(
   failover: BalancingConfig['failover'],
 ): FailoverGroup {
   if (failover === undefined) return { members: candidates, tier: '', probeTargets: [] };
-  if (failover !== 'place') return selectRoleGroup(candidates, failover);
+  if (failover !== 'oldest') return selectRoleGroup(candidates, failover);
   const firstHealthyIndex = candidates.findIndex(isLocallyHealthy);
   const first = candidates[firstHealthyIndex];
   if (first === undefined) return { members: candidates, tier: '', probeTargets: [] };

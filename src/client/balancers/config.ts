@@ -26,7 +26,7 @@ export interface BalancingConfig {
   /** The preferred zone, or empty to disable zone-aware routing. */
   readonly zone: string;
   readonly overprovisioning: number;
-  readonly failover: 'place' | readonly string[] | undefined;
+  readonly failover: 'oldest' | readonly string[] | undefined;
   readonly slowStartMs: number;
   readonly panicPercent: number;
   /** Number of instances in the client's subset, or 0 to use all instances. */

@@ -37,9 +37,9 @@ export function selectSubset(
   seed: number,
 ): readonly Candidate[] {
   const { subset, panicPercent, failover } = config;
-  // With `'place'` failover, all clients use the same single instance, so subsetting does not
+  // With `'oldest'` failover, all clients use the same single instance, so subsetting does not
   // apply.
-  if (subset === 0 || candidates.length <= subset || failover === 'place') return candidates;
+  if (subset === 0 || candidates.length <= subset || failover === 'oldest') return candidates;
   const searchPercent = panicPercent || SEARCH_PERCENT_DEFAULT;
   const trackedMax = Math.max(TRACKED_MIN, Math.ceil((subset * 100) / searchPercent));
   const entries: SubsetEntry[] = [];

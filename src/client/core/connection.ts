@@ -342,12 +342,12 @@ export class Connection {
       return;
     }
     const detail = response.error;
-    const errorAction = detail === undefined ? 'again' : classifyErrorResponse(detail, true);
+    const errorAction = detail === undefined ? 'resend' : classifyErrorResponse(detail, true);
     const waitMs = Math.max(
       detail?.retryAfterMs ?? 0,
       this.#getBackoffMs(this.sessionManager.onHandshakeRejected()),
     );
-    if (errorAction === 'over' || errorAction === 'final') {
+    if (errorAction === 'session-ended' || errorAction === 'final') {
       const error = fromErrorDetail(detail!, this.#stream.endpoint);
       if (this.sessionManager.id === undefined) this.#outbox.rejectWrites(error);
       this.#loseSession(error, waitMs);
@@ -363,10 +363,11 @@ export class Connection {
     // If the member is at fault, all in-flight operations are resent to another member, as if it
     // had died.
     const isMemberFault = isMemberAtFault(detail.code);
-    if ((errorAction === 'over' || isSeqOutOfSync) && operation.isWrite) this.#loseSession(error);
+    if ((errorAction === 'session-ended' || isSeqOutOfSync) && operation.isWrite)
+      this.#loseSession(error);
     else if (errorAction === 'moved' && operation.isWrite) this.#onSessionEnded('moved');
     else if (
-      errorAction === 'again' &&
+      errorAction === 'resend' &&
       (isMemberFault || this.#outbox.canResendInOrder(operation))
     ) {
       const backoffMs = this.#getBackoffMs(operation.rejectionCount);

@@ -446,11 +446,11 @@ export function foreignClusterError(endpoint: string): RollcallError {
 }
 
 /**
- * How the connection handles an error response. `over`: the session has ended. `moved`: another
- * connection attached to the session. `again`: resend with the same sequence number. `final`:
+ * How the connection handles an error response. `session-ended`: the session has ended. `moved`: another
+ * connection attached to the session. `resend`: resend with the same sequence number. `final`:
  * return the error to the caller.
  */
-type ErrorAction = 'over' | 'moved' | 'again' | 'final';
+type ErrorAction = 'session-ended' | 'moved' | 'resend' | 'final';
 
 /**
  * Error codes that indicate a problem with the member rather than the request, so another member
@@ -464,14 +464,14 @@ const EXTRA_RETRYABLE_CODES: readonly string[] = ['CLOSED', 'SEQ_GAP', 'WINDOW_F
 
 /** Classifies an error response to decide how the connection handles it. */
 export function classifyErrorResponse(detail: wire.ErrorDetail, isWrite: boolean): ErrorAction {
-  if (SESSION_ENDED_CODES.has(detail.code)) return 'over';
+  if (SESSION_ENDED_CODES.has(detail.code)) return 'session-ended';
   if (ATTACHMENT_LOST_CODES.has(detail.code)) return 'moved';
   const isTransient = detail.retryable || isRetryable(detail.code as ErrorCode);
-  if (isTransient || EXTRA_RETRYABLE_CODES.includes(detail.code)) return 'again';
+  if (isTransient || EXTRA_RETRYABLE_CODES.includes(detail.code)) return 'resend';
   const isUnknown = detail.outcome === wire.FailureOutcome.FAILURE_OUTCOME_UNKNOWN;
   // The outcome of RESULT_DROPPED can never be determined. Any other unknown outcome is resolved by
   // resending the same sequence number.
-  return isWrite && isUnknown && detail.code === 'ABORTED' ? 'again' : 'final';
+  return isWrite && isUnknown && detail.code === 'ABORTED' ? 'resend' : 'final';
 }
 
 export function isMemberAtFault(code: string): boolean {

@@ -309,8 +309,8 @@ const OPTIONS_BY_CALL = {
   ids: { bits: true } satisfies OptionSchemaFor<api.IdsOptions>,
   semaphore: { limit: true } satisfies OptionSchemaFor<api.SemaphoreOptions>,
   'admin read': CALL_OPTIONS,
-  'admin act': { ...CALL_OPTIONS, ...AUDIT_OPTIONS },
-  'rule act': RULE_OPTIONS,
+  'admin write': { ...CALL_OPTIONS, ...AUDIT_OPTIONS },
+  'access write': RULE_OPTIONS,
   setMode: {
     ...RULE_OPTIONS,
     allowUnauthenticatedPeers: true,

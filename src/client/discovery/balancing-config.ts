@@ -48,7 +48,7 @@ export function checkBalancingOptions({ balancer, balancing }: DiscoverOptions):
   checkObject('balancing', balancing);
   const { zone, failover, boundedLoad } = balancing;
   check('balancing.zone', zone === undefined || typeof zone === 'string', 'a string');
-  check('balancing.failover', isValidFailover(failover), '"place", an array of roles, or false');
+  check('balancing.failover', isValidFailover(failover), '"oldest", an array of roles, or false');
   if (boundedLoad !== false) checkNumber('balancing.boundedLoad', boundedLoad, BOUNDED_LOAD_RANGE);
   checkNumbers('balancing', TOP_LEVEL_RANGES, balancing as RawOptions);
   checkSubset(balancer, balancing.subset);
@@ -114,7 +114,7 @@ function isInRange(value: unknown, [, min, max]: SettingRange): value is number 
 }
 
 function isValidFailover(failover: BalancingOptions['failover']): boolean {
-  if (failover === undefined || failover === false || failover === 'place') return true;
+  if (failover === undefined || failover === false || failover === 'oldest') return true;
   const isList = Array.isArray(failover) && failover.length > 0 && failover.length <= ROLES_MAX;
   return isList && failover.every((role) => typeof role === 'string');
 }
@@ -171,7 +171,8 @@ function resolveFailover(
   if (failover !== undefined) return failover === false ? undefined : failover;
   const text = fields.failover ?? '';
   if (text === '' || text === OFF) return undefined;
-  if (text === 'place') return text;
+  // Service settings store this mode as `place`.
+  if (text === 'place') return 'oldest';
   return text
     .split(',')
     .map((role) => role.trim())

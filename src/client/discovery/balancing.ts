@@ -337,7 +337,11 @@ export class LoadBalancer {
       const reason = this.#isPanic
         ? 'too few healthy instances; routing to all instances'
         : 'enough instances are healthy again';
-      this.#emitHealthEvent({ id: undefined, type: this.#isPanic ? 'panic' : 'calm', reason });
+      this.#emitHealthEvent({
+        id: undefined,
+        type: this.#isPanic ? 'panic' : 'panic-ended',
+        reason,
+      });
     }
     return pickerSet;
   }
@@ -538,7 +542,7 @@ class CallListeners {
 
   onCallRejected(code: 'NO_INSTANCE' | 'OVERLOADED', attempt = 1): void {
     if (this.#listeners.length === 0) return;
-    const rejectionFields = { id: undefined, result: 'refused', latencyMs: 0 } as const;
+    const rejectionFields = { id: undefined, result: 'rejected', latencyMs: 0 } as const;
     this.#emit({ service: this.#service, ...rejectionFields, code, attempt });
   }
 

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { getClusterId, isSameCluster } from '../../catalog/epoch-compare.js';
 import { toFilterKey } from '../../catalog/filter.js';
 import { decodeInstance, encodeInstance, instancePath } from '../../codec/instance.js';
@@ -246,7 +246,7 @@ export class CacheFileStore {
     const decoding = decodeCacheFile(cacheKey, bytes);
     for (let step = decoding.next(); ; step = decoding.next()) {
       if (step.done) return step.value;
-      await nextTurn();
+      await yieldToEventLoop();
     }
   }
 

@@ -124,7 +124,7 @@ export class ServiceCache {
   }
 
   get settings(): api.ServiceSettingsView | undefined {
-    return this.#cacheState.source.type === 'nothing' ? undefined : this.#settings;
+    return this.#cacheState.source.type === 'none' ? undefined : this.#settings;
   }
 
   get state(): api.DiscoveryState {
@@ -208,8 +208,11 @@ export class ServiceCache {
     if (isRestoreActive) return this.#publish();
     if (this.#cacheState.source.type === 'saved') this.#dropDiskListIfCaughtUp();
     else
-      this.#dispatch({ type: 'told', emptiedAt: isEmptied ? this.#emptiedAtRevision : undefined });
-    if (isDifferentCluster && this.#cacheState.source.type === 'doubted')
+      this.#dispatch({
+        type: 'watched',
+        emptiedAt: isEmptied ? this.#emptiedAtRevision : undefined,
+      });
+    if (isDifferentCluster && this.#cacheState.source.type === 'unconfirmed')
       this.#emptyCheck.start(REREGISTER_GRACE_MS);
     this.#publish();
   }
@@ -274,7 +277,7 @@ export class ServiceCache {
 
   /** Switches the source of the published list to the watch. */
   #switchToWatch(): void {
-    this.#dispatch({ type: 'told', emptiedAt: this.#emptiedAtRevision });
+    this.#dispatch({ type: 'watched', emptiedAt: this.#emptiedAtRevision });
   }
 
   #onChanges(changes: readonly api.TreeChange[], revision: api.RevisionNumber): void {
@@ -315,7 +318,7 @@ export class ServiceCache {
     const { revision: viewRevision } = this.#view;
     if (!isCompatibleEpoch(clusterEpoch, this.#view.clusterEpoch)) return false;
     const { source } = this.#cacheState;
-    const isOlder = source.type === 'doubted' && revision < source.emptiedAt;
+    const isOlder = source.type === 'unconfirmed' && revision < source.emptiedAt;
     if (isOlder || (instances.length > 0 && revision < viewRevision)) return false;
     if (revision >= viewRevision) this.#view.replaceWith(list);
     this.#dispatch({ type: 'read', isEmpty: this.#view.instances.length === 0 });
@@ -325,7 +328,7 @@ export class ServiceCache {
 
   #publish(): void {
     if (!this.#isFromCluster || this.#cacheState.isClosed) return;
-    if (!this.#isEmpty) this.#dispatch({ type: 'somebody' });
+    if (!this.#isEmpty) this.#dispatch({ type: 'non-empty' });
     if (this.#isCurrent) this.#currentAtMs = this.#deps.time.nowMs();
     const { instances, state: publishedState, error } = this.snapshots.value;
     const snapshot = this.#buildSnapshot();
@@ -341,7 +344,7 @@ export class ServiceCache {
 
   get #isFromCluster(): boolean {
     const { type } = this.#cacheState.source;
-    return type !== 'nothing' && type !== 'saved';
+    return type !== 'none' && type !== 'saved';
   }
 
   get #isEmpty(): boolean {
@@ -356,7 +359,7 @@ export class ServiceCache {
       const { revision, clusterEpoch, instances } = this.#view;
       return { revision, clusterEpoch, instances: source.preRestoreList.mergeWith(instances) };
     }
-    return source.type === 'doubted' ? this.snapshots.value : this.#view;
+    return source.type === 'unconfirmed' ? this.snapshots.value : this.#view;
   }
 
   #buildSnapshot(): api.InstanceSet {
@@ -401,7 +404,7 @@ export class ServiceCache {
 /** The source of the published instance list. */
 export type CacheSource =
   /** No data has been loaded yet, from either a member or the disk cache. */
-  | { readonly type: 'nothing' }
+  | { readonly type: 'none' }
   /**
    * The disk cache. It is used until a member has caught up with it or confirms a leader, because a
    * member that has just started may be behind.
@@ -413,7 +416,7 @@ export type CacheSource =
    * The watch has reported an empty list since this revision. The previous list stays published
    * until a quorum read confirms that.
    */
-  | { readonly type: 'doubted'; readonly emptiedAt: RevisionNumber }
+  | { readonly type: 'unconfirmed'; readonly emptiedAt: RevisionNumber }
   /** A linearizable read has confirmed that the service has no instances. */
   | { readonly type: 'confirmed' }
   /**
@@ -441,9 +444,9 @@ export type CacheEvent =
    * The watch becomes the source. `emptiedAt` is the revision at which it reported all published
    * instances gone, if it did.
    */
-  | { readonly type: 'told'; readonly emptiedAt: RevisionNumber | undefined }
+  | { readonly type: 'watched'; readonly emptiedAt: RevisionNumber | undefined }
   /** The list has at least one instance, either registered or retained from before a restore. */
-  | { readonly type: 'somebody' }
+  | { readonly type: 'non-empty' }
   /** A linearizable read has completed. */
   | { readonly type: 'read'; readonly isEmpty: boolean }
   | { readonly type: 'restored'; readonly preRestoreList: PreRestoreList }
@@ -452,7 +455,7 @@ export type CacheEvent =
 const WATCH_SOURCE: CacheSource = { type: 'view' };
 
 export const INITIAL_CACHE_STATE: CacheState = {
-  source: { type: 'nothing' },
+  source: { type: 'none' },
   isStale: false,
   hasSeenLeader: false,
   isClosed: false,
@@ -470,9 +473,9 @@ export function reduceCacheState(state: CacheState, event: CacheEvent): CacheSta
       return isDiskListObsolete(state, event.isBehind)
         ? state
         : { ...state, source: { type: 'saved', cachedList: event.cachedList } };
-    case 'told':
+    case 'watched':
       return { ...state, source: getWatchSource(event.emptiedAt) };
-    case 'somebody':
+    case 'non-empty':
       return source.type === 'restored' ? state : { ...state, source: WATCH_SOURCE };
     case 'read':
       if (source.type === 'saved') return state;
@@ -500,17 +503,17 @@ export function reduceCacheState(state: CacheState, event: CacheEvent): CacheSta
  */
 function isDiskListObsolete({ source, hasSeenLeader }: CacheState, isBehind: boolean): boolean {
   if (hasSeenLeader || source.type === 'confirmed') return true;
-  return source.type !== 'nothing' && !isBehind;
+  return source.type !== 'none' && !isBehind;
 }
 
 function getWatchSource(emptiedAt: RevisionNumber | undefined): CacheSource {
-  return emptiedAt === undefined ? WATCH_SOURCE : { type: 'doubted', emptiedAt };
+  return emptiedAt === undefined ? WATCH_SOURCE : { type: 'unconfirmed', emptiedAt };
 }
 
 export function toDiscoveryState({ source, isStale, isClosed }: CacheState): DiscoveryState {
   if (isClosed) return 'CLOSED';
-  if (source.type === 'nothing') return 'PENDING';
-  if (isStale || source.type === 'saved' || source.type === 'doubted') return 'STALE';
+  if (source.type === 'none') return 'PENDING';
+  if (isStale || source.type === 'saved' || source.type === 'unconfirmed') return 'STALE';
   return source.type === 'confirmed' ? 'CONFIRMED_EMPTY' : 'LIVE';
 }
 

@@ -400,10 +400,10 @@ export class ServiceRegistration implements api.Registration {
       this.#isClosing
     )
       return;
-    const former = this.#claim.spec.address;
-    if (address === former) return;
+    const previousAddress = this.#claim.spec.address;
+    if (address === previousAddress) return;
     const { service, id } = this;
-    const fields = { service, id, address, former };
+    const fields = { service, id, address, previousAddress };
     this.#deps.log.warn(fields, 'the address of this machine changed; updating the registration');
     // Ignore errors. A failed update is retried at the next address check.
     await this.#update({ address }, {}).catch(() => undefined);

@@ -250,11 +250,11 @@ export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
     read: ({ counters }) => singleSample(counters.retries),
   },
   {
-    name: 'refused_total',
+    name: 'rejected_total',
     type: 'counter',
     label: 'code',
     help: 'Requests that were rejected because no instance was available.',
-    read: ({ counters }) => samplesByLabel('code', counters.refused),
+    read: ({ counters }) => samplesByLabel('code', counters.rejected),
   },
   {
     name: 'request_seconds',
@@ -388,7 +388,7 @@ class CallCounters {
     error: 0,
     cancelled: 0,
   };
-  readonly refused: Record<NonNullable<api.CallEvent['code']>, number> = {
+  readonly rejected: Record<NonNullable<api.CallEvent['code']>, number> = {
     NO_INSTANCE: 0,
     OVERLOADED: 0,
   };
@@ -399,7 +399,7 @@ class CallCounters {
     'half-opened': 0,
     closed: 0,
     panic: 0,
-    calm: 0,
+    'panic-ended': 0,
   };
   retries = 0;
   /**
@@ -409,8 +409,8 @@ class CallCounters {
   readonly times = new CallTimes();
 
   recordCall({ result, code, latencyMs, attempt }: api.CallEvent): void {
-    if (result === 'refused') {
-      if (code !== undefined) this.refused[code]++;
+    if (result === 'rejected') {
+      if (code !== undefined) this.rejected[code]++;
       return;
     }
     this.requests[result]++;

@@ -170,6 +170,6 @@ function describeBlock({ actor, reason, until }: Override, time: number): string
   const by = actor === '' ? 'an operator' : actor;
   const reasonText = reason === '' ? '' : ` (${reason})`;
   const durationText =
-    until === 0 ? 'until that is lifted' : `for another ${Math.ceil((until - time) / 1000)} s`;
+    until === 0 ? 'until it is unblocked' : `for another ${Math.ceil((until - time) / 1000)} s`;
   return `was deregistered by ${by}${reasonText}, ${durationText}`;
 }

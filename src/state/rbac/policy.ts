@@ -395,5 +395,5 @@ function isClusterAdminGrant({ verb, path, isPrefix }: ResolvedGrant): boolean {
  * contents.
  */
 function formatDenial(identities: readonly string[], verb: Verb, path: string): string {
-  return `${identities.at(-1) ?? ANONYMOUS_IDENTITY} lacks "${formatGrant(verb, toClientPath(path))}"`;
+  return `${identities.at(-1) ?? ANONYMOUS_IDENTITY} does not have the permission "${formatGrant(verb, toClientPath(path))}"`;
 }

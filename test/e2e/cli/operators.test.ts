@@ -68,7 +68,7 @@ async function runForLines(...args: string[]): Promise<string[]> {
 }
 
 interface WhyRow {
-  readonly onRoll: boolean;
+  readonly registered: boolean;
   readonly explanation: string[];
   readonly departures: { readonly reason: string }[];
 }
@@ -85,7 +85,7 @@ function waitForWhy(id: string, isReady: (row: WhyRow) => boolean): Promise<WhyR
 
 /** Waits until the instance is deregistered, and returns the output of `rollcall why`. */
 async function explainDeparture(id: string): Promise<string[]> {
-  await waitForWhy(id, ({ onRoll }) => !onRoll);
+  await waitForWhy(id, ({ registered }) => !registered);
   return runForLines('why', `web/${id}`);
 }
 
@@ -209,7 +209,10 @@ describe('rollcall why', () => {
   it('`why` explains a takeover and notes that the instance kept its position', async () => {
     register('replaced', ports[IDS.length]!, '--takeover');
     const explanationLines = await until(async () => {
-      const { departures, explanation } = await waitForWhy('replaced', ({ onRoll }) => onRoll);
+      const { departures, explanation } = await waitForWhy(
+        'replaced',
+        ({ registered }) => registered,
+      );
       // On a busy machine the first process may have re-registered by itself, which also counts as
       // a replacement.
       const isTakenOver = explanation[0]!.includes(`127.0.0.1:${ports[IDS.length]}`);
@@ -224,11 +227,11 @@ describe('rollcall why', () => {
 
   it('`why` reports that an instance came back, and lists its departures in JSON', async () => {
     registrars.set('closed', register('closed', ports[0]!));
-    const row = await waitForWhy('closed', ({ onRoll }) => onRoll);
+    const row = await waitForWhy('closed', ({ registered }) => registered);
     expect(redactExplanation(row.explanation[2])).toMatchInlineSnapshot(
       `"It registered again <duration> later, at <time>."`,
     );
-    expect(row.onRoll).toBe(true);
+    expect(row.registered).toBe(true);
     expect(row.departures.map(({ reason }) => reason)).toEqual(['closed']);
   });
 

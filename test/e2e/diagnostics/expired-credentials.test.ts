@@ -69,7 +69,7 @@ async function registerUntilRejected(
   // A member that has just restarted gives every session its full timeout again.
   const runWhy = async (...flags: string[]) =>
     (await processes.run(...caFlags, 'why', `web/${id}`, ...flags)).out;
-  const isRegistered = async () => JSON.parse(await runWhy('-o', 'json')).onRoll;
+  const isRegistered = async () => JSON.parse(await runWhy('-o', 'json')).registered;
   await expect.poll(isRegistered, { timeout: 20_000 }).toBe(false);
   // The rejection and the hint are the last two lines, after the departure reason and the suspect
   // status.

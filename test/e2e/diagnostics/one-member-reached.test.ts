@@ -81,7 +81,11 @@ test(
     failures    survives 1 member failure"
   `);
     const { members: rows } = await statusRows();
-    expect(rows.map(({ reachability }) => reachability)).toEqual(['yes', 'no answer', 'no answer']);
+    expect(rows.map(({ reachability }) => reachability)).toEqual([
+      'yes',
+      'no response',
+      'no response',
+    ]);
     const doctor = await run('doctor');
     expect(doctorSummary(doctor.out)).toMatchInlineSnapshot(`"3 members diagnosed"`);
     expect(doctor.out).toMatch(/^ok +quorum, members, /m);
@@ -158,7 +162,7 @@ test(
     expect(out.match(/refused/g)).toHaveLength(2);
     expect(code).toBe(0);
     expect(normalizeOutput(err)).toMatchInlineSnapshot(
-      `"access rules are enforced, but any peer that joins as a member gets full access, and unauthenticated peers can join through r1, r2, r3: give all members certificates or a join secret, one member at a time: see docs/operations/clustering.md"`,
+      `"access rules are enforced, but any peer that joins as a member gets full access, and unauthenticated peers can join through r1, r2, r3: give all members certificates or a join secret, one member at a time: see "Authenticate members" in docs/operations/clustering.md"`,
     );
     expect(
       doctorSummary((await runOn('r1', ...ownerTokenFlags, 'doctor')).out),

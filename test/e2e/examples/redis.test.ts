@@ -37,7 +37,7 @@ test('the primary-replica example replaces a failed primary without losing a con
   const output = await run('primary-replica', [
     '--modes',
     'confirmed',
-    '--ends',
+    '--failures',
     failureModes.join(),
   ]);
   for (const failureMode of failureModes)

@@ -39,7 +39,10 @@ describe('CLI error reporting', () => {
   it('a DENIED error suggests setting a token only if the client presented none', () => {
     const hintFor = (identity: string) =>
       describeFailure(
-        new RollcallError('DENIED', `not permitted: ${identity} lacks "read *"`),
+        new RollcallError(
+          'DENIED',
+          `not permitted: ${identity} does not have the permission "read *"`,
+        ),
         ENDPOINT,
       ).hint;
     expect(hintFor('ip:127.0.0.1')).toContain('ROLLCALL_TOKEN');

@@ -46,7 +46,7 @@ it.each([
     'service id revision time reason address port sequence createRevision incarnation session ' +
       'sessionTimeoutMs graceMs member actor actorReason',
   ],
-  ['override', toOverrideJson(override()), 'service id action who reason untilTime revision'],
+  ['override', toOverrideJson(override()), 'service id action actor reason untilTime revision'],
   [
     'recorded operator action',
     withIsoTime({ ...audit, action: 'drain' }),

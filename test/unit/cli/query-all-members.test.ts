@@ -11,7 +11,10 @@ const members = ['r1', 'r2', 'r3'].map((name) => ({ name, address: `${name}:8655
 const client = { members: () => Promise.resolve(members) } as unknown as Client;
 
 test('a query that every member rejects fails with that single error', async () => {
-  const rejection = new RollcallError('DENIED', 'not permitted: token:web lacks "operate"');
+  const rejection = new RollcallError(
+    'DENIED',
+    'not permitted: token:web does not have the permission "operate"',
+  );
   await expect(callEachMember(client, () => Promise.reject(rejection))).rejects.toBe(rejection);
 });
 

@@ -103,16 +103,16 @@ describe.each([1, 2])('when the breakers of all %s instances are half-open', (co
     expect([picked.length, balancing.summary.isPanic]).toEqual([50, true]);
     for (const entry of picked) entry.report('ok');
     expect(balancing.summary.isPanic).toBe(false);
-    expect(eventTypes.filter((type) => type === 'panic' || type === 'calm')).toEqual([
+    expect(eventTypes.filter((type) => type === 'panic' || type === 'panic-ended')).toEqual([
       'panic',
-      'calm',
+      'panic-ended',
     ]);
     balancing.close();
   });
 });
 
 test('a half-open primary gets only its probe calls, and the failover instance gets the rest', async () => {
-  const { balancing, time, acquireMany } = setUpWithOpenBreakers(3, ['i0'], { failover: 'place' });
+  const { balancing, time, acquireMany } = setUpWithOpenBreakers(3, ['i0'], { failover: 'oldest' });
   expect([new Set(acquireMany(20).ids), balancing.summary.tier]).toEqual([new Set(['i1']), 'i1']);
   await time.advance(5_100);
   const { picked, ids } = acquireMany(20);

@@ -92,7 +92,7 @@ test.each<[string, Fields[], number, string]>([
 
 test('failover by registration order skips instances that are not routable', () => {
   expect(
-    setUp([{ weight: 0 }, { state: 'DRAINING' }, {}, {}], { failover: 'place' }).getPickedIds(),
+    setUp([{ weight: 0 }, { state: 'DRAINING' }, {}, {}], { failover: 'oldest' }).getPickedIds(),
   ).toBe('c');
 });
 

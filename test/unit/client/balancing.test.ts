@@ -153,7 +153,7 @@ test('healthy instances in the local zone get all picks, and a retry may go to a
 
 test('failover by registration order uses only the first instance, and the next one once it is ejected', () => {
   const { call, picks, balancing } = setUp(
-    { balancing: { failover: 'place', ejection: { maxPercent: 50 } } },
+    { balancing: { failover: 'oldest', ejection: { maxPercent: 50 } } },
     ...THREE_INSTANCES,
   );
   expect([picks(50), balancing.summary.tier]).toEqual([new Set(['a']), 'a']);

@@ -78,7 +78,7 @@ test('a call that gets no instance emits an event with the error code', () => {
   expect(() => acquire({ attempt: 2 })).toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: OVERLOADED: s: all instances are at their request limit or have a half-open circuit breaker]`,
   );
-  const rejectedFields = { id: undefined, result: 'refused', latencyMs: 0 };
+  const rejectedFields = { id: undefined, result: 'rejected', latencyMs: 0 };
   expect(calls).toMatchObject([
     { ...rejectedFields, code: 'NO_INSTANCE', attempt: 1 },
     { ...rejectedFields, code: 'OVERLOADED', attempt: 2 },

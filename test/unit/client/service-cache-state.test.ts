@@ -17,19 +17,19 @@ import {
 const cachedList = {} as CachedInstanceList;
 const listBeforeRestore = {} as PreRestoreList;
 const SOURCES: Readonly<Record<CacheSource['type'], CacheSource>> = {
-  nothing: { type: 'nothing' },
+  none: { type: 'none' },
   saved: { type: 'saved', cachedList },
   view: { type: 'view' },
-  doubted: { type: 'doubted', emptiedAt: 7 },
+  unconfirmed: { type: 'unconfirmed', emptiedAt: 7 },
   confirmed: { type: 'confirmed' },
   restored: { type: 'restored', preRestoreList: listBeforeRestore },
 };
 const UPDATES = {
   'a disk cache entry': { type: 'saved', cachedList, isBehind: false },
   'a disk cache entry ahead of the member': { type: 'saved', cachedList, isBehind: true },
-  'a list from a member': { type: 'told', emptiedAt: undefined },
-  'an empty list from a member': { type: 'told', emptiedAt: 7 },
-  'a join': { type: 'somebody' },
+  'a list from a member': { type: 'watched', emptiedAt: undefined },
+  'an empty list from a member': { type: 'watched', emptiedAt: 7 },
+  'a join': { type: 'non-empty' },
   'an empty read': { type: 'read', isEmpty: true },
   'a non-empty read': { type: 'read', isEmpty: false },
   'a restored list': { type: 'restored', preRestoreList: listBeforeRestore },
@@ -48,16 +48,16 @@ const stateWithSource = (
 
 /** Each row lists the resulting source for each starting source, in the order of `SOURCES`. */
 test.each<[keyof typeof UPDATES, string]>([
-  ['a disk cache entry', 'saved saved view doubted confirmed restored'],
+  ['a disk cache entry', 'saved saved view unconfirmed confirmed restored'],
   ['a disk cache entry ahead of the member', 'saved saved saved saved confirmed saved'],
   ['a list from a member', 'view view view view view view'],
-  ['an empty list from a member', 'doubted doubted doubted doubted doubted doubted'],
+  ['an empty list from a member', 'unconfirmed unconfirmed unconfirmed unconfirmed unconfirmed unconfirmed'],
   ['a join', 'view view view view view restored'],
   ['an empty read', 'confirmed saved confirmed confirmed confirmed confirmed'],
   ['a non-empty read', 'view saved view view view view'],
   ['a restored list', 'restored restored restored restored restored restored'],
-  ['a leader confirmation', 'nothing saved view doubted confirmed restored'],
-  ['a loss of the leader', 'nothing saved view doubted view restored'],
+  ['a leader confirmation', 'none saved view unconfirmed confirmed restored'],
+  ['a loss of the leader', 'none saved view unconfirmed view restored'],
 ])('the service cache switches to the expected data source after %s', (update, expectedSources) => {
   const nextStates = Object.values(SOURCES).map((source) =>
     reduceCacheState({ ...INITIAL_CACHE_STATE, source }, UPDATES[update]),
@@ -76,7 +76,7 @@ test('the service cache ignores a disk cache entry once a leader has confirmed t
 });
 
 test('a closed service cache ignores all updates', () => {
-  const closed = reduceCacheState(stateWithSource('doubted'), { type: 'closed' });
+  const closed = reduceCacheState(stateWithSource('unconfirmed'), { type: 'closed' });
   for (const update of Object.values(UPDATES))
     expect(reduceCacheState(closed, update)).toBe(closed);
   expect(toDiscoveryState(closed)).toBe('CLOSED');

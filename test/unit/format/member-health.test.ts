@@ -100,7 +100,7 @@ it.each<[string, MemberView, 'healthy' | 'following' | 'not following']>([
 it('a member that only this client cannot reach is counted as healthy, as its peers report', () => {
   const unreachableFromClient = makeViewWithoutSelfReport(
     { voter: true, address: 'r3:8655' },
-    { reachability: 'no answer' },
+    { reachability: 'no response' },
   );
   expect(describeIssue(unreachableFromClient, BASE_STATUS)).toBeUndefined();
   expect(isFollowingLeader(unreachableFromClient, BASE_STATUS)).toBe(true);
@@ -115,7 +115,7 @@ it('a member that only this client cannot reach is counted as healthy, as its pe
 it('a member that rejects this client is not reported as dead, and the hint does not suggest a restart', () => {
   const rejectingMember = makeViewWithoutSelfReport(
     { ...UNREACHABLE, voter: true },
-    { reachability: 'refused' },
+    { reachability: 'rejected' },
   );
   expect(describeIssue(rejectingMember, BASE_STATUS)).toMatchInlineSnapshot(
     `"r3 is not responding to r1, although it is running: it rejected this request, so it is alive: leave it running, and check its log and the network between the members"`,

@@ -55,7 +55,7 @@ it('a large denied write is logged without its body and keeps its order among ot
     `${requestIds[2]} there`,
   ]);
   expect(bytes()).toBeLessThan(1_000);
-  const why = 'cert:ann lacks "write /b"';
+  const why = 'cert:ann does not have the permission "write /b"';
   expect(solo.denials).toEqual([{ identities: ['cert:ann'], why, isRefused: true }]);
 });
 

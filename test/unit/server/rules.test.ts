@@ -96,8 +96,16 @@ it('in report mode requests without permission succeed and the missing permissio
   solo.turn();
   expect(ann.takeDeliveries()).toEqual([`${requestIds[0]} absent`, `${requestIds[1]} set`]);
   expect(solo.denials).toEqual([
-    { identities: ['cert:ann'], why: 'cert:ann lacks "read /b"', isRefused: false },
-    { identities: ['cert:ann'], why: 'cert:ann lacks "write /a"', isRefused: false },
+    {
+      identities: ['cert:ann'],
+      why: 'cert:ann does not have the permission "read /b"',
+      isRefused: false,
+    },
+    {
+      identities: ['cert:ann'],
+      why: 'cert:ann does not have the permission "write /a"',
+      isRefused: false,
+    },
   ]);
 });
 
@@ -111,6 +119,10 @@ it('switching to report mode reports an existing watch that lacks permission, wi
   solo.advance(200);
   expect(unauthorized.takeDeliveries()).not.toContain('dismissed');
   expect(solo.denials).toEqual([
-    { identities: ['ip:10.0.0.1'], why: 'ip:10.0.0.1 lacks "read /a"', isRefused: false },
+    {
+      identities: ['ip:10.0.0.1'],
+      why: 'ip:10.0.0.1 does not have the permission "read /a"',
+      isRefused: false,
+    },
   ]);
 });

@@ -185,7 +185,7 @@ describe('an override with an expiry time', () => {
     });
     driver.execute(override({ action: 'deregister', until: 0, actor: '', reason: '' }));
     expect((tryRegister() as { detail?: string }).detail).toMatchInlineSnapshot(
-      `"/services/web/a was deregistered by an operator, until that is lifted"`,
+      `"/services/web/a was deregistered by an operator, until it is unblocked"`,
     );
   });
 

@@ -320,7 +320,7 @@ it('in report mode, a write without the grant is applied and the denial is repor
     number: 1,
   });
   expect(applied?.outcome.type).toBe('created');
-  expect(missingGrant).toBe('cert:me lacks "write /x"');
+  expect(missingGrant).toBe('cert:me does not have the permission "write /x"');
 });
 
 it('an admin bypasses node ACLs, but an operator does not', () => {

@@ -97,7 +97,7 @@ type Benchmark = (measure: Measure, flags: BenchFlags) => Promise<void>;
 function addBenchmark(group: Command, name: string, run: Benchmark, perSecond: number): Command {
   return group
     .command(name)
-    .argument('[scenario]', 'YAML file; default: see below')
+    .argument('[scenario]', 'YAML file; default: see `rollcall bench --help`')
     .option('--rate <n>', 'requests per second', parsePositiveInteger, perSecond)
     .output()
     .action(async (file: string | undefined, flags: BenchFlags, command: Command) => {

@@ -89,7 +89,7 @@ async function runInterval(fleet: Fleet, interval: LoadInterval): Promise<LoadRe
   const deadlineMs = performance.now() + DRAIN_TIMEOUT_MS;
   while (tracker.inFlight > 0 && performance.now() < deadlineMs) await sleep(5);
   const { latencies, failures, inFlight, unsent } = tracker;
-  if (inFlight > 0) failures.set('no answer', inFlight);
+  if (inFlight > 0) failures.set('no response', inFlight);
   return { latencies, failures, unsent, seconds, busy };
 }
 

@@ -29,7 +29,7 @@ export async function showCertificate(path: string): Promise<void> {
     isMemberCertificate && identities.length === 0
       ? 'it contains no member or client identity'
       : undefined,
-  ].filter((problem) => problem !== undefined);
+  ].filter((issue) => issue !== undefined);
   const rows = [
     ['subject', formatSubject(certificate)],
     ['member', certificate.ca ? 'none: it is a CA' : members.join(', ') || 'none'],

@@ -70,8 +70,8 @@ async function runDoctor(client: Client, { output, bundle }: DoctorFlags): Promi
 }
 
 function toJsonReport(diagnostics: ClusterDiagnostics, findings: readonly Finding[]): object {
-  const diagnosedMembers = diagnostics.members.map(({ member, diagnostics, clock }) => {
-    return { name: member.name, diagnostics: diagnostics ?? null, clock: clock ?? null };
+  const diagnosedMembers = diagnostics.members.map((row) => {
+    return { name: row.member.name, diagnostics: row.diagnostics ?? null, clock: row.clock ?? null };
   });
   return { findings, ok: listPassedChecks(diagnostics, findings), members: diagnosedMembers };
 }
@@ -149,7 +149,7 @@ async function buildSupportBundle(
     unhealthy: unhealthy?.map(toServiceSummaryJson) ?? null,
     members: memberRows,
     events,
-    acts: auditEntries,
+    audit: auditEntries,
   };
 }
 

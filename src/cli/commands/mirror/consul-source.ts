@@ -2,7 +2,7 @@
  * Mirror source that reads a running Consul. Two blocking queries wait for changes, one to services
  * and one to checks. After a change all instances are read again, and unchanged specs are reused.
  */
-import { setTimeout as pass } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { applySpecDefaults } from '../../../catalog/spec.js';
 import {
   CONSUL_CONCURRENT_REQUESTS_MAX,
@@ -81,7 +81,7 @@ export class ConsulSource implements MirrorSource {
       yield () => ({ instances, unusable: [] });
       const pauseMs = Math.max(CONSUL_READ_PAUSE_MS, performance.now() - startedMs);
       await this.#waitForChange(services.index, checks.index, signal);
-      await pass(pauseMs, undefined, { signal });
+      await sleep(pauseMs, undefined, { signal });
     }
   }
 

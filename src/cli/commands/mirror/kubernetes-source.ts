@@ -5,7 +5,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as pass } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { applySpecDefaults } from '../../../catalog/spec.js';
 import {
@@ -67,7 +67,7 @@ export class KubernetesSource implements MirrorSource {
     const slices = new EndpointSliceCache(this.#namespace === '');
     const read = () => slices.list();
     while (!signal.aborted) {
-      const pause = pass(LIST_PAUSE_MS, undefined, { signal });
+      const pause = sleep(LIST_PAUSE_MS, undefined, { signal });
       pause.catch(() => {});
       const { items, version } = await this.#list(signal);
       slices.replace(items);

@@ -4,7 +4,7 @@
  * updates the catalog to match the source. Invariant: an unreachable source never causes changes.
  */
 
-import { setTimeout as pass } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { MIRRORED_FROM } from '../../../catalog/reserved-tags.js';
 import { Notifier } from '../../../client/core/observable.js';
 import type { Client, Election, Registration } from '../../../client/index.js';
@@ -141,7 +141,7 @@ export class Mirror {
       }
       clearTimeout(stableTimer);
       const pauseMs = exponentialDelayMs({ baseMs: RETRY_MS, maxMs: RETRY_MS_MAX }, failures);
-      await pass(pauseMs, undefined, { signal }).catch(() => {});
+      await sleep(pauseMs, undefined, { signal }).catch(() => {});
     }
   }
 
@@ -153,7 +153,7 @@ export class Mirror {
       const timer = setTimeout(() => this.#notifier.notify(), nextMs);
       await this.#notifier.wait();
       clearTimeout(timer);
-      await pass(DEBOUNCE_MS);
+      await sleep(DEBOUNCE_MS);
     }
   }
 

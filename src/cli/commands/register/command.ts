@@ -122,7 +122,7 @@ function addInstanceOptions(command: Command): void {
     .option('--check <url>', checkHelp, parseCheck)
     .option(
       '--id <id>',
-      'default: <hostname>-<port>, or <address>-<port> if that ID is taken',
+      'instance ID; default: <hostname>-<port>, or <address>-<port> if that ID is taken',
       parseName,
     )
     .addOption(tags)

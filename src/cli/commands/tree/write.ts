@@ -71,11 +71,11 @@ export function addSet(group: Command): void {
     .option('--reason <text>', 'shown by `rollcall tree history`')
     .quickAction(async (client, path: string, data: string, options: SetOptions) => {
       const bytes = await readPayload(data);
-      const by = auditInfo(options);
+      const audit = auditInfo(options);
       const { version, revision } = options.create
-        ? await setOrCreate(client, path, { bytes, auditInfo: by })
+        ? await setOrCreate(client, path, { bytes, auditInfo: audit })
         : await withPathHint(client, path, () =>
-            setData(client, path, { bytes, auditInfo: by, version: options.version }),
+            setData(client, path, { bytes, auditInfo: audit, version: options.version }),
           );
       printText(`${path} version ${version}, revision ${revision}`);
     })
@@ -307,8 +307,10 @@ async function runRm(client: api.Client, path: string, options: Flags): Promise<
   }
   await withPathHint(client, path, () => {
     if (dryRun) return previewRemoval(client, path, options);
-    const by = auditInfo(options);
-    return recursive ? removeAll(client, path, by) : removeOne(client, path, { ...by, version });
+    const audit = auditInfo(options);
+    return recursive
+      ? removeAll(client, path, audit)
+      : removeOne(client, path, { ...audit, version });
   });
 }
 

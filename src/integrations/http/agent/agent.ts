@@ -45,7 +45,7 @@ export interface AgentOptions extends BaseOptions, Pick<ConnectionOptions, 'ca' 
  * additions.
  */
 interface SocketOptions extends ConnectionOptions {
-  readonly stay?: string;
+  readonly poolKey?: string;
   readonly isSecure?: boolean;
 }
 
@@ -98,11 +98,11 @@ export class ServiceAgent extends Agent implements NodeAgent {
    * Returns the socket pool name. Sockets are shared only within one registration of one instance.
    */
   override getName(options: SocketOptions = {}): string {
-    return `${super.getName(options as never)}:${options.stay ?? ''}`;
+    return `${super.getName(options as never)}:${options.poolKey ?? ''}`;
   }
 
   override createConnection(options: SocketOptions): Duplex {
-    const { isSecure = false, stay: poolKey = '' } = options;
+    const { isSecure = false, poolKey = '' } = options;
     const socket = isSecure ? connectTls(options) : connectTcp(options as NetConnectOpts);
     this.#poolKeyBySocket.set(socket, poolKey);
     return socket;
@@ -171,7 +171,7 @@ function getSocketOptions(instance: api.Instance): SocketOptions {
   const { isSecure } = getHttpAddress(instance);
   const servername = isIP(address) === 0 ? address : '';
   const tls = isSecure ? { servername } : {};
-  return { host: address, port, stay: getPoolKey(instance), isSecure, ...tls };
+  return { host: address, port, poolKey: getPoolKey(instance), isSecure, ...tls };
 }
 
 /**

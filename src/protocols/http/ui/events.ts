@@ -89,14 +89,14 @@ export function getLastOccurrence(event: TimelineEvent): number {
 export function toEventRow(event: TimelineEvent): EventRow {
   const time = getLastOccurrence(event);
   const kind = getEventKind(event);
-  const [who, why] = event.type === 'act' ? [event.entry.actor, event.entry.reason] : ['', ''];
-  const text = event.type === 'act' ? describeAuditSubject(event.entry) : describeEvent(event);
+  const [who, why] = event.type === 'audit' ? [event.entry.actor, event.entry.reason] : ['', ''];
+  const text = event.type === 'audit' ? describeAuditSubject(event.entry) : describeEvent(event);
   return { id: getEventKey(event), time, kind, text, who, why, place: getEventRoute(event) };
 }
 
 function getEventKey(event: TimelineEvent): string {
   const { type, time } = event;
-  if (type === 'act')
+  if (type === 'audit')
     return `act ${event.entry.revision} ${event.entry.action} ${event.entry.subject}`;
   if (type === 'start') return `start ${time} ${event.member}`;
   if (type === 'log') return `log ${time} ${event.event}`;
@@ -108,7 +108,7 @@ const INSTANCE_ACTIONS = new Set(['drain', 'undrain', 'deregister', 'overrideExp
 const NODE_ACTIONS = new Set(['change', 'delete', 'forget', 'quota']);
 
 function getEventRoute(event: TimelineEvent): string {
-  if (event.type === 'act') {
+  if (event.type === 'audit') {
     const { action, subject } = event.entry;
     if (INSTANCE_ACTIONS.has(action)) return toServiceRoute(subject.split('/')[0]!);
     if (action === 'settings') return `${toServiceRoute(subject)}?tab=settings`;
@@ -132,9 +132,9 @@ function toNodeRoute(path: string): string {
 const MEMBER_EVENT_TYPES: ReadonlySet<TimelineEvent['type']> = new Set(['leader', 'log', 'start']);
 
 const KIND_FILTERS: Readonly<Record<string, (event: TimelineEvent) => boolean>> = {
-  people: ({ type }) => type === 'act',
+  people: ({ type }) => type === 'audit',
   members: ({ type }) => MEMBER_EVENT_TYPES.has(type),
-  instances: ({ type }) => type !== 'act' && !MEMBER_EVENT_TYPES.has(type),
+  instances: ({ type }) => type !== 'audit' && !MEMBER_EVENT_TYPES.has(type),
 };
 
 export async function buildEventsView(

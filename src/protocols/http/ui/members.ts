@@ -46,7 +46,7 @@ export async function getClusterStatus(source: ViewDataSource): Promise<ClusterS
       reportedBy,
       view,
       clock: undefined,
-      reachability: view === undefined ? 'no answer' : 'yes',
+      reachability: view === undefined ? 'no response' : 'yes',
     };
   });
   return { reference: views[0]!, members };

@@ -168,7 +168,7 @@ test('`dev` grows a cluster from one member to three in the same data directory,
   expect(code).toBe(2);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: kept contains the data of a cluster of 3 members
-      hint: --members 3, or another folder with --data-dir"
+      hint: --members 3, or another directory with --data-dir"
   `);
 });
 
@@ -209,7 +209,7 @@ test('`dev` exits and shows the member’s error when a member cannot start', as
   expect(code).toBe(1);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: <tmp>/data/r2 is not a directory
-      hint: name a folder with --data-dir that this user may write to
+      hint: set --data-dir to a directory that this user can write to
     error: member r2 could not start
       hint: see its log output above"
   `);

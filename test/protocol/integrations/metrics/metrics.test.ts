@@ -107,8 +107,8 @@ test('client metrics count failed picks by error code', async () => {
   expect(() => discovery.acquire()).toThrow();
   expect(await scrape(registry, discovery)).toEqual(
     expect.arrayContaining([
-      'refused_total{code="NO_INSTANCE"} 1',
-      'refused_total{code="OVERLOADED"} 2',
+      'rejected_total{code="NO_INSTANCE"} 1',
+      'rejected_total{code="OVERLOADED"} 2',
       'requests_active 1',
       'requests_total{result="ok"} 0',
     ]),

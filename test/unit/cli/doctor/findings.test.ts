@@ -73,7 +73,7 @@ function member(
       ...builds,
     },
     reportedBy: 'r1',
-    reachability: view === null ? 'no answer' : 'yes',
+    reachability: view === null ? 'no response' : 'yes',
     view: view === null ? undefined : memberView,
     diagnostics: view === null ? undefined : diagnostics,
     diagnosticsError: view === null ? 'r1 does not hear it' : '',

@@ -186,7 +186,7 @@ describe('merging the events of several members', () => {
 });
 
 describe('merging warnings from member logs', () => {
-  const text = 'refused: token:shop lacks "write /x"';
+  const text = 'refused: token:shop does not have the permission "write /x"';
   const warningEvent = (time: number) => {
     return { type: 'log', time, level: 'warn', event: 'access.denied', text } as const;
   };
@@ -199,7 +199,7 @@ describe('merging warnings from member logs', () => {
     );
     expect(events.map(describeEvent)).toMatchInlineSnapshot(`
       [
-        "r1, r3: refused: token:shop lacks "write /x" (4 times within 2m)",
+        "r1, r3: refused: token:shop does not have the permission "write /x" (4 times within 2m)",
       ]
     `);
     expect(toEventJson(events[0]!)).toMatchObject({ members: ['r1', 'r3'], count: 4 });

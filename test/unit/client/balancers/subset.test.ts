@@ -262,7 +262,7 @@ test('each failover tier gets its own subset', () => {
   const primaries = list.filter((_, i) => i % 2 === 0).map(({ instance: { id } }) => id);
   const next = layered(markUnusable(list, primaries), { failover });
   expect([next.endpoints.length, next.tier]).toEqual([20, 'replica']);
-  expect(getSelectedIds(list, { failover: 'place' })).toEqual(['i0']);
+  expect(getSelectedIds(list, { failover: 'oldest' })).toEqual(['i0']);
 });
 
 test('half-open instances of a higher failover tier are called in addition to the subset of the active tier', () => {

@@ -115,7 +115,7 @@ describe('panic', () => {
 });
 
 describe('failover by registration order', () => {
-  const failover = 'place';
+  const failover = 'oldest';
 
   test.each([
     ['only the first healthy instance', ['a', 'b'], 'a', 'a'],
@@ -211,7 +211,7 @@ const candidatesArbitrary = fc
   )
   .map((fieldsList) => fieldsList.map((entry, i) => candidate(`i${i}`, entry)));
 const configArbitrary: fc.Arbitrary<SelectionConfig> = fc.record({
-  failover: fc.constantFrom(undefined, 'place' as const, ['primary', 'replica'], ['nobody']),
+  failover: fc.constantFrom(undefined, 'oldest' as const, ['primary', 'replica'], ['nobody']),
   panicPercent: fc.constantFrom(0, 30, 50, 100),
   zone: fc.constantFrom('', 'here', 'nowhere'),
   overprovisioning: fc.constantFrom(100, 140, 1_000),
