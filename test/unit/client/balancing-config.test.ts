@@ -18,6 +18,10 @@ const resolveConfig = (
 ) => resolveBalancingConfig(options, { ...UNSET_SETTINGS, policy, fields }, 'here');
 
 describe('resolving the balancing configuration', () => {
+  test('the service setting failover=place selects failover to the oldest instance', () => {
+    expect(resolveConfig({}, { failover: 'place' }).failover).toBe('oldest');
+  });
+
   test('every balancing option has a default', () => {
     expect(resolveConfig({})).toMatchObject({
       policy: 'p2c',
