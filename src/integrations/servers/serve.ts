@@ -254,7 +254,7 @@ function getListenAddress(server: HttpServerLike): ListenAddress {
   const listenAddress = server.address();
   if (listenAddress === null || typeof listenAddress === 'string')
     throw invalidArgument(
-      'the server is not listening on a TCP port: callers cannot reach a unix socket',
+      'the server is not listening on a TCP port; a Unix socket cannot be registered',
     );
   return { address: listenAddress.address, port: listenAddress.port };
 }
