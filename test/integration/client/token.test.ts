@@ -213,7 +213,7 @@ describe('A token provider that returns no valid token', () => {
     ['returns null', returning(null)],
     ['returns an invalid header value', () => `${secretToken}\nx`],
   ])(
-    'a token provider that %s fails calls with the reason, and the client recovers afterwards',
+    'when the provider %s, calls fail with the reason and the client recovers afterwards',
     async (_, badProvider) => {
       let token: () => string = badProvider;
       const logCalls: unknown[] = [];

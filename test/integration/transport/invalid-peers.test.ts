@@ -107,7 +107,7 @@ describe('the peer port', () => {
         const end = await sendFrames(
           sendsHello ? [createHello({}), ...invalidFrames, Buffer.alloc(20)] : invalidFrames,
         );
-        expect(end.reason).toMatch(/damaged|replaced|hello/);
+        expect(end.reason).toMatch(/corrupted|replaced|hello/);
       }),
       { numRuns: 40 },
     );

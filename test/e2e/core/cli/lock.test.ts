@@ -118,7 +118,9 @@ describe('a command run under `rollcall lock`', () => {
     const waiter = processes.start('lock', 'patient', '--', 'echo', 'ran');
     try {
       await waiter.until(({ err }) =>
-        /waiting for .*; the cluster is unavailable: .*a hung or overloaded member/.test(err) ? true : undefined,
+        /waiting for .*; the cluster is unavailable: .*a hung or overloaded member/.test(err)
+          ? true
+          : undefined,
       );
     } finally {
       rig.cluster.signal('r1', 'SIGCONT');

@@ -230,7 +230,9 @@ test('a member accepts the multi-machine serve command from the clustering guide
   );
   const portFlags = ['--client-port', String(ports[0]), '--http-port', String(ports[4])];
   const member = rollcall(...args, ...portFlags);
-  await member.until(({ err }) => (err.includes('has full control of the member') ? true : undefined));
+  await member.until(({ err }) =>
+    err.includes('has full control of the member') ? true : undefined,
+  );
   member.kill('SIGTERM');
   expect((await member.ended).code).toBe(0);
 });

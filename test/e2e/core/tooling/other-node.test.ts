@@ -44,7 +44,7 @@ test('--node accepts the path of an executable only if it is Node.js', async () 
     stderr: expect.stringContaining(expectedOutput),
   });
   await expect(run(process.execPath, [SCRIPT, '--node=/bin/true'])).rejects.toMatchObject({
-    stderr: expect.stringContaining('/bin/true is no Node.js'),
+    stderr: expect.stringContaining('/bin/true is not a Node.js executable'),
   });
 });
 

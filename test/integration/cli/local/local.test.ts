@@ -173,7 +173,7 @@ test('the endpoint file of a running cluster is not overwritten, but that of a s
   const firstFile = await writeEndpointFile(dir, first.endpoints.join());
   const originalContent = readFileSync(path, 'utf8');
   const second = await writeEndpointFile(dir, '127.0.0.1:1');
-  expect(second.warning).toMatch(/ROLLCALL_ENDPOINTS=127\.0\.0\.1:1$/);
+  expect(second.warning).toMatch(/ROLLCALL_ENDPOINTS=127\.0\.0\.1:1 to use this one$/);
   second.remove();
   expect(readFileSync(path, 'utf8')).toBe(originalContent);
   // Simulates a restart on the same ports with more members. The cluster that responds at the old

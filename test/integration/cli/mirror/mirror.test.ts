@@ -197,10 +197,7 @@ test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
       if (attempt === 0) {
         await waitForIds(target, 'old-one');
         yield toListReader([{ ...two, ...invalidFields } as InstanceSpec]);
-        await until(
-          () => output.includes('cannot watch told://: '),
-          'the error to be logged',
-        );
+        await until(() => output.includes('cannot watch told://: '), 'the error to be logged');
       }
       await waitForAbort(signal);
     });
@@ -208,7 +205,7 @@ test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
     // Assert here, because the mirror would treat a failed assertion inside the fake source as a
     // source error.
     await until(
-      () => output.includes('old: 2 instances of told://'),
+      () => output.includes('old: 2 instances mirrored from told://'),
       'both instances to be registered',
     );
     expect(await target.admin.departures('web')).toEqual([]);
@@ -265,7 +262,7 @@ test('the mirror registers Dubbo providers from their URLs in ZooKeeper', async 
   const service = '/dubbo/org.Greeter';
   startMirror(target, createZooKeeperSource(sourceCluster, '/dubbo'));
   await until(
-    () => output.includes('it has no node /dubbo: check the path'),
+    () => output.includes('node /dubbo does not exist: check the path'),
     'the missing path to be logged',
   );
   await source.transact((t) => {
@@ -273,7 +270,10 @@ test('the mirror registers Dubbo providers from their URLs in ZooKeeper', async 
       t.create(path);
     t.create('/dubbo/metadata/org.Greeter', 'greeters');
   });
-  await until(() => output.includes('0 instances of zk:'), 'the empty list to be logged');
+  await until(
+    () => output.includes('0 instances mirrored from zk:'),
+    'the empty list to be logged',
+  );
   const provider = `${service}/providers/${encodeURIComponent(url)}`;
   await source.create(provider, '10.0.0.1', { parents: true });
   await waitForIds(target, 'old-10.0.0.1-50051-a', 'org.Greeter');

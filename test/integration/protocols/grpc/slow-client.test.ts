@@ -25,7 +25,7 @@ class UnreadCall extends EventEmitter {
   isOver = false;
   writtenBytes = 0;
 
-  readonly proven = [];
+  readonly authenticatedIdentities = [];
 
   header(): undefined {}
 

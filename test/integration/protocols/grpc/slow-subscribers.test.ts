@@ -37,7 +37,7 @@ class ManualReadCall extends EventEmitter {
     this.on('error', (error) => this.errors.push(error));
   }
 
-  readonly proven = [];
+  readonly authenticatedIdentities = [];
 
   header(): undefined {}
 

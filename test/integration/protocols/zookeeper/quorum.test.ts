@@ -53,7 +53,7 @@ it('a member without a leader disconnects read-write ZooKeeper clients and accep
   cluster.isolate(follower.name);
   await writer.ended();
   await expect(ZooKeeperWireClient.begin(follower.zookeeper)).rejects.toThrow(
-    'instead of an answer',
+    'before the connect response',
   );
 
   const reader = await ZooKeeperWireClient.begin(follower.zookeeper, { isReadOnly: true });
